@@ -9,7 +9,7 @@ say    = $(if $(V),,@printf '%-5s %s\n' '$(1)' '$(2)')
 B     := build/$(BUILD)
 GEN   := build/gen
 
-VERSION := 0.1.0
+VERSION := 0.2.0
 PKGS    := libczmq libzmq libprotobuf-c libconfig
 WARN := -Wall -Wextra -Werror -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings

@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -64,12 +65,21 @@ void cluster_open(struct cluster *self, int count)
     }
 }
 
+static const char *adminctl_of(const struct cluster *self, int index, char out[4096])
+{
+    if (self->programs[index] == NULL) {
+        return program_path("bin/adminctl", out);
+    }
+    (void) snprintf(out, 4096, "%s/adminctl", self->programs[index]);
+    return out;
+}
+
 static int run_ctl(const struct cluster *self, int index, const char *const *words,
                    struct process *ret)
 {
     char program[4096];
-    const char *all[24] = {program_path("bin/adminctl", program), "--dir", self->homes[index].dir,
-                           "-o", "json"};
+    const char *all[24] = {adminctl_of(self, index, program), "--dir", self->homes[index].dir, "-o",
+                           "json"};
     for (size_t i = 0; words[i] != NULL; i++) {
         ck_assert_uint_lt(i, 18);
         all[i + 5] = words[i];
@@ -220,4 +230,64 @@ void cluster_start(struct cluster *self)
         ck_assert_msg(cluster_up(self, i, token) == 0, "node %d: %s", i + 1,
                       buf_text(&self->said.err));
     }
+}
+
+void cluster_hang(struct cluster *self, int index, const char *daemon)
+{
+    ck_assert_int_eq(kill(cluster_pid(self, index, daemon), SIGSTOP), 0);
+}
+
+void cluster_resume(struct cluster *self, int index, const char *daemon)
+{
+    ck_assert_int_eq(kill(cluster_pid(self, index, daemon), SIGCONT), 0);
+}
+
+void cluster_wait_ok(struct cluster *self, int index)
+{
+    ck_assert_msg(WAIT_FOR(CLUSTER_CTL(self, index, "cluster", "status") == 0, LONG),
+                  "node %d does not say ok: %.1500s%.500s", index + 1, buf_text(&self->said.out),
+                  buf_text(&self->said.err));
+}
+
+int cluster_shell(struct cluster *self, int index, const char *format, ...)
+{
+    struct buf line CLOSED_BY(buf_release) = {0};
+    char commands[4096];
+    char program[4096];
+    va_list arguments;
+    va_start(arguments, format);
+    int length = vsnprintf(commands, sizeof(commands), format, arguments);
+    va_end(arguments);
+    ck_assert_uint_lt((size_t) length, sizeof(commands));
+    buf_printf(&line, "D=%s; A=\"%s --dir $D\"; %s", self->homes[index].dir,
+               adminctl_of(self, index, program), commands);
+    int former = network_enter(self->networks[index]);
+    int code = process_run(&self->said, COMMAND,
+                           (const char *const[]){"/bin/bash", "-c", buf_text(&line), NULL}, NULL);
+    network_leave(former);
+    return code;
+}
+
+/* In `commands`, $P is the folder, and $C is its copy. */
+static void change_disk(struct cluster *self, int index, const char *part, const char *commands)
+{
+    int code = cluster_shell(self, index, "P=$D/%s; C=$D/copy-of-${P##*/}; %s", part, commands);
+    ck_assert_msg(code == 0, "%s: %s", commands, buf_text(&self->said.err));
+}
+
+void cluster_copy_disk(struct cluster *self, int index, const char *part)
+{
+    change_disk(self, index, part, "rm -rf $C && cp -a --sparse=always $P $C");
+}
+
+void cluster_wipe_disk(struct cluster *self, int index, const char *part)
+{
+    /* the folder itself may be a mount point */
+    change_disk(self, index, part, "find $P -mindepth 1 -delete");
+}
+
+void cluster_restore_disk(struct cluster *self, int index, const char *part)
+{
+    cluster_wipe_disk(self, index, part);
+    change_disk(self, index, part, "cp -a $C/. $P");
 }

@@ -17,6 +17,8 @@ struct cluster {
     /* what clients connect to, valid since the last start */
     char addresses[CLUSTER_SIZE_MAX][CREDENTIAL_ADDRESS_SIZE];
     int networks[CLUSTER_SIZE_MAX]; /* set by links_open; 0: the node uses the test's network */
+    /* the folder with the programs that a node runs; NULL: those of this build */
+    const char *programs[CLUSTER_SIZE_MAX];
     int count;
     struct process said; /* the output of the last command */
 };
@@ -54,5 +56,24 @@ void cluster_crash(struct cluster *self, int index);
 void cluster_token(struct cluster *self, int index, char ret_token[CLUSTER_TOKEN_SIZE]);
 /* Start the first node, and let all others join it. */
 void cluster_start(struct cluster *self);
+
+/* Stop one daemon ("raftd-0") with SIGSTOP. Its connections stay open. */
+void cluster_hang(struct cluster *self, int index, const char *daemon);
+void cluster_resume(struct cluster *self, int index, const char *daemon);
+/* Wait until `cluster status` on this node says `ok`. The test fails if it does not. */
+void cluster_wait_ok(struct cluster *self, int index);
+/* Run shell commands in the network of a node. $D is its folder, and $A is adminctl for it. Returns
+ * the exit code; the output is in `said`. */
+__attribute__((format(printf, 3, 4))) int cluster_shell(struct cluster *self, int index,
+                                                        const char *format, ...);
+
+/* --- the disk of a node that does not run. `part` is "data", "data/logd" or "data/raftd" --- */
+
+/* Make a copy, which replaces the previous copy of this part. */
+void cluster_copy_disk(struct cluster *self, int index, const char *part);
+/* Remove everything in the folder. */
+void cluster_wipe_disk(struct cluster *self, int index, const char *part);
+/* Replace the contents of the folder by the copy. */
+void cluster_restore_disk(struct cluster *self, int index, const char *part);
 
 #endif

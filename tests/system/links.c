@@ -113,6 +113,12 @@ void links_cut(const struct cluster *cluster, int from, int to, bool is_cut)
     ck_assert(set_neighbour(cluster, from, to, is_cut ? NOBODY : to + 1));
 }
 
+void links_part(const struct cluster *cluster, int one, int other, bool is_cut)
+{
+    links_cut(cluster, one, other, is_cut);
+    links_cut(cluster, other, one, is_cut);
+}
+
 void links_slow(const struct cluster *cluster, int node, bool is_slow)
 {
     ck_assert(run(cluster->networks[node],

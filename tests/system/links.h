@@ -12,6 +12,8 @@ struct cluster;
 bool links_open(struct cluster *cluster);
 /* From now on, all packets from one node to another are lost. `is_cut` false: they arrive again. */
 void links_cut(const struct cluster *cluster, int from, int to, bool is_cut);
+/* Like links_cut, in both directions. */
+void links_part(const struct cluster *cluster, int one, int other, bool is_cut);
 /* Limit what the node can send to 2 Mbit/s, or end this limit. Packets wait for up to 50 ms. Those
  * that would have to wait longer are lost. */
 void links_slow(const struct cluster *cluster, int node, bool is_slow);
