@@ -61,6 +61,8 @@ void bus_hello_fill(const struct bus *self, struct bus_hello *ret_hello)
         .message_bytes_max = self->message_bytes_max,
         .cluster = self->cluster,
         .node = self->identity.node,
+        .level = BUS_LEVEL,
+        .version = RAILGUN_VERSION,
     };
     /* cannot fail: both names have the same size */
     (void) str_copy(ret_hello->name, sizeof(ret_hello->name), span_of(self->name));
@@ -75,6 +77,19 @@ void bus_set_cluster(struct bus *self, const struct uuid *cluster)
     while ((link = hash64_next(self->links, &cursor)) != NULL) {
         if (!uuid_is_nil(cluster) && !uuid_is_nil(&link->cluster) &&
             !uuid_equal(cluster, &link->cluster)) {
+            bus_link_fail(link);
+        }
+    }
+}
+
+void bus_require_level(struct bus *self, uint32_t level)
+{
+    struct bus_link *link;
+    size_t cursor = 0;
+
+    self->level_min = level;
+    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+        if (link->level < level) {
             bus_link_fail(link);
         }
     }

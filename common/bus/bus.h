@@ -7,7 +7,7 @@
  * side may send requests and events.
  *
  * Sessions: after connecting, the sides exchange HELLO (protocol version, cluster, name, random
- * epoch of the process, granted credit). A session ends when the peer has a new epoch or breaks a
+ * epoch of the process, level, granted credit). A session ends when the peer has a new epoch or breaks a
  * rule, when the connection is lost (noticed within milliseconds), or after 6 s of silence. Every
  * open request then ends with BUS_UNKNOWN, on_down is called once, and nothing more of this session
  * is delivered. The connecting side tries again, at first after 10 ms, later after up to 1 s. on_up
@@ -124,10 +124,19 @@ const char *bus_peer_name(const struct bus_peer *peer);
 /* Set the cluster when it becomes known. Later HELLOs contain it. */
 void bus_set_cluster(struct bus *self, const struct uuid *cluster);
 
+/* Levels of formats: the highest that this release supports, and that of a daemon whose HELLO names
+ * none. */
+enum { BUS_LEVEL = 3, BUS_LEVEL_UNSAID = 2 };
+/* From now on, daemons that do not support this level get no session (ERR_VERSION), on this node or
+ * another. The sessions that they have end. */
+void bus_require_level(struct bus *self, uint32_t level);
+
 /* --- a link --- */
-const char *bus_link_name(const struct bus_link *link); /* "frontd-0" */
-uint64_t bus_link_epoch(const struct bus_link *link);   /* the epoch of the peer's process */
-uint64_t bus_link_id(const struct bus_link *link);      /* unique in this process, never reused */
+uint32_t bus_link_level(const struct bus_link *link);      /* the highest that the peer supports */
+const char *bus_link_version(const struct bus_link *link); /* the peer's release: "0.2.0" */
+const char *bus_link_name(const struct bus_link *link);    /* "frontd-0" */
+uint64_t bus_link_epoch(const struct bus_link *link);      /* the epoch of the peer's process */
+uint64_t bus_link_id(const struct bus_link *link); /* unique in this process, never reused */
 void *bus_link_get_ud(const struct bus_link *link);
 void bus_link_set_ud(struct bus_link *link, void *ud);
 /* Walk the live links: start with *cursor = 0; returns NULL at the end. */

@@ -5,6 +5,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/bus/bus.h"
 #include "common/wire/pb.h"
 
 enum { BUS_STATUS_LOWEST = -9999 };
@@ -66,6 +67,8 @@ enum {
     HELLO_CLUSTER = 5,
     HELLO_NAME = 6,
     HELLO_NODE = 7,
+    HELLO_LEVEL = 8,
+    HELLO_VERSION = 9,
 };
 
 void bus_hello_write(const struct bus_hello *hello, struct buf *out)
@@ -80,6 +83,25 @@ void bus_hello_write(const struct bus_hello *hello, struct buf *out)
     pb_append_bytes(out, HELLO_NAME, span_of(hello->name));
     if (hello->node != 0) {
         pb_append_varint(out, HELLO_NODE, hello->node);
+    }
+    if (hello->level != 0) {
+        pb_append_varint(out, HELLO_LEVEL, hello->level);
+    }
+    if (hello->version[0] != '\0') {
+        pb_append_bytes(out, HELLO_VERSION, span_of(hello->version));
+    }
+}
+
+/* The version is only shown, so one that is too long or cannot be printed is left out. */
+static void hello_take_version(struct bus_hello *hello, struct span version)
+{
+    for (size_t i = 0; i < version.size; i++) {
+        if (version.data[i] <= ' ' || version.data[i] > '~') {
+            return;
+        }
+    }
+    if (str_copy(hello->version, sizeof(hello->version), version) != 0) {
+        hello->version[0] = '\0';
     }
 }
 
@@ -110,6 +132,15 @@ static int hello_take(struct bus_hello *hello, const struct pb_field *field)
     case HELLO_NODE:
         hello->node = (uint32_t) field->value;
         return field->type == PB_VARINT && field->value <= UINT32_MAX ? 0 : ERR_PROTOCOL;
+    case HELLO_LEVEL:
+        hello->level = (uint32_t) field->value;
+        return field->type == PB_VARINT && field->value <= UINT32_MAX ? 0 : ERR_PROTOCOL;
+    case HELLO_VERSION:
+        if (field->type != PB_BYTES) {
+            return ERR_PROTOCOL;
+        }
+        hello_take_version(hello, field->bytes);
+        return 0;
     default:
         return 0; /* ignore fields of newer versions */
     }
@@ -132,6 +163,11 @@ int bus_hello_read(struct span meta, struct bus_hello *ret_hello)
     }
     *ret_hello = hello;
     return 0;
+}
+
+uint32_t bus_hello_level(const struct bus_hello *hello)
+{
+    return hello->level != 0 ? hello->level : BUS_LEVEL_UNSAID;
 }
 
 int bus_name_check(struct span name)

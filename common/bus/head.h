@@ -15,7 +15,7 @@
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 
-enum { BUS_VERSION = 1, BUS_HEAD_SIZE = 64, BUS_NAME_MAX = 63 };
+enum { BUS_VERSION = 1, BUS_HEAD_SIZE = 64, BUS_NAME_MAX = 63, BUS_RELEASE_MAX = 31 };
 
 enum bus_kind {
     BUS_KIND_HELLO = 1, /* meta: hello; from the connecting side, opens a session */
@@ -59,12 +59,17 @@ struct bus_hello {
     uint64_t message_bytes_max;
     struct uuid cluster; /* nil: not known */
     uint32_t node;       /* 0: not known */
+    uint32_t level;      /* the highest that the sender supports; 0: not said */
     char name[BUS_NAME_MAX + 1];
+    char version[BUS_RELEASE_MAX + 1]; /* of the sender's release; empty: not said */
 };
 
 void bus_hello_write(const struct bus_hello *hello, struct buf *out);
 /* Returns 0 or ERR_PROTOCOL. */
 int bus_hello_read(struct span meta, struct bus_hello *ret_hello);
+
+/* The highest level that the sender supports. */
+uint32_t bus_hello_level(const struct bus_hello *hello);
 
 /* Check a name, which is also a file name: 1 to BUS_NAME_MAX characters of [A-Za-z0-9_-]. */
 int bus_name_check(struct span name);

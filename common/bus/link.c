@@ -16,8 +16,10 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
     link->bus = bus;
     link->path = *path;
     link->number = number;
-    /* cannot fail: both names have the same size */
+    /* cannot fail: the texts have the same sizes */
     (void) str_copy(link->name, sizeof(link->name), span_of(hello->name));
+    (void) str_copy(link->version, sizeof(link->version), span_of(hello->version));
+    link->level = bus_hello_level(hello);
     link->cluster = hello->cluster;
     link->id = ++bus->last_link_id;
     link->epoch = hello->epoch;
@@ -436,6 +438,16 @@ void bus_link_deliver_reply(struct bus_link *link, const struct bus_head *head,
 const char *bus_link_name(const struct bus_link *link)
 {
     return link->name;
+}
+
+uint32_t bus_link_level(const struct bus_link *link)
+{
+    return link->level;
+}
+
+const char *bus_link_version(const struct bus_link *link)
+{
+    return link->version[0] != '\0' ? link->version : "0.1.0"; /* the last one that did not say */
 }
 
 uint64_t bus_link_epoch(const struct bus_link *link)

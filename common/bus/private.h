@@ -111,6 +111,8 @@ struct bus_link {
     struct bus_path path;
     uint32_t number; /* number of the peer's node; 0: this node */
     char name[BUS_NAME_MAX + 1];
+    char version[BUS_RELEASE_MAX + 1];
+    uint32_t level;
     struct uuid cluster;
     uint64_t id;
     uint64_t epoch;
@@ -168,6 +170,7 @@ struct bus {
     char name[BUS_NAME_MAX + 1];
     uint64_t epoch;
     struct uuid cluster;
+    uint32_t level_min; /* daemons below it get no session */
     uint64_t window_bytes;
     uint32_t window_messages;
     uint64_t message_bytes_max;

@@ -75,10 +75,14 @@ static int incoming_body(struct bus_incoming *in, struct slice *ret_body)
 
 /* --- opening a session --- */
 
-static bool hello_is_foreign(const struct bus *self, const struct bus_hello *hello)
+/* May the sender have a session? Returns 0, ERR_WRONG_CLUSTER or ERR_VERSION. */
+static int hello_check(const struct bus *self, const struct bus_hello *hello)
 {
-    return !uuid_is_nil(&self->cluster) && !uuid_is_nil(&hello->cluster) &&
-           !uuid_equal(&self->cluster, &hello->cluster);
+    if (!uuid_is_nil(&self->cluster) && !uuid_is_nil(&hello->cluster) &&
+        !uuid_equal(&self->cluster, &hello->cluster)) {
+        return ERR_WRONG_CLUSTER;
+    }
+    return bus_hello_level(hello) < self->level_min ? ERR_VERSION : 0;
 }
 
 static void receive_answer(struct bus *self, struct bus_incoming *in, enum bus_kind kind,
@@ -162,8 +166,8 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
         return;
     }
     int rc = hello_node(self, in, &hello, &node);
-    if (rc == 0 && hello_is_foreign(self, &hello)) {
-        rc = ERR_WRONG_CLUSTER;
+    if (rc == 0) {
+        rc = hello_check(self, &hello);
     }
     if (rc == 0 && node != 0 && hello_is_copy(in, node, &hello)) {
         rc = ERR_LOCKED;
@@ -209,8 +213,8 @@ static void receive_hello_answer(struct bus *self, struct bus_incoming *in)
                            (peer->number != 0 && hello.node != peer->number))) {
             error = ERR_PROTOCOL;
         }
-        if (error == 0 && hello_is_foreign(self, &hello)) {
-            error = ERR_WRONG_CLUSTER;
+        if (error == 0) {
+            error = hello_check(self, &hello);
         }
     }
     if (error < 0 || in->head.kind == BUS_KIND_REFUSE) {

@@ -371,6 +371,8 @@ static const char *daemon_refusal_remedy(int error)
         return "the host name has no address: check the name server";
     case ERR_LOCKED:
         return "another process has this node's key: if its folder was copied, stop one of the two";
+    case ERR_VERSION:
+        return "one of the two nodes runs a release below the cluster's level: upgrade it";
     default:
         return "see adminctl explain";
     }

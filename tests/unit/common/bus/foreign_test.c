@@ -189,6 +189,26 @@ static void foreign_greet(struct foreign *self, const char *name, uint64_t sessi
     ck_assert_uint_eq(self->pair.server.ups, ups + 1);
 }
 
+TEST(a_daemon_below_the_required_level_loses_its_session_and_gets_no_other)
+{
+    struct foreign self = {0};
+    uint8_t frame[200];
+    foreign_open(&self, NULL);
+    ck_assert_uint_eq(bus_link_level(self.pair.server.link), BUS_LEVEL);
+    ck_assert_str_eq(bus_link_version(self.pair.client.link), RAILGUN_VERSION);
+    foreign_greet(&self, "older", 7);
+    ck_assert_uint_eq(bus_link_level(self.pair.server.link), 2);
+    ck_assert_str_eq(bus_link_version(self.pair.server.link), "0.1.0");
+
+    bus_require_level(self.pair.server.bus, BUS_LEVEL);
+    ck_assert_int_eq(foreign_receive(&self).kind, BUS_KIND_BYE);
+    foreign_send(&self, frame, make_hello(frame, sizeof(frame), "older", 8), 0);
+    ck_assert_int_eq(foreign_receive(&self).status, ERR_VERSION);
+    run_through(self.pair.loop, &self.pair.client);
+    ck_assert_uint_eq(self.pair.client.downs, 0);
+    foreign_close(&self);
+}
+
 static void foreign_event(struct foreign *self, uint64_t session)
 {
     uint8_t frame[BUS_HEAD_SIZE];
