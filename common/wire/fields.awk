@@ -1,13 +1,13 @@
 # fields: writes fields.h, the numbers of all fields of the protocols, from the code that protoc-c
 # generated. LOG_ATTACH__CONSUMER is the number of LogAttach.consumer. LOG_ATTACH__FIELDS_TOTAL says
-# how many there are.
+# how many there are. They are macros, so that a new field changes only the code that uses it.
 BEGIN {
-    print "#ifndef COMMON_WIRE_FIELDS_H\n#define COMMON_WIRE_FIELDS_H\nenum {"
+    print "#ifndef COMMON_WIRE_FIELDS_H\n#define COMMON_WIRE_FIELDS_H"
 }
 function put_total()
 {
     if (message != "") {
-        print "    " toupper(message "fields_total") " = " total ","
+        print "#define " toupper(message "fields_total") " " total
     }
 }
 / ProtobufCFieldDescriptor railgun__/ {
@@ -22,9 +22,9 @@ function put_total()
     gsub(/[",]/, "", name)
     getline
     total++
-    print "    " toupper(message name) " = " $1
+    print "#define " toupper(message name) " " ($1 + 0)
 }
 END {
     put_total()
-    print "};\n#endif"
+    print "#endif"
 }
