@@ -37,6 +37,7 @@
 #include "frontd/responses/responses.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/session.h"
 #include "frontd/stream/stored.h"
@@ -334,6 +335,7 @@ static void frontd_build(struct frontd *self)
     self->requests = request_pool_new();
     self->catalog = catalog_new();
     self->auth = auth_new(self);
+    self->away = away_new(self);
     self->quotas = quotas_new(self);
     self->stored = stored_new(self);
     self->conns =
@@ -428,6 +430,7 @@ static void frontd_stop(void *ud)
     watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);
     auth_destroy(&self->auth);
+    away_destroy(&self->away);
     quotas_destroy(&self->quotas);
     stored_destroy(&self->stored);
     catalog_destroy(&self->catalog);

@@ -14,6 +14,7 @@
 #include "frontd/base/settings.h"
 
 struct auth;
+struct away;
 struct catalog;
 struct certificates;
 struct channels;
@@ -94,6 +95,7 @@ struct frontd {
     struct wheel_timer catalog_timer; /* fires when the first catalogue is late */
     struct wheel_timer hourly_timer;  /* repeats the warning about insecure_listen */
     struct auth *auth;
+    struct away *away;
     struct quotas *quotas;
     bool is_ready;
     bool is_draining;

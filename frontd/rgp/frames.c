@@ -148,8 +148,8 @@ static void session_closed(void *ud)
     struct session *self = ud;
     self->is_dead = true;
     /* Messages that the client held count as failed, unless it leaves because this frontd is
-     * draining. */
-    channels_close_session(self, !self->frontd->is_draining);
+     * draining or has sent it away. */
+    channels_close_session(self, !self->frontd->is_draining && self->leaves_by_ms == 0);
     inlet_close(self);
     subscriptions_session_closed(self);
     responses_session_closed(self->frontd->responses, self);

@@ -11,6 +11,7 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/to_logd.h"
 
@@ -45,7 +46,11 @@ static int hello_login(struct session *self, const struct frame_view *view,
 {
     const char *detail = NULL;
     int result = auth_greet(self, hello, &detail);
+    if (result == 0 && (detail = away_refusal(self->frontd->away, self)) != NULL) {
+        result = ERR_GOING_AWAY;
+    }
     if (result == 0) {
+        self->drops_copies = hello->drops_copies;
         session_set_namespace(self, hello->namespace_);
         result = quotas_enter(self->frontd->quotas, self);
         detail = "the namespace has as many connections as its quota allows";

@@ -28,17 +28,22 @@ void session_set_namespace(struct session *self, const char *name)
     }
 }
 
-void session_drain(struct session *self, uint64_t deadline_ms)
+void session_go_away(struct session *self, uint64_t deadline_ms, const char *reason)
 {
     if (conn_state(self->conn) != CONN_READY) {
         return; /* before Hello: GoAway is sent after the answer to Hello */
     }
     struct buf body = {0};
     pb_append_varint(&body, GO_AWAY__DEADLINE_MS, deadline_ms);
-    pb_append_bytes(&body, GO_AWAY__REASON, span_of("this node drains"));
+    pb_append_bytes(&body, GO_AWAY__REASON, span_of(reason));
     session_send(self, 0, 0, BODY(GO_AWAY), buf_span(&body));
     buf_release(&body);
     conn_set_draining(self->conn);
+}
+
+void session_drain(struct session *self, uint64_t deadline_ms)
+{
+    session_go_away(self, deadline_ms, "this node drains");
 }
 
 void session_tell_peers(struct session *self)

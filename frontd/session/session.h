@@ -39,6 +39,9 @@ struct session {
     char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312" */
     bool is_owner;                        /* connected through the node's Unix socket */
     struct identity who;
+    uint64_t leaves_by_ms;    /* it was sent away, and is closed at this time; 0: it was not */
+    uint64_t cut_off_told_ms; /* when it was last told of streams that this node cannot reach */
+    bool drops_copies;        /* see Hello */
     struct quota *quota;      /* NULL: its namespace's quota does not limit it */
     uint64_t held_since_ms;   /* when its publishes began to wait for the quota; 0: they do not */
     uint64_t publish_window;  /* as the client was told */
@@ -80,6 +83,8 @@ void session_set_namespace(struct session *self, const char *name);
 /* Tell the client the addresses of the other nodes, which have changed. */
 void session_tell_peers(struct session *self);
 /* Send GoAway; the client cannot open consumers any more. */
+void session_go_away(struct session *self, uint64_t deadline_ms, const char *reason);
+/* Like session_go_away, because this frontd ends. */
 void session_drain(struct session *self, uint64_t deadline_ms);
 /* True if there are no open requests and no consumers. */
 bool session_is_idle(const struct session *self);
