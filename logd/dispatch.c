@@ -15,6 +15,7 @@
 #include "logd/cluster/leads.h"
 #include "logd/cluster/bury.h"
 #include "logd/cluster/fetch.h"
+#include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/dedup.h"
@@ -203,7 +204,7 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
 
 /* Handle a message of a type that only the logd of another node may send. Returns false if the
  * message has another type. */
-static bool dispatch_node(struct logd *self, struct bus_message *message)
+static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_RAFT && !message->is_request) {
         neighbours_receive(self->neighbours, message);
@@ -215,6 +216,10 @@ static bool dispatch_node(struct logd *self, struct bus_message *message)
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY && message->is_request) {
         bury_answer(self, message);
+        return true;
+    }
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FITNESS && message->is_request) {
+        fitness_answer(self->fitness, link, message);
         return true;
     }
     return false;
@@ -242,7 +247,7 @@ static bool dispatch_event(struct logd *self, struct bus_link *link,
 
 void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
-    if ((bus_link_node(link) != 0 && dispatch_node(self, message)) ||
+    if ((bus_link_node(link) != 0 && dispatch_node(self, link, message)) ||
         (!message->is_request && dispatch_event(self, link, message))) {
         return;
     }
@@ -321,6 +326,7 @@ void logd_on_up(void *ud, struct bus_link *link)
     struct logd *self = ud;
     catalog_client_on_up(self->catalog, link);
     leads_on_up(self->leads, link);
+    fitness_on_up(self->fitness, link);
     shipper_on_up(self->shipper, link);
 }
 
@@ -329,6 +335,7 @@ void logd_on_down(void *ud, struct bus_link *link)
     struct logd *self = ud;
     catalog_client_on_down(self->catalog, link);
     leads_on_down(self->leads, link);
+    fitness_on_down(self->fitness, link);
     shipper_on_down(self->shipper, link);
     neighbours_on_down(self->neighbours, link);
     parking_link_down(self->parking, link);

@@ -17,6 +17,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/fetch.h"
+#include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/regroup.h"
@@ -25,6 +26,7 @@
 #include "logd/cluster/removed.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_move.h"
+#include "logd/base/clocks.h"
 #include "logd/base/events.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
@@ -261,6 +263,7 @@ static void logd_turn_end(void *ud)
     }
     self->turn_now = (struct logd_now){0};
     logd_tell_room(self);
+    fitness_turn(self->fitness);
     if (!list_is_empty(&self->dirty) || is_busy) {
         loop_wake(self->loop);
     }
@@ -663,6 +666,8 @@ static struct logd *logd_new(const struct logd_options *options)
     self->members = members_new();
     self->neighbours = neighbours_new(self);
     self->handover = handover_new(self);
+    self->fitness = fitness_new(self);
+    self->clocks = clocks_new();
     self->leads = leads_new(self);
     self->fetcher = fetcher_new(self);
     self->repairer = repairer_new(self);
@@ -773,6 +778,8 @@ void logd_close(struct logd **self)
     neighbours_destroy(&logd->neighbours);
     leads_destroy(&logd->leads);
     handover_destroy(&logd->handover);
+    fitness_destroy(&logd->fitness);
+    clocks_destroy(&logd->clocks);
     cold_destroy(&logd->cold);
     chunks_close(&logd->chunks);
     tail_destroy(&logd->tail);

@@ -365,11 +365,12 @@ int core_propose(struct core *self, const struct journal_entry *entry, uint64_t 
     if (!journal_takes(set->journal, entry->payload.bytes.size)) {
         return ERR_TOO_LARGE;
     }
-    if (entry->count != 0 && journal_is_full(set->journal)) {
-        return ERR_STORAGE_FULL;
+    int error = entry->count != 0 && self->leads != 0 ? core_check_room(self) : 0;
+    if (error != 0) {
+        return error;
     }
     tell_time(self);
-    int error = raft_propose(self->raft, &proposed, 1, ret_index);
+    error = raft_propose(self->raft, &proposed, 1, ret_index);
     if (error != 0) {
         return error;
     }
@@ -456,6 +457,12 @@ struct raft_id replica_id(const struct replica *self)
 bool replica_leads(const struct replica *self)
 {
     return self->core == NULL || (self->core->raft != NULL && self->core->leads != 0);
+}
+
+bool replica_is_elected(const struct replica *self)
+{
+    return self->core != NULL && self->core->raft != NULL &&
+           raft_state_of(self->core->raft) == RAFT_LEADER;
 }
 
 struct raft_id replica_leader(const struct replica *self)

@@ -14,7 +14,7 @@ enum { REACH_BACK = 64 }; /* entries before the commit index that stay in memory
 static int append(struct core *self, const struct journal_entry *entry, uint64_t *ret_wseq)
 {
     struct replica_set *set = self->replica->set;
-    int error = journal_append(set->journal, entry, ret_wseq);
+    int error = journal_append_shared(set->journal, entry, ret_wseq);
     if (error == 0) {
         self->first_wseq = self->first_wseq == 0 ? *ret_wseq : self->first_wseq;
     } else if (error == ERR_STORAGE_FULL) {

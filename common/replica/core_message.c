@@ -14,6 +14,9 @@ void core_send(struct core *self, const struct raft_message *message)
 {
     struct replica_set *set = self->replica->set;
     struct buf *out = &set->out;
+    if (core_holds_back(self, message)) {
+        return;
+    }
     buf_reset(out);
     raft_message_encode(message, buf_reserve(out, RAFT_HEADER_BYTES));
     buf_advance(out, RAFT_HEADER_BYTES);
@@ -183,6 +186,7 @@ int replica_set_receive(struct replica_set *self, raft_time now, struct span mes
             return ERR_TOO_LARGE;
         }
     }
+    core_fit_message(core, self->incoming, message.size, &header);
     error = raft_recv(core->raft, now, &header, &taken);
     if (error == 0) {
         core_tell(core);

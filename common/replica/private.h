@@ -30,6 +30,7 @@ struct replica_set {
     struct core_message *incoming;
     uint64_t window_bytes; /* bytes of payloads in memory, of all replicas */
     uint64_t window_bytes_max;
+    struct hash64 *full_nodes; /* a set: other nodes whose disks are full */
 };
 
 struct replica {
@@ -51,6 +52,12 @@ enum { CORE_ENTRIES_MAX = 1024 }; /* entries in one message */
 struct core_write { /* a write of the core, and the journal frame that completes it */
     uint64_t journal_wseq;
     uint64_t wseq;
+};
+
+struct core_offer { /* entries that were sent to a node whose disk is full */
+    uint32_t node;
+    raft_index index; /* they follow this one */
+    raft_time at;
 };
 
 struct core { /* the Raft core of a member, and its other data */
@@ -88,6 +95,7 @@ struct core { /* the Raft core of a member, and its other data */
     /* the term in which it leads, as reported to the owner; 0: it does not lead */
     raft_term leads;
     struct raft_id leader; /* the leader, as reported to the owner */
+    struct core_offer offer;
 };
 
 struct core_message { /* a received message */
@@ -142,6 +150,16 @@ int core_restart(struct core *self, const struct replica_hard *base);
 /* Returns true if `done` is about the frame of a copied entry. */
 bool core_copy_done(struct core *self, const struct journal_done *done);
 void core_copy_drop(struct core *self);
+
+/* core_room.c */
+/* May this leader propose records? Returns 0; ERR_STORAGE_FULL: no majority has room;
+ * ERR_OVERLOADED: only other replicas have, so one of them should lead. */
+int core_check_room(const struct core *self);
+/* End a received message before the first entry with records, if the disk has no room for it. */
+void core_fit_message(const struct core *self, const struct core_message *decoded,
+                      size_t message_bytes, struct raft_message *header);
+/* Would this message only repeat what a node with a full disk has just left out? */
+bool core_holds_back(struct core *self, const struct raft_message *message);
 
 /* sessions.c */
 /* Answer the heartbeats of other nodes from now on. */

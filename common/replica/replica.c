@@ -38,6 +38,7 @@ struct replica_set *replica_set_new(struct journal *journal,
     self->journal = journal;
     self->handlers = *handlers;
     self->groups = hash64_new();
+    self->full_nodes = hash64_new();
     raft_config_init(&self->config);
     self->window_bytes_max = WINDOW_BYTES_MAX;
     heap_init(&self->timers, timer_less);
@@ -52,6 +53,7 @@ void replica_set_destroy(struct replica_set **self)
     }
     INVARIANT(hash64_count((*self)->groups) == 0); /* the owner closes its groups first */
     hash64_destroy(&(*self)->groups);
+    hash64_destroy(&(*self)->full_nodes);
     heap_release(&(*self)->timers);
     buf_release(&(*self)->out);
     core_message_free(&(*self)->incoming);

@@ -93,6 +93,9 @@ void replica_set_configure(struct replica_set *self, const struct raft_config *c
 void replica_set_let_sleep(struct replica_set *self, uint64_t epoch);
 /* The connection to this node was lost: do not wait for its heartbeats. */
 void replica_set_lost(struct replica_set *self, raft_time now, uint32_t node);
+/* The disk of another node is full, or has room again. Entries with records get ERR_STORAGE_FULL
+ * while no majority has room, and ERR_OVERLOADED while only the leader has none. */
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full);
 /* Call it when now >= replica_set_deadline. After a pause of the process, call it before any other
  * function. `now` is in microseconds of the steady clock. */
 void replica_set_advance(struct replica_set *self, raft_time now);
@@ -126,6 +129,8 @@ int replica_renew(struct replica *self);
 bool replica_is_member(const struct replica *self);    /* it is not alone */
 struct raft_id replica_id(const struct replica *self); /* none if it is alone */
 bool replica_leads(const struct replica *self);        /* it may propose */
+/* Was it elected? It leads only when its disk has its first entry. */
+bool replica_is_elected(const struct replica *self);
 struct raft_id replica_leader(const struct replica *self);
 /* The newest members that the replica knows, and whether they are committed. */
 bool replica_members(const struct replica *self, struct raft_members *ret_members);

@@ -255,9 +255,6 @@ static int journal_promise(struct journal *self, bool is_data, uint64_t frame_by
 {
     uint64_t wanted = self->queued_bytes + frame_bytes;
     bool is_full = atomic_load_explicit(&self->is_full, memory_order_relaxed);
-    if (is_data && is_full) {
-        return ERR_STORAGE_FULL;
-    }
     if (wanted <= atomic_load(&self->room)) {
         return 0;
     }
@@ -285,7 +282,22 @@ bool journal_takes(const struct journal *self, uint64_t payload_bytes)
            journal_frame_size(payload_bytes) <= self->frame_bytes_max;
 }
 
-int journal_append(struct journal *self, const struct journal_entry *entry, uint64_t *ret_wseq)
+bool journal_has_room(struct journal *self, uint64_t bytes)
+{
+    if (!atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
+        return true;
+    }
+    uint64_t wanted = self->queued_bytes + bytes;
+    pthread_mutex_lock(&self->lock);
+    bool has_room = self->reserve_ready && (wanted <= atomic_load(&self->room) ||
+                                            (self->next_state == JOURNAL_NEXT_READY &&
+                                             wanted <= file_room(self->next.header.file_bytes)));
+    pthread_mutex_unlock(&self->lock);
+    return has_room;
+}
+
+static int append(struct journal *self, const struct journal_entry *entry, bool is_shared,
+                  uint64_t *ret_wseq)
 {
     INVARIANT(entry->group != 0);
     INVARIANT(entry->type >= JOURNAL_ENTRY && entry->type <= JOURNAL_TRUNCATE);
@@ -305,6 +317,10 @@ int journal_append(struct journal *self, const struct journal_entry *entry, uint
     if (self->queued_bytes != 0 && self->queued_bytes + frame_bytes > self->queue_bytes_max) {
         return ERR_AGAIN;
     }
+    if (entry->count > 0 && !is_shared &&
+        atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
+        return ERR_STORAGE_FULL;
+    }
     int error = journal_promise(self, entry->count > 0, frame_bytes);
     if (error != 0) {
         return error;
@@ -321,6 +337,17 @@ int journal_append(struct journal *self, const struct journal_entry *entry, uint
     self->queued_bytes += frame_bytes;
     *ret_wseq = slot->wseq;
     return 0;
+}
+
+int journal_append(struct journal *self, const struct journal_entry *entry, uint64_t *ret_wseq)
+{
+    return append(self, entry, false, ret_wseq);
+}
+
+int journal_append_shared(struct journal *self, const struct journal_entry *entry,
+                          uint64_t *ret_wseq)
+{
+    return append(self, entry, true, ret_wseq);
 }
 
 void journal_submit(struct journal *self)

@@ -128,6 +128,12 @@ void journal_close(struct journal **self);
  * disk, ERR_TOO_LARGE, or ERR_POISONED. The disk space of an accepted entry is reserved, so a full
  * disk never leaves a gap in a group's indexes. */
 int journal_append(struct journal *self, const struct journal_entry *entry, uint64_t *ret_wseq);
+/* Like journal_append, for an entry that other replicas may have already, so that it is too late to
+ * refuse it. On a full disk, data entries may still use the existing files and half the reserve. */
+int journal_append_shared(struct journal *self, const struct journal_entry *entry,
+                          uint64_t *ret_wseq);
+/* Is the disk not full, or do this many bytes fit into the existing files, without the reserve? */
+bool journal_has_room(struct journal *self, uint64_t bytes);
 
 /* Hand the entries appended since the last call to the writer thread. Call it once at the end of a
  * loop turn, so that they are written together. While the disk is busy, the entries of several

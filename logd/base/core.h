@@ -29,10 +29,12 @@
 struct append;
 struct catalog_client;
 struct chunks;
+struct clocks;
 struct cold;
 struct deadletter;
 struct events;
 struct fetcher;
+struct fitness;
 struct repairer;
 struct group_index;
 struct ids_pool;
@@ -139,6 +141,8 @@ struct logd {
     struct neighbours *neighbours;
     struct leads *leads;
     struct handover *handover;
+    struct fitness *fitness;
+    struct clocks *clocks;
     struct fetcher *fetcher;
     struct repairer *repairer;
     bool has_damage; /* that other replicas may repair */

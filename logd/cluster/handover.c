@@ -1,5 +1,5 @@
 /* handover: see the header. The leader stops delivering, and waits until its consumers have
- * acknowledged what they hold. Then Raft transfers the leadership. Owns what it knows of the other
+ * acknowledged what they hold. Then Raft transfers the leadership. Owns the set of drained
  * nodes. Must not stop deliveries while the next leader lags behind. */
 #include "logd/cluster/handover.h"
 
@@ -9,10 +9,9 @@
 #include "common/base/mem.h"
 #include "common/bus/bus.h"
 #include "common/replica/replica.h"
-#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/cluster/neighbours.h"
+#include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
@@ -30,6 +29,7 @@ enum {
     ACKS_DRAIN_MS = 30000,
     ACKS_LEAVE_MS = 5000,
     ACKS_RETURN_MS = 1000,
+    ACKS_PROBLEM_MS = 100, /* publishers are waiting */
     /* How long a drained node then tries to transfer the leadership. If that fails, the stream
      * stays here and delivers messages. */
     TRANSFER_MS = 5000,
@@ -41,18 +41,17 @@ enum {
     LEAVE_MS = 8000,
 };
 
-struct other { /* a node to which streams should return */
-    uint32_t node;
-    uint64_t link;     /* its session; 0: none */
-    uint64_t since_ms; /* when this session was first seen */
+/* What speaks against a node as the leader: bits, of which a higher one is worse. */
+enum {
+    AGAINST_RESTS = 1, /* enough to get no stream, but not to give one up */
+    AGAINST_DRAINED = 2,
+    AGAINST_PROBLEM = 4, /* times its problems (fitness.h) */
+    AGAINST_ENDING = 1 << 16,
 };
 
 struct handover {
     struct logd *logd;
-    uint32_t drained[CLUSTER_NODES_MAX];
-    size_t drained_count;
-    struct other others[CLUSTER_NODES_MAX];
-    size_t other_count;
+    struct hash64 *drained;   /* a set of nodes */
     struct wheel_timer timer; /* runs while a stream should have another leader */
     uint64_t leaves_since_ms; /* when this logd began to shut down; 0: it has not */
     unsigned fewest;          /* since then: the lowest number of streams that it led */
@@ -65,63 +64,88 @@ struct handover {
 
 /* --- who should lead --- */
 
-static bool is_drained(const struct handover *self, uint32_t node)
+static unsigned against(const struct handover *self, uint32_t node, unsigned problems, bool rests)
 {
-    for (size_t i = 0; i < self->drained_count; i++) {
-        if (self->drained[i] == node) {
-            return true;
+    return problems * AGAINST_PROBLEM | (rests ? AGAINST_RESTS : 0) |
+           (hash64_get(self->drained, node) != NULL ? AGAINST_DRAINED : 0);
+}
+
+static unsigned against_own(const struct handover *self, const struct stream *stream)
+{
+    return against(self, replica_id(stream->replica).node, fitness_problems(self->logd->fitness),
+                   false) |
+           (stream->must_leave ? AGAINST_DRAINED : 0) |
+           (self->leaves_since_ms != 0 ? AGAINST_ENDING : 0);
+}
+
+static unsigned against_other(const struct handover *self, uint32_t node)
+{
+    const struct fitness *fitness = self->logd->fitness;
+    return against(self, node, fitness_problems_of(fitness, node), fitness_rests_of(fitness, node));
+}
+
+static const struct raft_member *in_order(const struct stream *stream,
+                                          const struct raft_members *members, unsigned i)
+{
+    return &members->member[(stream->log_group + i) % members->count];
+}
+
+/* This replica should not lead. Choose the voter with the least against it, if that is less than
+ * against this one. So a stream never goes back and forth between nodes with problems. */
+static struct raft_id choose_better(struct handover *self, const struct stream *stream,
+                                    const struct raft_members *members, unsigned least)
+{
+    struct raft_id own = replica_id(stream->replica);
+    struct raft_id best = own;
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct raft_member *member = in_order(stream, members, i);
+        unsigned other = against_other(self, member->id.node);
+        if ((member->set & RAFT_VOTER) != 0 && !raft_id_equal(member->id, own) && other < least &&
+            replica_keeps_up(stream->replica, member->id)) {
+            best = member->id;
+            least = other;
         }
     }
-    return false;
+    self->is_waiting = self->is_waiting || raft_id_equal(best, own);
+    return best;
 }
 
-/* Has this node been up for long enough that the stream returns to it? It does not return soon after
- * it came from there: that node may be shutting down. */
-static bool is_back(struct handover *self, const struct stream *stream, uint32_t node)
+/* Has this node been well for long enough that the stream returns to it? It does not return soon
+ * after it came from there: that node may be shutting down. */
+static bool is_back(const struct handover *self, const struct stream *stream, uint32_t node)
 {
-    const struct bus_link *link = neighbours_link(self->logd->neighbours, node);
-    uint64_t link_id = link != NULL ? bus_link_id(link) : 0;
-    uint64_t now_ms = loop_now_ms(self->logd->loop);
-    size_t at = 0;
-    while (at < self->other_count && self->others[at].node != node) {
-        at++;
-    }
-    if (at == CLUSTER_NODES_MAX) {
-        return false;
-    }
-    struct other *other = &self->others[at];
-    if (at == self->other_count || other->link != link_id) {
-        *other = (struct other){node, link_id, now_ms};
-        self->other_count += at == self->other_count;
-    }
-    uint64_t since_ms =
-        other->since_ms > stream->leads_since_ms ? other->since_ms : stream->leads_since_ms;
-    return link_id != 0 && now_ms >= since_ms + self->logd->options.return_ms;
+    uint64_t well_ms = fitness_well_since_ms(self->logd->fitness, node);
+    uint64_t since_ms = well_ms > stream->leads_since_ms ? well_ms : stream->leads_since_ms;
+    return well_ms != 0 &&
+           loop_now_ms(self->logd->loop) >= since_ms + self->logd->options.return_ms;
 }
 
-/* The member that should lead the stream now: the first one in the stream's order that can. */
-static struct raft_id choose(struct handover *self, const struct stream *stream)
+/* The member that should lead the stream now. If this one may, that is the first one in the
+ * stream's order that has nothing against it. */
+static struct raft_id choose(struct handover *self, const struct stream *stream, unsigned least)
 {
     struct raft_members members;
-    struct raft_id own = replica_leader(stream->replica);
-    bool is_leaving = self->leaves_since_ms != 0;
-    bool must_end = is_leaving || stream->must_leave || is_drained(self, own.node);
-    (void) replica_members(stream->replica, &members);
-    /* When this logd ends, a drained node is better than none. */
-    for (unsigned i = 0; i < (is_leaving ? 2 : 1) * members.count; i++) {
-        const struct raft_member *member = &members.member[(stream->log_group + i) % members.count];
-        bool is_own = raft_id_equal(member->id, own);
-        if ((member->set & RAFT_VOTER) == 0 || (must_end && is_own) ||
-            (i < members.count && is_drained(self, member->id.node))) {
+    struct raft_id own = replica_id(stream->replica);
+    (void) replica_members(stream->replica, &members); /* they need not be committed */
+    if (least != 0) {
+        return choose_better(self, stream, &members, least);
+    }
+    for (unsigned i = 0; i < members.count; i++) {
+        const struct raft_member *member = in_order(stream, &members, i);
+        if ((member->set & RAFT_VOTER) == 0) {
             continue;
         }
-        if (is_own || (replica_keeps_up(stream->replica, member->id) &&
-                       (must_end || is_back(self, stream, member->id.node)))) {
+        if (raft_id_equal(member->id, own)) {
+            return own;
+        }
+        if (against_other(self, member->id.node) != 0) {
+            continue;
+        }
+        if (replica_keeps_up(stream->replica, member->id) &&
+            is_back(self, stream, member->id.node)) {
             return member->id;
         }
-        if (!must_end) {
-            break; /* wait until this member can lead */
-        }
+        break; /* wait until this member can lead */
     }
     self->is_waiting = true;
     return own;
@@ -144,12 +168,18 @@ static bool step(struct handover *self, struct stream *stream)
     if (replica_is_transferring(stream->replica)) {
         return true; /* deliver nothing until the transfer has ended */
     }
-    struct raft_id own = replica_leader(stream->replica);
-    struct raft_id next = choose(self, stream);
+    unsigned least = against_own(self, stream);
+    struct raft_id own = replica_id(stream->replica);
+    struct raft_id next = choose(self, stream, least);
     bool is_leaving = self->leaves_since_ms != 0;
-    bool must_end = is_leaving || stream->must_leave || is_drained(self, own.node);
-    uint64_t acks_ms = is_leaving ? ACKS_LEAVE_MS : must_end ? ACKS_DRAIN_MS : ACKS_RETURN_MS;
-    if (raft_id_equal(next, own) || (!is_leaving && now_ms < stream->stays_until_ms)) {
+    bool has_problem = fitness_problems(self->logd->fitness) != 0;
+    bool is_urgent = is_leaving || has_problem; /* then it does not give up */
+    bool must_end = least != 0;
+    uint64_t acks_ms = has_problem  ? ACKS_PROBLEM_MS
+                       : is_leaving ? ACKS_LEAVE_MS
+                       : must_end   ? ACKS_DRAIN_MS
+                                    : ACKS_RETURN_MS;
+    if (raft_id_equal(next, own) || (!is_urgent && now_ms < stream->stays_until_ms)) {
         self->is_waiting = self->is_waiting || !raft_id_equal(next, own);
         stay(stream);
         return false;
@@ -161,7 +191,7 @@ static bool step(struct handover *self, struct stream *stream)
         stream->ends_since_ms = now_ms;
     }
     uint64_t waited_ms = now_ms - stream->ends_since_ms;
-    if (!is_leaving && waited_ms >= acks_ms + (must_end ? TRANSFER_MS : 0)) {
+    if (!is_urgent && waited_ms >= acks_ms + (must_end ? TRANSFER_MS : 0)) {
         stream->stays_until_ms = now_ms + (must_end ? DRAIN_AGAIN_MS : RETURN_AGAIN_MS);
         self->is_waiting = true;
         stay(stream);
@@ -181,12 +211,17 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     struct stream *stream;
     unsigned leads = 0;
     bool is_busy = false;
+    bool has_problem = fitness_problems(logd->fitness) != 0;
     self->is_waiting = false;
     self->starts = 0;
     while (!logd->failed && (stream = hash64_next(logd->streams, &cursor)) != NULL) {
         if (stream->replica != NULL && replica_is_member(stream->replica) && stream_leads(stream)) {
             leads++;
             is_busy = step(self, stream) || is_busy;
+        } else if (stream->replica != NULL && has_problem && replica_is_elected(stream->replica)) {
+            /* it would lead only after a sync, which may take very long */
+            (void) replica_transfer(stream->replica, /* if this fails, it is tried again */
+                                    choose(self, stream, against_own(self, stream)));
         }
     }
     if (self->leaves_since_ms != 0) {
@@ -199,19 +234,30 @@ static void on_timer(struct wheel_timer *timer, void *ud)
             leads == 0 || now_ms >= self->fewest_since_ms + (is_busy ? LEAVE_MS : LEAVE_ALONE_MS);
         is_busy = true;
     }
-    if (leads != 0 && !self->has_left && (is_busy || self->is_waiting)) {
+    if (!self->has_left && (has_problem || (leads != 0 && (is_busy || self->is_waiting)))) {
         loop_timer_start(logd->loop, timer,
                          is_busy ? BUSY_MS + hash64_count(logd->streams) / BUSY_STREAMS : IDLE_MS);
     }
 }
 
-void handover_look(struct handover *self)
+static void look_within(struct handover *self, uint64_t wait_ms)
 {
-    uint64_t wait_ms = self->drained_count != 0 ? SOON_MS : IDLE_MS;
     if (!wheel_timer_is_running(&self->timer) ||
         self->timer.due_ms > loop_now_ms(self->logd->loop) + wait_ms) {
         loop_timer_start(self->logd->loop, &self->timer, wait_ms);
     }
+}
+
+void handover_look(struct handover *self)
+{
+    look_within(self, fitness_problems(self->logd->fitness) != 0 ? BUSY_MS
+                      : hash64_count(self->drained) != 0         ? SOON_MS
+                                                                 : IDLE_MS);
+}
+
+void handover_hurry(struct handover *self)
+{
+    look_within(self, 0);
 }
 
 void handover_take_nodes(struct handover *self, struct span nodes)
@@ -219,13 +265,13 @@ void handover_take_nodes(struct handover *self, struct span nodes)
     struct pb_field field;
     size_t cursor = 0;
     struct stream *stream;
-    self->drained_count = 0;
+    hash64_destroy(&self->drained);
+    self->drained = hash64_new();
     while (pb_next(&nodes, &field) == 1) {
         if (field.number == CLUSTER_TABLE__NODES && field.type == PB_BYTES &&
-            pb_find_varint(field.bytes, CLUSTER_NODE__DRAINED) != 0 &&
-            self->drained_count < CLUSTER_NODES_MAX) {
-            self->drained[self->drained_count++] =
-                (uint32_t) pb_find_varint(field.bytes, CLUSTER_NODE__NODE);
+            pb_find_varint(field.bytes, CLUSTER_NODE__DRAINED) != 0) {
+            /* only the key matters */
+            (void) hash64_put(self->drained, pb_find_varint(field.bytes, CLUSTER_NODE__NODE), self);
         }
     }
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
@@ -254,6 +300,7 @@ struct handover *handover_new(struct logd *logd)
 {
     struct handover *self = MEM_NEW(struct handover);
     self->logd = logd;
+    self->drained = hash64_new();
     wheel_timer_init(&self->timer, on_timer, self);
     return self;
 }
@@ -262,6 +309,7 @@ void handover_destroy(struct handover **self)
 {
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+        hash64_destroy(&(*self)->drained);
         MEM_FREE(*self);
     }
 }

@@ -2,6 +2,8 @@
  * twice, and publishers notice a pause of some milliseconds. That happens
  *
  * - when this node is drained, or this logd ends;
+ * - when this logd has a problem (fitness.h) and another has a lesser one. Publishers do not wait
+ *   for consumers then, so messages that these hold are delivered again;
  * - when the stream moves to other nodes;
  * - when the node that should lead the stream is back. The number of the stream decides which of
  *   its nodes this is, so that all nodes lead about the same number of streams. */
@@ -22,6 +24,8 @@ void handover_destroy(struct handover **self); /* accepts NULL */
 void handover_take_nodes(struct handover *self, struct span nodes);
 /* This node has begun to lead a stream, or a stream has got other replicas. */
 void handover_look(struct handover *self);
+/* The problems of this logd or of another one have changed. */
+void handover_hurry(struct handover *self);
 
 /* Before this logd ends: let others lead all streams. handover_has_left returns true when that is
  * done, or took too long. */

@@ -1,0 +1,83 @@
+/* core_room: members on full disks. Records need room on a majority. A follower whose disk is full
+ * takes them as long as they fit into the files that it has; then it lags behind. It must still
+ * answer its leader. Otherwise a leader with two such followers would step down, and nobody could
+ * read or purge the stream. Owns the set of nodes whose disks are full. */
+#include "common/replica/private.h"
+
+#include "common/base/err.h"
+
+enum { REPEAT_US = 1000000 };
+
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full)
+{
+    /* the results say whether the node was in the set, which does not matter */
+    if (is_full) {
+        (void) hash64_put(self->full_nodes, node, self);
+    } else {
+        (void) hash64_remove(self->full_nodes, node);
+    }
+}
+
+static bool is_full(const struct core *self, uint32_t node)
+{
+    const struct replica_set *set = self->replica->set;
+    return node == self->id.node ? journal_is_full(set->journal)
+                                 : hash64_get(set->full_nodes, node) != NULL;
+}
+
+int core_check_room(const struct core *self)
+{
+    const struct replica_set *set = self->replica->set;
+    bool is_own_full = journal_is_full(set->journal);
+    if (!is_own_full && hash64_count(set->full_nodes) == 0) {
+        return 0;
+    }
+    struct raft_members members;
+    unsigned full = 0;
+    unsigned usable = 0;
+    raft_members_read(self->raft, &members);
+    for (unsigned i = 0; i < members.count; i++) {
+        uint32_t node = members.member[i].id.node;
+        bool is_up =
+            node == self->id.node || set->sessions == NULL || raft_node_is_up(set->sessions, node);
+        if ((members.member[i].set & RAFT_VOTER) != 0) {
+            full += is_full(self, node);
+            usable += !is_full(self, node) && is_up;
+        }
+    }
+    if (full != 0 && 2 * usable <= raft_members_voters(&members)) {
+        return ERR_STORAGE_FULL;
+    }
+    return is_own_full ? ERR_OVERLOADED : 0;
+}
+
+void core_fit_message(const struct core *self, const struct core_message *decoded,
+                      size_t message_bytes, struct raft_message *header)
+{
+    if (header->count == 0 || journal_has_room(self->replica->set->journal, message_bytes)) {
+        return;
+    }
+    for (unsigned i = 0; i < header->count; i++) {
+        if (decoded->notes[i].count != 0 && header->index + 1 + i > self->trail.last) {
+            /* Without entries, do not answer: the leader would send them again at once. */
+            header->count = (uint16_t) i;
+            header->flags = i == 0 ? RAFT_FLAG_SILENT : 0;
+            return;
+        }
+    }
+}
+
+bool core_holds_back(struct core *self, const struct raft_message *message)
+{
+    const struct replica_set *set = self->replica->set;
+    if (message->count == 0 || hash64_count(set->full_nodes) == 0 ||
+        !is_full(self, message->to.node)) {
+        return false;
+    }
+    if (message->to.node == self->offer.node && message->index == self->offer.index &&
+        set->now < self->offer.at + REPEAT_US) {
+        return true;
+    }
+    self->offer = (struct core_offer){message->to.node, message->index, set->now};
+    return false;
+}

@@ -1,0 +1,162 @@
+/* clocks: see the header. Owns the distance of each other node's wall clock from this node's steady
+ * clock. So what is known stays true when this node's wall clock is set. */
+#include "logd/base/clocks.h"
+
+#include <stdlib.h>
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "logd/base/core.h"
+
+enum {
+    SAME_US = 1000000,        /* clocks that differ by less count as equal */
+    EXACT_US = 5 * SAME_US,   /* a reading that is less exact is ignored */
+    JITTER_US = SAME_US / 20, /* smaller changes are ignored, so that times advance evenly */
+};
+
+static const int64_t TOLERATED_US = CLOCKS_TOLERATED_S * INT64_C(1000000);
+
+struct other {
+    int64_t ahead_us; /* its wall clock minus this node's steady clock */
+    /* It answers. The clock of a node that is down still counts for the median: otherwise one wrong
+     * clock would win while a node restarts. */
+    bool is_up;
+};
+
+struct clocks {
+    struct hash64 *others; /* struct other by node */
+    int64_t lowest_us;     /* of their ahead_us */
+    int64_t highest_us;
+};
+
+struct clocks *clocks_new(void)
+{
+    struct clocks *self = MEM_NEW(struct clocks);
+    self->others = hash64_new();
+    return self;
+}
+
+void clocks_destroy(struct clocks **self)
+{
+    struct other *other;
+    if (*self == NULL) {
+        return;
+    }
+    for (size_t cursor = 0; (other = hash64_next((*self)->others, &cursor)) != NULL;) {
+        mem_free(other);
+    }
+    hash64_destroy(&(*self)->others);
+    MEM_FREE(*self);
+}
+
+void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
+                 uint64_t until_us)
+{
+    if (until_us - from_us > EXACT_US || real_us == 0 || real_us > INT64_MAX / 4) {
+        return;
+    }
+    int64_t doubt_us = (int64_t) (until_us - from_us) / 2;
+    int64_t ahead_us = (int64_t) (real_us - from_us) - doubt_us;
+    struct other *other = hash64_get(self->others, node);
+    if (other == NULL) {
+        other = MEM_NEW(struct other);
+        other->ahead_us = ahead_us;
+        (void) hash64_put(self->others, node, other); /* the node was not in the table */
+    }
+    if (llabs(ahead_us - other->ahead_us) > doubt_us + JITTER_US) {
+        other->ahead_us = ahead_us;
+    }
+    other->is_up = true;
+    self->lowest_us = self->highest_us = other->ahead_us;
+    for (size_t cursor = 0; (other = hash64_next(self->others, &cursor)) != NULL;) {
+        self->lowest_us = other->ahead_us < self->lowest_us ? other->ahead_us : self->lowest_us;
+        self->highest_us = other->ahead_us > self->highest_us ? other->ahead_us : self->highest_us;
+    }
+}
+
+void clocks_lose(struct clocks *self, uint32_t node)
+{
+    struct other *other = hash64_get(self->others, node);
+    if (other != NULL) {
+        other->is_up = false;
+    }
+}
+
+static int64_t own_ahead_us(struct logd *logd)
+{
+    struct logd_now now = logd_now(logd);
+    return (int64_t) (now.real_us - now.steady_us);
+}
+
+static int compare(const void *a, const void *b)
+{
+    int64_t left = *(const int64_t *) a;
+    int64_t right = *(const int64_t *) b;
+    return (left > right) - (left < right);
+}
+
+/* Of an even number, take the middle value that is nearer to `near`. Sorts the values. */
+static int64_t median(int64_t *values, size_t count, int64_t near)
+{
+    qsort(values, count, sizeof(*values), compare);
+    int64_t lower = values[(count - 1) / 2];
+    int64_t upper = values[count / 2];
+    return llabs(upper - near) < llabs(lower - near) ? upper : lower;
+}
+
+int64_t clocks_error_s(struct logd *logd)
+{
+    const struct clocks *self = logd->clocks;
+    const struct other *other;
+    int64_t own_us = own_ahead_us(logd);
+    int64_t *values = MEM_NEW_ARRAY(hash64_count(self->others) + 1, int64_t);
+    size_t count = 0;
+    for (size_t cursor = 0; (other = hash64_next(self->others, &cursor)) != NULL;) {
+        if (other->is_up) {
+            values[count++] = other->ahead_us;
+        }
+    }
+    if (count != 1) {
+        values[count++] = own_us;
+    }
+    int64_t error_us = own_us - median(values, count, own_us);
+    mem_free(values);
+    return error_us / 1000000;
+}
+
+bool clocks_any_differs(struct logd *logd)
+{
+    const struct clocks *self = logd->clocks;
+    if (hash64_count(self->others) == 0) {
+        return false;
+    }
+    int64_t own_us = own_ahead_us(logd);
+    return self->lowest_us < own_us - SAME_US || self->highest_us > own_us + SAME_US;
+}
+
+struct clocks_view clocks_of(struct logd *logd, const struct raft_members *members,
+                             uint64_t expected_us)
+{
+    uint64_t steady_us = logd_now(logd).steady_us;
+    int64_t own_us = own_ahead_us(logd);
+    int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
+    int64_t lowest_us = own_us;
+    int64_t highest_us = own_us;
+    size_t count = 1;
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct other *other = hash64_get(logd->clocks->others, members->member[i].id.node);
+        if (other == NULL) {
+            continue;
+        }
+        values[count++] = other->ahead_us;
+        if (other->is_up) {
+            lowest_us = other->ahead_us < lowest_us ? other->ahead_us : lowest_us;
+            highest_us = other->ahead_us > highest_us ? other->ahead_us : highest_us;
+        }
+    }
+    int64_t median_us = median(values, count, (int64_t) (expected_us - steady_us));
+    return (struct clocks_view){
+        .median_us =
+            steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us),
+        .differ = median_us - lowest_us > TOLERATED_US || highest_us - median_us > TOLERATED_US};
+}

@@ -1,0 +1,41 @@
+/* clocks: the wall clocks of the nodes with which this logd shares streams. One of them may be
+ * wrong, this node's too, so times come from the median. @thread loop */
+#ifndef LOGD_BASE_CLOCKS_H
+#define LOGD_BASE_CLOCKS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/raft/members.h"
+
+struct clocks;
+struct logd;
+
+enum { CLOCKS_TOLERATED_S = 60 };
+
+struct clocks *clocks_new(void);
+void clocks_destroy(struct clocks **self); /* accepts NULL */
+
+/* The node's wall clock showed `real_us` at some moment between these two times of this node's
+ * steady clock. */
+void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
+                 uint64_t until_us);
+/* The node cannot be asked any more. */
+void clocks_lose(struct clocks *self, uint32_t node);
+
+/* How far this node's wall clock is ahead of the median of all nodes that answer; of two, the other
+ * one counts. */
+int64_t clocks_error_s(struct logd *logd);
+/* Does any known clock differ noticeably from this node's? If not, this node's is the median. */
+bool clocks_any_differs(struct logd *logd);
+
+struct clocks_view {
+    uint64_t median_us; /* this node's wall clock, if that is nearly the same */
+    bool differ;        /* a node that answers is more than CLOCKS_TOLERATED_S from the median */
+};
+/* Compare the wall clocks of these members. Of an even number, the one of the two middle clocks
+ * counts that is nearer to `expected_us`. */
+struct clocks_view clocks_of(struct logd *logd, const struct raft_members *members,
+                             uint64_t expected_us);
+
+#endif

@@ -1,0 +1,269 @@
+/* fitness: see the header. Owns what is known of the other logds, and one open request to each.
+ * Problems are taken only from requests, because these arrive in order. Clocks are taken only from
+ * answers, because only then it is known how old the reading is. */
+#include "logd/cluster/fitness.h"
+
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/bus/nodes.h"
+#include "common/replica/disk_watch.h"
+#include "common/store/steady.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/answer.h"
+#include "logd/base/clocks.h"
+#include "logd/base/core.h"
+#include "logd/cluster/handover.h"
+#include "logd/cluster/neighbours.h"
+
+enum {
+    TELL_MS = 1000,
+    TIMEOUT_MS = 5000,
+    REST_RETURNS = 10, /* a disk rests for this many times options.return_ms */
+    DISK_PROBLEMS = FITNESS_SLOW_DISK | FITNESS_FULL_DISK,
+    PROBLEMS_MASK = 0xff, /* a later release may know more problems */
+};
+
+struct peer {
+    struct fitness *fitness;
+    uint32_t node;
+    struct bus_link *link; /* the session that this logd has opened; NULL: none */
+    uint64_t request;      /* 0: none is open */
+    uint64_t asked_us;     /* steady time of that request */
+    uint64_t since_ms;     /* when the session began, or its problems ended */
+    unsigned problems;
+    bool rests;
+    bool is_old; /* it does not know the request */
+};
+
+struct fitness {
+    struct logd *logd;
+    struct disk_watch disk;
+    unsigned problems;
+    uint64_t rests_until_ms;
+    struct hash64 *peers;     /* struct peer by node */
+    struct wheel_timer timer; /* runs while there are sessions */
+};
+
+/* --- telling the others --- */
+
+static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct peer *peer = ud;
+    struct logd *logd = peer->fitness->logd;
+    uint64_t real_us = 0;
+    peer->request = 0;
+    if (outcome != BUS_OK) {
+        clocks_lose(logd->clocks, peer->node);
+    } else if (reply->status != 0) {
+        peer->is_old = reply->status == ERR_UNKNOWN_FRAME;
+    } else if (PB_READ(reply->meta, PB_TO(LOG_FITNESS_OK__REAL_US, &real_us)) == 0) {
+        clocks_note(logd->clocks, peer->node, real_us, peer->asked_us, steady_us(logd->steady));
+    }
+}
+
+static void peer_cancel(struct peer *self)
+{
+    struct bus *bus = self->fitness->logd->bus;
+    if (self->request != 0 && bus != NULL) {
+        bus_request_cancel(bus, self->request);
+    }
+    self->request = 0;
+}
+
+static void peer_tell(struct peer *self)
+{
+    const struct fitness *fitness = self->fitness;
+    struct buf meta = {0};
+    if (self->link == NULL || self->is_old) {
+        return;
+    }
+    peer_cancel(self);
+    pb_append_varint(&meta, LOG_FITNESS__PROBLEMS, fitness->problems);
+    pb_append_varint(&meta, LOG_FITNESS__RESTS, fitness_rests(fitness));
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FITNESS, .meta = buf_span(&meta)};
+    self->asked_us = steady_us(fitness->logd->steady);
+    /* after an error, the timer tries again */
+    (void) bus_request(self->link, &out, TIMEOUT_MS, on_answer, self, &self->request);
+    buf_release(&meta);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct fitness *self = ud;
+    struct peer *peer;
+    bool has_sessions = false;
+    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
+        has_sessions = has_sessions || peer->link != NULL;
+        if (peer->request == 0) {
+            peer_tell(peer);
+        }
+    }
+    if (has_sessions) {
+        loop_timer_start(self->logd->loop, timer, TELL_MS);
+    }
+}
+
+/* --- this logd --- */
+
+void fitness_set(struct fitness *self, unsigned problem, bool has_it)
+{
+    struct logd *logd = self->logd;
+    struct peer *peer;
+    unsigned problems = has_it ? self->problems | problem : self->problems & ~problem;
+    if (problems == self->problems) {
+        return;
+    }
+    self->problems = problems;
+    if ((problem & DISK_PROBLEMS) != 0) {
+        self->rests_until_ms = loop_now_ms(logd->loop) + REST_RETURNS * logd->options.return_ms;
+    }
+    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
+        peer_tell(peer);
+    }
+    handover_hurry(logd->handover);
+}
+
+void fitness_turn(struct fitness *self)
+{
+    const struct logd *logd = self->logd;
+    bool was_slow = (self->problems & FITNESS_SLOW_DISK) != 0;
+    bool is_slow = disk_watch_turn(&self->disk, logd->journal);
+    if (is_slow && !was_slow) {
+        log_warn("the disk is slow",
+                 "dir=%s waited_ms=%d action=\"other replicas lead the streams, if there are any\"",
+                 logd->options.data_dir, DISK_SLOW_MS);
+    } else if (was_slow && !is_slow) {
+        log_info("the disk is no longer slow", "dir=%s", logd->options.data_dir);
+    }
+    fitness_set(self, FITNESS_SLOW_DISK, is_slow);
+    fitness_set(self, FITNESS_FULL_DISK, journal_is_full(logd->journal));
+}
+
+unsigned fitness_problems(const struct fitness *self)
+{
+    return self->problems;
+}
+
+bool fitness_rests(const struct fitness *self)
+{
+    return loop_now_ms(self->logd->loop) < self->rests_until_ms;
+}
+
+/* --- the others --- */
+
+static struct peer *peer_get(struct fitness *self, uint32_t node)
+{
+    struct peer *peer = hash64_get(self->peers, node);
+    if (peer == NULL) {
+        peer = MEM_NEW(struct peer);
+        peer->fitness = self;
+        peer->node = node;
+        (void) hash64_put(self->peers, node, peer); /* the node was not in the table */
+    }
+    return peer;
+}
+
+static void peer_take(struct peer *self, unsigned problems, bool rests)
+{
+    struct logd *logd = self->fitness->logd;
+    if (problems == self->problems && rests == self->rests) {
+        return;
+    }
+    if (problems != self->problems) {
+        self->since_ms = loop_now_ms(logd->loop);
+    }
+    self->problems = problems;
+    self->rests = rests;
+    replica_set_note_full(logd->replicas, self->node, (problems & FITNESS_FULL_DISK) != 0);
+    handover_hurry(logd->handover);
+}
+
+void fitness_answer(struct fitness *self, const struct bus_link *link,
+                    const struct bus_message *message)
+{
+    struct logd *logd = self->logd;
+    peer_take(peer_get(self, bus_link_node(link)),
+              (unsigned) (pb_find_varint(message->meta, LOG_FITNESS__PROBLEMS) & PROBLEMS_MASK),
+              pb_find_varint(message->meta, LOG_FITNESS__RESTS) != 0);
+    buf_reset(&logd->scratch);
+    pb_append_fixed64(&logd->scratch, LOG_FITNESS_OK__REAL_US, timesource_real_us(logd->time));
+    answer_ok(logd, message->ticket, message->type, buf_span(&logd->scratch), NULL);
+}
+
+unsigned fitness_problems_of(const struct fitness *self, uint32_t node)
+{
+    const struct peer *peer = hash64_get(self->peers, node);
+    return peer != NULL ? peer->problems : 0;
+}
+
+bool fitness_rests_of(const struct fitness *self, uint32_t node)
+{
+    const struct peer *peer = hash64_get(self->peers, node);
+    return peer != NULL && peer->rests;
+}
+
+uint64_t fitness_well_since_ms(const struct fitness *self, uint32_t node)
+{
+    const struct peer *peer = hash64_get(self->peers, node);
+    return peer != NULL && peer->link != NULL && peer->problems == 0 ? peer->since_ms : 0;
+}
+
+void fitness_on_up(struct fitness *self, struct bus_link *link)
+{
+    struct logd *logd = self->logd;
+    uint32_t node = bus_link_node(link);
+    if (node == 0 || strcmp(bus_link_name(link), "logd-0") != 0 ||
+        link != neighbours_link(logd->neighbours, node)) {
+        return;
+    }
+    struct peer *peer = peer_get(self, node);
+    peer->link = link;
+    peer->is_old = false;
+    peer->since_ms = loop_now_ms(logd->loop);
+    peer_tell(peer);
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(logd->loop, &self->timer, TELL_MS);
+    }
+}
+
+void fitness_on_down(struct fitness *self, const struct bus_link *link)
+{
+    struct peer *peer = hash64_get(self->peers, bus_link_node(link));
+    if (peer != NULL && peer->link == link) {
+        peer->link = NULL;
+        peer_take(peer, 0, false);
+        clocks_lose(self->logd->clocks, peer->node);
+    }
+}
+
+/* --- life --- */
+
+struct fitness *fitness_new(struct logd *logd)
+{
+    struct fitness *self = MEM_NEW(struct fitness);
+    self->logd = logd;
+    self->peers = hash64_new();
+    disk_watch_init(&self->disk, logd->loop);
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void fitness_destroy(struct fitness **self)
+{
+    struct peer *peer;
+    if (*self == NULL) {
+        return;
+    }
+    for (size_t cursor = 0; (peer = hash64_next((*self)->peers, &cursor)) != NULL;) {
+        peer_cancel(peer);
+        mem_free(peer);
+    }
+    hash64_destroy(&(*self)->peers);
+    disk_watch_release(&(*self)->disk);
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    MEM_FREE(*self);
+}
