@@ -152,16 +152,22 @@ static void find_existing(const char *folder, char ret_path[NODE_PATH_MAX])
 
 /* A global variable, because nftw passes no context. */
 static _Thread_local uid_t folder_owner;
+static _Thread_local dev_t folder_device;
 static _Thread_local char foreign_path[NODE_PATH_MAX];
 
-static int is_foreign(const char *path, const struct stat *info, int type, struct FTW *place)
+/* Skips other file systems. FTW_MOUNT would skip all files on overlayfs, where they have another
+ * device than their directories. */
+static int find_foreign(const char *path, const struct stat *info, int type, struct FTW *place)
 {
     (void) place;
+    if ((type == FTW_D || type == FTW_DNR) && info->st_dev != folder_device) {
+        return FTW_SKIP_SUBTREE;
+    }
     if (type == FTW_NS || info->st_uid == folder_owner) {
-        return 0;
+        return FTW_CONTINUE;
     }
     (void) snprintf(foreign_path, sizeof(foreign_path), "%s", path);
-    return 1;
+    return FTW_STOP;
 }
 
 void doctor_check_permission(struct doctor *self, const char *folder)
@@ -176,7 +182,8 @@ void doctor_check_permission(struct doctor *self, const char *folder)
                    "this user cannot write in %s: %s", path, strerror(errno));
     } else if (strcmp(path, folder) == 0 && stat(path, &info) == 0) {
         folder_owner = info.st_uid;
-        if (nftw(path, is_foreign, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_MOUNT) == 1) {
+        folder_device = info.st_dev;
+        if (nftw(path, find_foreign, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_ACTIONRETVAL) == FTW_STOP) {
             doctor_add(self, "permission", "give everything in the folder the same owner: chown -R",
                        "%s belongs to another user than %s", foreign_path, path);
         }

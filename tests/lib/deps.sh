@@ -3,11 +3,12 @@
 # Root or sudo is needed only where a package is missing.
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev"
+tests="check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-zstandard xz-utils prometheus unbound iproute2 curl"
 case ${1:-build} in
 build) ;;
-check) packages="$packages check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-zstandard xz-utils prometheus unbound iproute2" ;;
-lint) packages="$packages check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-zstandard xz-utils prometheus unbound iproute2 clang clang-format clang-tidy cppcheck shellcheck mypy pyflakes3" ;;
-deb) packages="$packages debhelper dpkg-dev fakeroot po-debconf" ;;
+check) packages="$packages $tests" ;;
+lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy pyflakes3" ;;
+deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf" ;;
 packages) packages="mmdebstrap systemd-container lintian" ;;
 pods) packages="podman openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev python3-minimal" ;;

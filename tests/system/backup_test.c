@@ -74,7 +74,7 @@ TEST_WITHIN(a_backup_that_is_damaged_or_in_the_way_changes_nothing, 60)
     ck_assert_int_eq(SHELL("cd $D; head -c 2500 s.tar > cut; $A stream restore cut --as t"),
                      FAILED);
     ck_assert(process_complained(&said, "it is cut off: it ends at byte 2500"));
-    ck_assert_int_eq(SHELL("$A stream restore /etc/services --as t"), FAILED);
+    ck_assert_int_eq(SHELL("seq 3000 > $D/text; $A stream restore $D/text --as t"), FAILED);
     ck_assert(process_complained(&said, "no tar file"));
     ck_assert_int_eq(SHELL("$A stream info t"), NOT_FOUND);
 }
