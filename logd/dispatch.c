@@ -17,6 +17,7 @@
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/place.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/dedup.h"
 #include "logd/stream/info.h"
@@ -96,6 +97,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     }
     struct stream *stream = streams_find(self, message->subject);
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+    if (stream != NULL && stream->follows && place_refuse(stream, message->ticket)) {
+        return;
+    }
     if (stream != NULL && is_publish) {
         append_handle(self->append, link, message, stream);
         return;

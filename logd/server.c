@@ -24,6 +24,7 @@
 #include "logd/cluster/repair.h"
 #include "logd/cluster/place.h"
 #include "logd/cluster/removed.h"
+#include "logd/cluster/stopped.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/base/clocks.h"
@@ -635,6 +636,7 @@ static int logd_open_data(struct logd *self)
         error = recovery_run(self);
     }
     if (error == 0) {
+        stopped_begin(self);
         logd_start_clock(self, has_clock);
     }
     return error;
@@ -794,6 +796,7 @@ void logd_close(struct logd **self)
     steady_close(&logd->steady);
     heap_release(&logd->flushes);
     buf_release(&logd->scratch);
+    buf_release(&logd->disks);
     if (logd->dir_fd >= 0) {
         (void) close(logd->dir_fd); /* only opened, never written */
     }

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/wire/scan.h"
+#include "raftd/cluster/logd_disks.h"
 #include "raftd/membership.h"
 #include "raftd/raftd.h"
 
@@ -87,9 +88,11 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     ok.revision = catalog_revision(raftd_catalog(self));
     Railgun__CatalogNumbers lost = catalog_lost(raftd_catalog(self));
     ok.lost = &lost;
+    ok.disks = logd_disks_note(raftd_data_dir(self), raftd_catalog(self), request);
     if (handle_answer(self, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH, 0, &ok.base)) {
         watch_add(raftd_watch(self), link,
                   request->has_after_revision ? request->after_revision : 0);
     }
+    SCAN_FREE(&ok.disks);
     SCAN_FREE(&request);
 }

@@ -83,6 +83,11 @@ const struct catalog *raftd_catalog(const struct raftd *self)
     return self->parts.catalog;
 }
 
+const char *raftd_data_dir(const struct raftd *self)
+{
+    return self->conf->daemon.data_dir;
+}
+
 struct watch *raftd_watch(struct raftd *self)
 {
     return self->watch;

@@ -23,6 +23,7 @@ struct steady;
 
 struct bus *raftd_bus(struct raftd *self);
 const struct catalog *raftd_catalog(const struct raftd *self);
+const char *raftd_data_dir(const struct raftd *self);
 struct watch *raftd_watch(struct raftd *self);
 
 /* Is a command for this key (of a stream, exchange or endpoint) proposed and not applied yet? If

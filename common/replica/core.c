@@ -315,7 +315,7 @@ bool core_turn(struct core *self)
             is_busy = true;
             break;
         }
-        if (!raft_drain(self->raft, &output)) {
+        if (self->is_stopped || !raft_drain(self->raft, &output)) {
             break;
         }
         on_output(self, &output);
@@ -325,7 +325,8 @@ bool core_turn(struct core *self)
         core_free(self);
         return true;
     }
-    raft_time deadline = self->raft != NULL ? raft_deadline(self->raft) : UINT64_MAX;
+    raft_time deadline =
+        self->raft != NULL && !self->is_stopped ? raft_deadline(self->raft) : UINT64_MAX;
     if (deadline != self->deadline) {
         if (self->timer.position != 0) {
             heap_remove(&set->timers, &self->timer);

@@ -14,7 +14,7 @@ void core_send(struct core *self, const struct raft_message *message)
 {
     struct replica_set *set = self->replica->set;
     struct buf *out = &set->out;
-    if (core_holds_back(self, message)) {
+    if (self->is_paused || core_holds_back(self, message)) {
         return;
     }
     buf_reset(out);
@@ -157,6 +157,9 @@ int replica_set_receive(struct replica_set *self, raft_time now, struct span mes
     struct core *core = replica != NULL ? replica->core : NULL;
     if (core == NULL || self->poisoned || !raft_id_equal(header.to, core->id)) {
         return ERR_NOT_FOUND;
+    }
+    if (core->is_paused || core->is_stopped) {
+        return 0;
     }
     if (core->raft == NULL || core->write_left != 0) {
         return 0; /* treat the message as lost: the last write is not complete */

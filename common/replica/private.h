@@ -89,7 +89,9 @@ struct core { /* the Raft core of a member, and its other data */
     struct list dirty;
     /* the replica was alone before, and its proposals from then may still be in flight */
     bool grows;
-    bool will_lead; /* the replica was alone, and will be the first leader */
+    bool will_lead;  /* the replica was alone, and will be the first leader */
+    bool is_paused;  /* see replica_pause */
+    bool is_stopped; /* see replica_stop */
     bool in_turn;
     bool is_closed; /* the replica was closed inside its own turn: it is freed afterwards */
     /* the term in which it leads, as reported to the owner; 0: it does not lead */

@@ -135,6 +135,7 @@ struct logd {
     int lock_fd;
     struct uuid cluster; /* nil: not known yet */
     struct uuid disk;    /* see place_read_disk */
+    struct buf disks;    /* see place_take_disks */
     struct journal *journal;
     struct loop_fd *journal_watch;
     struct replica_set *replicas;

@@ -175,6 +175,9 @@ static void catalog_on_watch_done(void *ud, enum bus_outcome outcome,
     }
     self->is_watching = catalog_take_watch_ok(self, reply->meta) == 0;
     self->has_skipped = self->has_skipped && !self->is_watching; /* raftd sends all streams again */
+    if (self->is_watching && !place_take_disks(self->logd, reply->meta)) {
+        self->has_skipped = true;
+    }
     if (!self->is_watching && !self->wrong_cluster) {
         loop_timer_start(self->logd->loop, &self->retry, CATALOG_RETRY_MS);
     }
@@ -325,7 +328,8 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         }
         return;
     }
-    if (place == PLACE_ALONE && self->is_hidden && streams_find(logd, told.log_group) == NULL) {
+    if (place == PLACE_ALONE && (self->is_hidden || self->has_skipped) &&
+        streams_find(logd, told.log_group) == NULL) {
         /* This disk is new, and the catalogue may be old: the stream may have replicas
          * elsewhere. */
         self->has_skipped = true;
@@ -343,9 +347,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                   "log_group=%" PRIu64 " action=\"ignored: ids never change\"", told.log_group);
         return;
     }
-    if (place == PLACE_MEMBER) {
-        place_begin(stream, bytes, self->node);
-    }
+    place_begin(stream, bytes, self->node);
     struct buf packed = {0};
     config_pack(&packed, &told, false);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
@@ -375,7 +377,8 @@ static void catalog_delete_stream(struct catalog_client *self, uint64_t log_grou
     if (stream == NULL || stream->deleted || stream->deleting) {
         return;
     }
-    if (stream->is_damaged) { /* it never applies the deletion, so its files would stay */
+    if (stream->is_damaged ||
+        stream->is_stopped) { /* it never applies the deletion, so its files would stay */
         place_give_up(stream);
         return;
     }

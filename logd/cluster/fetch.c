@@ -528,7 +528,7 @@ void fetch_answer(struct logd *logd, const struct bus_message *message)
     struct stream *stream = streams_find(logd, message->subject);
     struct buf piece = {0};
     struct buf meta = {0};
-    int error = stream == NULL || stream->replica == NULL
+    int error = stream == NULL || stream->replica == NULL || stream->is_stopped
                     ? ERR_NOT_FOUND
                     : read_piece(stream, message->meta, &meta, &piece);
     struct payload *copy = error == 0 ? payload_copy(buf_span(&piece)) : NULL;

@@ -10,46 +10,52 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/store/fs.h"
+#include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/regroup.h"
 #include "logd/cluster/removed.h"
+#include "logd/cluster/stopped.h"
 #include "logd/ids/cold.h"
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
-enum { DISK_FILE_MAX = 64 };
+enum { DISK_FILE_MAX = 64, FIRST_INCARNATION = 1 };
 
 static const char DISK_FILE[] = "disk-id";
 
 /* --- the disk --- */
 
-static int disk_make(struct logd *self)
+int place_new_disk(struct logd *self)
 {
     char text[UUID_TEXT_SIZE];
     struct buf content = {0};
-    self->disk = uuid_random();
-    uuid_format(&self->disk, text);
+    struct uuid disk = uuid_random();
+    uuid_format(&disk, text);
     buf_printf(&content, "%s\n", text);
     int error = fs_write_file(NULL, self->dir_fd, DISK_FILE, buf_span(&content));
     buf_release(&content);
+    self->disk = error == 0 ? disk : self->disk;
     return error;
 }
 
 int place_read_disk(struct logd *self)
 {
     struct buf text = {0};
-    int error = fs_read_file(self->dir_fd, DISK_FILE, DISK_FILE_MAX, &text);
+    /* without its journal, a directory is as empty as a new one */
+    int error = fs_has_file(self->dir_fd, "journal")
+                    ? fs_read_file(self->dir_fd, DISK_FILE, DISK_FILE_MAX, &text)
+                    : ERR_NOT_FOUND;
     if (error == 0) {
         while (text.size > 0 && text.data[text.size - 1] == '\n') {
             text.size--;
         }
         error = uuid_parse(buf_span(&text), &self->disk);
     } else if (error == ERR_NOT_FOUND) {
-        error = disk_make(self);
+        error = place_new_disk(self);
     }
     buf_release(&text);
     if (error != 0) {
@@ -60,7 +66,44 @@ int place_read_disk(struct logd *self)
     return error;
 }
 
+bool place_take_disks(struct logd *logd, struct span watch_ok)
+{
+    struct span disks = pb_find_bytes(watch_ok, CATALOG_WATCH_OK__DISKS);
+    buf_reset(&logd->disks);
+    buf_append(&logd->disks, disks);
+    return pb_find_varint(disks, LOGD_DISKS__INCOMPLETE) == 0;
+}
+
+/* Did this node have this disk when the stream was created? Yes, if raftd does not say. */
+static bool had_disk(const struct logd *logd, uint64_t log_group)
+{
+    struct span rest = buf_span(&logd->disks);
+    struct pb_field field;
+    bool had = rest.size == 0;
+    while (pb_next(&rest, &field) == 1) {
+        if (field.number == LOGD_DISKS__DISKS && field.type == PB_BYTES &&
+            pb_find_varint(field.bytes, LOGD_DISK__LOG_GROUP) <= log_group) {
+            had = span_equal(pb_find_bytes(field.bytes, LOGD_DISK__DISK), uuid_span(&logd->disk));
+        }
+    }
+    return had;
+}
+
 /* --- replicas --- */
+
+uint32_t place_incarnation(const struct stream *stream)
+{
+    if (stream->replica != NULL) {
+        return replica_is_member(stream->replica) ? replica_id(stream->replica).incarnation
+                                                  : FIRST_INCARNATION;
+    }
+    if (!stream->is_damaged) {
+        return 0;
+    }
+    uint32_t begun = removed_begun(stream->logd, stream->log_group);
+    uint32_t known = stream->incarnation > begun ? stream->incarnation : begun;
+    return known != 0 ? known : FIRST_INCARNATION;
+}
 
 int place_open(struct stream *stream, struct raft_id id, const struct replica_found *found,
                const struct raft_members *founders)
@@ -96,10 +139,17 @@ static void take_replica(struct placed *self, struct raft_members *list, struct 
     }
 }
 
-/* `disk` is this node's disk. It is used to find ret_placed->own, and may be NULL if the caller
- * does not need that. */
-static void placed_read(struct span told, uint32_t node, const struct uuid *disk,
-                        struct placed *ret_placed)
+static void take_repair(struct placed_repair *self, struct span bytes)
+{
+    (void) PB_READ(bytes, PB_TO(CATALOG_REPAIR__INCARNATION, &self->incarnation),
+                   PB_TO(CATALOG_REPAIR__TERM, &self->term),
+                   PB_TO(CATALOG_REPAIR__PENDING, &self->is_pending),
+                   PB_TO(CATALOG_REPAIR__FRESH, &self->is_fresh),
+                   PB_TO(CATALOG_REPAIR__WITH_STORE, &self->with_store)); /* raftd has packed it */
+}
+
+void placed_read(struct span told, uint32_t node, const struct uuid *disk,
+                 struct placed *ret_placed)
 {
     struct pb_field field;
     memset(ret_placed, 0, sizeof(*ret_placed));
@@ -116,6 +166,8 @@ static void placed_read(struct span told, uint32_t node, const struct uuid *disk
             ret_placed->is_settled = field.value != 0;
         } else if (field.number == CATALOG_STREAM__INCARNATION) {
             ret_placed->incarnation = (uint32_t) field.value;
+        } else if (field.number == CATALOG_STREAM__REPAIR && field.type == PB_BYTES) {
+            take_repair(&ret_placed->repair, field.bytes);
         }
     }
     if (!ret_placed->is_changed) {
@@ -159,14 +211,33 @@ static bool is_given_up(const struct placed *placed, struct raft_id id)
            raft_members_find(&placed->members, id) == NULL;
 }
 
+/* May a replica from before the stream's repair be removed? It may have records that no other one
+ * has. So it stays until it is in the way, or the stream has several complete replicas again. */
+static bool is_replaced(const struct placed *placed)
+{
+    bool has_own = !raft_id_is_none(placed->own);
+    if (placed->repair.is_pending) {
+        return has_own && placed->repair.is_fresh;
+    }
+    return has_own || (placed->is_settled && placed->wanted.count > 1);
+}
+
 /* Returns the highest incarnation of the stream that this disk has to give up; 0: none. A damaged
  * replica may have had a later incarnation than the one that could be read. So a damaged replica is
  * given up only when the catalogue names no replica on this disk. */
 static uint32_t given_up(const struct stream *stream, const struct placed *placed, uint32_t node)
 {
+    uint32_t incarnation = place_incarnation(stream);
+    if (incarnation != 0 && incarnation < placed->repair.incarnation) {
+        return is_replaced(placed) ? placed->repair.incarnation - 1 : 0;
+    }
     if (stream->replica != NULL && replica_is_member(stream->replica)) {
         struct raft_id id = replica_id(stream->replica);
         return is_given_up(placed, id) ? id.incarnation : 0;
+    }
+    if (stream->replica != NULL) { /* an old copy from before the stream got other replicas */
+        struct raft_id first = {node, FIRST_INCARNATION};
+        return stream->is_stopped && is_given_up(placed, first) ? FIRST_INCARNATION : 0;
     }
     struct raft_id known = {node, stream->incarnation};
     return stream->is_damaged && known.incarnation != 0 && raft_id_is_none(placed->own) &&
@@ -190,6 +261,7 @@ static void remove_replica(struct stream *stream)
     stream_cut(stream, 0); /* nobody will tell this replica what became of its last entries */
     replica_close(&stream->replica);
     stream->is_damaged = false;
+    stream->is_stopped = false;
     tail_drop(logd->tail, &stream->tail);
     cold_drop(logd->cold, stream->log_group);
     extents_release(&stream->extents);
@@ -207,6 +279,9 @@ bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32
     struct stream *stream = streams_find(logd, log_group);
     struct placed placed;
     placed_read(told, node, &logd->disk, &placed);
+    if (stream != NULL && placed.repair.incarnation != 0) {
+        stopped_add(stream, placed.repair.incarnation - 1);
+    }
     uint32_t upto = stream != NULL && !stream->is_removed ? given_up(stream, &placed, node) : 0;
     if (upto != 0) {
         removed_add(logd, log_group, upto);
@@ -254,12 +329,20 @@ void place_end(struct logd *logd)
     if (logd->has_removed && removed_save(logd) != 0) {
         return; /* tried again later */
     }
+    bool must_wait = false;
     while (logd->has_removed && (stream = hash64_next(logd->streams, &cursor)) != NULL) {
-        if (stream->is_removed && (stream->replica != NULL || stream->is_damaged)) {
+        const struct replica *replica = stream->replica;
+        if (!stream->is_removed || (replica == NULL && !stream->is_damaged)) {
+            continue;
+        }
+        if (replica != NULL && !replica_is_member(replica) && replica_in_flight(replica) != 0) {
+            stream_follow(stream); /* it can be closed when its writes are done */
+            must_wait = true;
+        } else {
             remove_replica(stream);
         }
     }
-    logd->has_removed = false;
+    logd->has_removed = must_wait;
     if (logd->must_restart) {
         handover_leave(logd->handover); /* logd_check_drained ends the process after that */
     }
@@ -267,14 +350,17 @@ void place_end(struct logd *logd)
 
 /* --- opening a replica --- */
 
-/* Did the stream begin with only this replica? */
-static bool founds_alone(const struct placed *placed)
+/* Did the stream begin with only one replica, and is that this disk's? A stream without founders
+ * names no disk, or one that the catalogue has only guessed. */
+static bool founds_alone(const struct stream *stream, const struct placed *placed)
 {
-    struct raft_id first = {CLUSTER_FOUNDER, 1};
     if (placed->founders.count != 0) {
-        first = placed->founders.member[0].id;
+        return placed->founders.count == 1 &&
+               raft_id_equal(placed->own, placed->founders.member[0].id);
     }
-    return placed->founders.count <= 1 && raft_id_equal(placed->own, first);
+    struct raft_id first = {CLUSTER_FOUNDER, FIRST_INCARNATION};
+    return (!placed->is_changed || raft_id_equal(placed->own, first)) &&
+           had_disk(stream->logd, stream->log_group);
 }
 
 /* Open a new replica. Only the founders begin the stream: any other one would begin a second, empty
@@ -283,7 +369,10 @@ static bool founds_alone(const struct placed *placed)
 static int begin(struct stream *stream, const struct placed *placed)
 {
     bool has_log = stream->replica != NULL || stream->applied_index != 0;
-    if (raft_members_find(&placed->wanted, placed->own) == NULL) {
+    bool is_first = placed->founders.count == 0 && placed->own.incarnation == FIRST_INCARNATION;
+    bool is_survivor =
+        placed->own.incarnation == placed->repair.incarnation && !placed->repair.is_fresh;
+    if (raft_members_find(&placed->wanted, placed->own) == NULL || is_first || is_survivor) {
         return ERR_NOT_FOUND;
     }
     if (has_log) {
@@ -305,11 +394,14 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
     struct logd *logd = stream->logd;
     struct placed placed;
     placed_read(told, node, &logd->disk, &placed);
+    stream->is_only_copy = placed.members.count <= 1 && placed.repair.incarnation == 0;
     if (placed.is_changed) {
         regroup_take(logd->regroup, stream->log_group, &placed);
     }
-    if ((stream->replica != NULL && replica_is_member(stream->replica)) || stream->is_damaged ||
-        founds_alone(&placed)) { /* a single replica opens when its stream is configured */
+    bool is_alone = stream->replica != NULL && !replica_is_member(stream->replica);
+    if ((stream->replica != NULL && !is_alone) || stream->is_damaged || stream->is_stopped ||
+        (is_alone && placed.founders.count <= 1 && placed.own.incarnation <= FIRST_INCARNATION) ||
+        founds_alone(stream, &placed)) { /* a single replica opens when its stream is configured */
         return;
     }
     int error = begin(stream, &placed);
@@ -318,8 +410,29 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
         stream_follow(stream);
         log_error(error == ERR_NOT_FOUND ? "the disk with a replica of a stream is missing"
                                          : "a replica of a stream cannot be used",
-                  "log_group=%" PRIu64 " error=%s action=\"the other nodes serve the stream\"",
-                  stream->log_group, err_name(error));
+                  "log_group=%" PRIu64 " error=%s %s", stream->log_group, err_name(error),
+                  placed.members.count > 1
+                      ? "action=\"the other nodes serve the stream\""
+                      : "action=\"the stream is unavailable\" remedy=\"start logd with that disk; "
+                        "if it is lost for good, use `adminctl stream repair`\"");
     }
     stream->is_lost = error != 0; /* a new replica may take the place of a lost one */
+}
+
+bool place_refuse(const struct stream *stream, uint64_t ticket)
+{
+    bool is_alone = stream->replica != NULL && !replica_is_member(stream->replica);
+    const char *detail = NULL;
+    if (stream->is_only_copy && stream->is_lost && stream->replica == NULL) {
+        detail = "the disk with the stream's only replica is missing. Start logd with that disk; "
+                 "if it is lost for good, use `adminctl stream repair` or `adminctl stream delete`";
+    } else if (stream->is_only_copy && stream->is_stopped && is_alone) {
+        detail = "the stream's only replica is an old copy, which may lack records. To continue "
+                 "with it, use `adminctl stream repair`";
+    }
+    if (detail != NULL) {
+        answer_error(stream->logd, ticket,
+                     &(struct answer_error){.error = ERR_NO_QUORUM, .detail = detail});
+    }
+    return detail != NULL;
 }

@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+#include "common/base/uuid.h"
 #include "common/replica/replica.h"
 
 struct logd;
@@ -13,11 +14,30 @@ struct stream;
  * the catalogue names may begin a replica, because another one does not know what the replica has
  * voted and acknowledged. Returns 0, or an error that has been logged. */
 int place_read_disk(struct logd *logd);
+/* Give the directory a new ID. Returns 0 or an error of the file system. */
+int place_new_disk(struct logd *logd);
+/* A CatalogWatchOk says which disk this node had when a stream was created. A stream whose catalogue
+ * entry names no disk begins only on that one: on another, it would use its offsets again. Returns
+ * false if raftd does not know about this disk yet. Then open no such stream, and ask again when the
+ * cluster knows the disk. */
+bool place_take_disks(struct logd *logd, struct span watch_ok);
+
+/* The incarnation of the stream's replica on this disk, also of a damaged one; 0: there is none. */
+uint32_t place_incarnation(const struct stream *stream);
 
 /* Open the stream's replica. It starts as a follower. Arguments and errors as
  * replica_open_member. */
 int place_open(struct stream *stream, struct raft_id id, const struct replica_found *found,
                const struct raft_members *founders);
+
+/* As in CatalogRepair. */
+struct placed_repair {
+    uint32_t incarnation; /* 0: the stream was never repaired */
+    uint64_t term;
+    bool is_pending;
+    bool is_fresh;
+    bool with_store;
+};
 
 /* What the catalogue says about the replicas of a stream. */
 struct placed {
@@ -28,7 +48,12 @@ struct placed {
     bool is_settled;              /* the members are the wanted ones, and all vote */
     uint32_t incarnation;         /* the highest one that was given */
     struct raft_id own;           /* the replica that belongs to this disk; node 0: none */
+    struct placed_repair repair;
 };
+/* Read a CatalogStream. `disk` is this node's disk. It is used to find ret_placed->own, and may be
+ * NULL if the caller does not need that. */
+void placed_read(struct span told, uint32_t node, const struct uuid *disk,
+                 struct placed *ret_placed);
 
 /* Where the catalogue places a stream. `told` is its CatalogStream, `node` this node's number. */
 enum place {
@@ -37,9 +62,12 @@ enum place {
     PLACE_ELSEWHERE, /* no replica is on this node */
 };
 enum place place_of(struct span told, uint32_t node);
-/* For PLACE_MEMBER: open the replica, unless it is open. A new replica needs the disk that the
+/* Unless PLACE_ELSEWHERE: open the replica, if it is not open. A new replica needs the disk that the
  * catalogue names. */
 void place_begin(struct stream *stream, struct span told, uint32_t node);
+/* If the stream's only replica belongs on this node but cannot be used, answer the request with
+ * cause and remedy, and return true. */
+bool place_refuse(const struct stream *stream, uint64_t ticket);
 /* If the stream no longer needs its replica on this disk, mark the replica for removal. Call
  * place_leave for each stream, before place_begin. After all streams of a message, call place_end,
  * which removes the marked replicas. place_leave returns true if a replica may be opened; false if
@@ -50,7 +78,7 @@ void place_end(struct logd *logd);
  * interrupted or the disk failed. The list of removed replicas on this disk decides; the catalogue
  * only tells the stream's id. */
 void place_clean(struct logd *logd, struct span id, uint64_t log_group);
-/* The stream was deleted for good, and its damaged replica cannot apply that: remove it soon. */
+/* The stream was deleted for good, and its replica cannot apply that: remove it soon. */
 void place_give_up(struct stream *stream);
 
 #endif

@@ -15,7 +15,12 @@
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
-enum { STEP_MS = 20, TELL_MS = 20000, PAUSE_MS = 100 };
+enum {
+    STEP_MS = 20,
+    TELL_MS = 20000,
+    PAUSE_MS = 100,
+    BLOCKED_MS = 1000, /* see is_blocked */
+};
 
 struct change {
     struct regroup *regroup;
@@ -25,6 +30,7 @@ struct change {
     uint64_t next_ms;         /* no request before this time */
     struct raft_members adds; /* members that the catalogue must enter before they are added */
     raft_term adds_term;      /* the term in which the catalogue was asked; 0: not yet */
+    uint64_t blocked_ms;      /* since when a voter seems to block its successor; 0: none does */
     bool is_entered;          /* the catalogue has entered them */
 };
 
@@ -114,21 +120,115 @@ static bool has_left(const struct placed *placed, const struct raft_members *now
     return without(&rest, &placed->wanted).count != 0;
 }
 
-/* Take one step. It is refused until the new members have copied the records. If the leader itself
- * must leave the group, it first hands over the leadership. So consumers get nothing twice. */
-static void set_members(const struct change *self, struct stream *stream,
-                        const struct raft_members *now)
+static bool votes(const struct raft_member *member)
 {
-    struct raft_members target = self->placed.wanted;
-    struct raft_id own = replica_id(stream->replica);
-    bool leaves = raft_members_find(&target, own) == NULL;
-    if (leaves && (raft_members_find(now, own) == NULL ||
-                   raft_members_put(&target, own, RAFT_VOTER, 1) != 0)) {
-        return; /* it has been removed already, and must not return */
+    return (member->set & RAFT_VOTER) != 0;
+}
+
+/* Is a majority of the voters caught up? Otherwise the group would stop with them. */
+static bool can_go_on(const struct replica *replica, const struct raft_members *members)
+{
+    unsigned ready = 0;
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct raft_member *member = &members->member[i];
+        ready += votes(member) && (raft_id_equal(member->id, replica_id(replica)) ||
+                                   replica_keeps_up(replica, member->id));
     }
-    int error = replica_set_members(stream->replica, &target);
-    stream->must_leave = leaves && error == ERR_ALREADY;
-    if (stream->must_leave) {
+    return 2 * ready > raft_members_voters(members);
+}
+
+/* Does this node have a learner that does not answer? A disk has one replica of a stream at a time.
+ * So on an old copy of a disk, the new replica begins only after the old one has left. */
+static bool is_blocked(const struct replica *replica, const struct raft_members *now, uint32_t node)
+{
+    struct raft_id id;
+    uint64_t entries;
+    bool is_down;
+    for (unsigned i = 0; replica_behind(replica, i, &id, &entries, &is_down); i++) {
+        const struct raft_member *member = raft_members_find(now, id);
+        if (id.node == node && is_down && member != NULL && !votes(member)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The next voter to remove, never the leader; none: no voter may leave now. A voter leaves after
+ * its successor votes, unless it blocks its successor. Those that lag leave first. */
+static struct raft_id next_to_leave(struct change *self, const struct replica *replica,
+                                    const struct raft_members *now)
+{
+    const struct raft_members *wanted = &self->placed.wanted;
+    struct raft_members unwanted = without(now, wanted);
+    struct raft_id chosen = {0, 0};
+    uint64_t now_ms = loop_now_ms(self->regroup->logd->loop);
+    bool has_too_many = raft_members_voters(now) > wanted->count;
+    bool has_blocked = false;
+    for (unsigned i = 0; i < unwanted.count; i++) {
+        struct raft_id id = unwanted.member[i].id;
+        struct raft_members rest = *now;
+        bool blocks = is_blocked(replica, now, id.node);
+        bool has_waited = self->blocked_ms != 0 && now_ms >= self->blocked_ms + BLOCKED_MS;
+        has_blocked = has_blocked || blocks;
+        raft_members_remove(&rest, id);
+        if (!raft_id_equal(id, replica_id(replica)) && (has_too_many || (blocks && has_waited)) &&
+            can_go_on(replica, &rest) &&
+            (raft_id_is_none(chosen) || !replica_keeps_up(replica, id))) {
+            chosen = id;
+        }
+    }
+    self->blocked_ms = !has_blocked ? 0 : self->blocked_ms != 0 ? self->blocked_ms : now_ms;
+    return chosen;
+}
+
+/* Let one learner vote that has copied the records. Beside a single voter, all begin to vote
+ * together: two voters would need each other. */
+static void promote(struct replica *replica, const struct raft_members *now)
+{
+    struct raft_members next = *now;
+    if (raft_members_voters(now) == 1) {
+        for (unsigned i = 0; i < next.count; i++) {
+            next.member[i].set = RAFT_VOTER;
+        }
+        (void) replica_set_members(replica, &next); /* refused until all have the records */
+        return;
+    }
+    for (unsigned i = 0; i < now->count; i++) {
+        next = *now;
+        next.member[i].set = RAFT_VOTER;
+        if (!votes(&now->member[i]) && replica_keeps_up(replica, now->member[i].id) &&
+            can_go_on(replica, &next) && replica_set_members(replica, &next) == 0) {
+            return;
+        }
+    }
+}
+
+/* Take one step, which changes one voter at most. A step that is refused is tried again. If the
+ * leader itself must leave the group, it does so last, and first hands over the leadership. So
+ * consumers get nothing twice. */
+static void set_members(struct change *self, struct stream *stream, const struct raft_members *now)
+{
+    const struct raft_members *wanted = &self->placed.wanted;
+    struct replica *replica = stream->replica;
+    struct raft_members missing = without(wanted, now);
+    struct raft_members next = *now;
+    struct raft_id leaves = next_to_leave(self, replica, now);
+    for (unsigned i = 0; i < missing.count; i++) {
+        /* there is room: the catalogue lists fewer members than a group can have */
+        (void) raft_members_put(&next, missing.member[i].id, RAFT_LEARNER, 1);
+    }
+    if (missing.count == 0 && !raft_id_is_none(leaves)) {
+        raft_members_remove(&next, leaves);
+    }
+    bool all_vote = raft_members_voters(&next) == next.count;
+    stream->must_leave = false;
+    if (next.count != now->count) {
+        (void) replica_set_members(replica, &next);
+    } else if (!all_vote) {
+        promote(replica, now);
+    } else if (now->count == wanted->count + 1 &&
+               raft_members_find(wanted, replica_id(replica)) == NULL) {
+        stream->must_leave = true;
         handover_look(stream->logd->handover);
     }
 }

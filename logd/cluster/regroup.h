@@ -1,6 +1,7 @@
 /* regroup: changes the members of a stream's group until they are those that the catalogue wants.
  * Only the stream's leader does that, in steps. It reports new members to the catalogue and adds
- * them. When they have copied the records, it lets them vote, removes the others, and reports which
+ * them. When one has copied the records, it lets it vote, and then removes one that is not wanted,
+ * but only while a majority of the remaining voters is caught up. At the end it reports which
  * members remain. A replica that was alone begins a group first. Publishes and consumers go on
  * meanwhile. */
 #ifndef LOGD_CLUSTER_REGROUP_H

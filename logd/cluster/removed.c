@@ -1,5 +1,6 @@
-/* removed: see the header. Owns the list and its copy. Each line has the number of a log group, the
- * highest incarnation that was removed, and the highest that began after a removal (0: none). */
+/* removed: see the header. Owns the two lists and their copies. Each line has the number of a log
+ * group, the highest incarnation that was removed or stopped, and the highest that began after a
+ * removal (0: none). */
 #include "logd/cluster/removed.h"
 
 #include <inttypes.h>
@@ -17,13 +18,21 @@
 
 enum { FILE_BYTES_MAX = 64 << 20, CHECK_BYTES = 16 };
 
-static const char REMOVED_FILE[] = "removed-replicas";
-static const char COPY_FILE[] = "removed-replicas.copy"; /* read if the other one is damaged */
+enum list_kind { REMOVED, STOPPED, LIST_KINDS };
+
+static const struct list_file {
+    const char *name;
+    const char *copy; /* read if the other one is damaged */
+    const char *word;
+} FILES[LIST_KINDS] = {
+    [REMOVED] = {"removed-replicas", "removed-replicas.copy", "removed"},
+    [STOPPED] = {"stopped-replicas", "stopped-replicas.copy", "stopped"},
+};
 
 struct removed {
     uint64_t log_group;
-    uint64_t incarnation; /* the highest one that was removed */
-    uint64_t begun;       /* see removed_begin */
+    uint64_t upto[LIST_KINDS]; /* the highest incarnation in each list */
+    uint64_t begun;            /* see removed_begin */
 };
 
 static struct removed *get_or_make(struct logd *self, uint64_t log_group)
@@ -50,7 +59,7 @@ static bool is_intact(struct span text, size_t *ret_size)
     return memcmp(line, text.data + *ret_size, CHECK_BYTES) == 0;
 }
 
-static int parse(struct logd *self, struct buf *text)
+static int parse(struct logd *self, enum list_kind kind, struct buf *text)
 {
     size_t size;
     const char *at = buf_text(text);
@@ -61,63 +70,87 @@ static int parse(struct logd *self, struct buf *text)
         char *rest;
         uint64_t log_group = strtoull(at, &rest, 10);
         struct removed *removed = get_or_make(self, log_group);
-        removed->incarnation = strtoull(rest, &rest, 10);
-        removed->begun = strtoull(rest, &rest, 10);
+        removed->upto[kind] = strtoull(rest, &rest, 10);
+        uint64_t begun = strtoull(rest, &rest, 10);
+        removed->begun = kind == REMOVED ? begun : removed->begun;
         self->log_group_max = log_group > self->log_group_max ? log_group : self->log_group_max;
         at = rest;
     }
     return 0;
 }
 
-static int read_file(struct logd *self, const char *name)
+static int read_file(struct logd *self, enum list_kind kind, const char *name)
 {
     struct buf text = {0};
     int error = fs_read_file(self->dir_fd, name, FILE_BYTES_MAX, &text);
     if (error == 0) {
-        error = parse(self, &text);
+        error = parse(self, kind, &text);
     }
     buf_release(&text);
     return error;
 }
 
-int removed_read(struct logd *self)
+static int read_list(struct logd *self, enum list_kind kind)
 {
-    int error = read_file(self, REMOVED_FILE);
+    const struct list_file *file = &FILES[kind];
+    char event[80];
+    int error = read_file(self, kind, file->name);
     if (error == 0 || error == ERR_NOT_FOUND) {
         return 0;
     }
-    if (read_file(self, COPY_FILE) == 0) {
+    if (read_file(self, kind, file->copy) == 0) {
         self->has_removed = true; /* write both files again */
-        log_warn("the list of removed replicas is damaged",
-                 "file=%s/%s error=%s action=\"its copy is used\"", self->options.data_dir,
-                 REMOVED_FILE, err_name(error));
+        (void) snprintf(event, sizeof(event), "the list of %s replicas is damaged", file->word);
+        log_warn(event, "file=%s/%s error=%s action=\"its copy is used\"", self->options.data_dir,
+                 file->name, err_name(error));
         return 0;
     }
-    log_error("the list of removed replicas and its copy cannot be read",
+    (void) snprintf(event, sizeof(event), "the list of %s replicas and its copy cannot be read",
+                    file->word);
+    log_error(event,
               "file=%s/%s error=%s action=\"not started\" remedy=\"move the whole data directory "
               "away: the other nodes have the records of replicated streams. Streams with their "
               "only replica here are lost. Without only this file, records may be lost, too\"",
-              self->options.data_dir, REMOVED_FILE, err_name(error));
+              self->options.data_dir, file->name, err_name(error));
     return error;
+}
+
+int removed_read(struct logd *self)
+{
+    int error = read_list(self, REMOVED);
+    return error == 0 ? read_list(self, STOPPED) : error;
 }
 
 uint32_t removed_upto(const struct logd *self, uint64_t log_group)
 {
     const struct removed *removed = hash64_get(self->removed, log_group);
-    return removed != NULL ? (uint32_t) removed->incarnation : 0;
+    return removed != NULL ? (uint32_t) removed->upto[REMOVED] : 0;
 }
 
 void removed_add(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
-    get_or_make(self, log_group)->incarnation = incarnation;
+    get_or_make(self, log_group)->upto[REMOVED] = incarnation;
     self->has_removed = true;
+}
+
+uint32_t removed_stopped_upto(const struct logd *self, uint64_t log_group)
+{
+    const struct removed *removed = hash64_get(self->removed, log_group);
+    return removed != NULL ? (uint32_t) removed->upto[STOPPED] : 0;
+}
+
+void removed_add_stopped(struct logd *self, uint64_t log_group, uint32_t incarnation)
+{
+    if (incarnation > removed_stopped_upto(self, log_group)) {
+        get_or_make(self, log_group)->upto[STOPPED] = incarnation;
+        self->has_removed = true;
+    }
 }
 
 void removed_begin(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
-    struct removed *removed = hash64_get(self->removed, log_group);
-    if (removed != NULL) {
-        removed->begun = incarnation;
+    if (removed_upto(self, log_group) != 0) {
+        get_or_make(self, log_group)->begun = incarnation;
         self->has_removed = true;
     }
 }
@@ -128,27 +161,41 @@ uint32_t removed_begun(const struct logd *self, uint64_t log_group)
     return removed != NULL ? (uint32_t) removed->begun : 0;
 }
 
-int removed_save(struct logd *self)
+static int save_list(struct logd *self, enum list_kind kind)
 {
+    const struct list_file *file = &FILES[kind];
     const struct removed *removed;
     struct buf text = {0};
     size_t cursor = 0;
     while ((removed = hash64_next(self->removed, &cursor)) != NULL) {
-        buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", removed->log_group,
-                   removed->incarnation, removed->begun);
+        if (removed->upto[kind] != 0) {
+            buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", removed->log_group,
+                       removed->upto[kind], kind == REMOVED ? removed->begun : 0);
+        }
+    }
+    if (text.size == 0) {
+        return 0; /* the lists only grow */
     }
     buf_printf(&text, CHECK_FORMAT, crc32c_extend(0, buf_span(&text)));
-    int error = fs_write_file(NULL, self->dir_fd, COPY_FILE, buf_span(&text));
+    int error = fs_write_file(NULL, self->dir_fd, file->copy, buf_span(&text));
     if (error == 0) {
-        error = fs_write_file(NULL, self->dir_fd, REMOVED_FILE, buf_span(&text));
+        error = fs_write_file(NULL, self->dir_fd, file->name, buf_span(&text));
     }
     buf_release(&text);
     if (error != 0) {
-        log_error("the list of removed replicas cannot be written",
-                  "file=%s/%s error=%s action=\"their data stay, and are removed later\"",
-                  self->options.data_dir, REMOVED_FILE, err_name(error));
+        char event[80];
+        (void) snprintf(event, sizeof(event), "the list of %s replicas cannot be written",
+                        file->word);
+        log_error(event, "file=%s/%s error=%s action=\"their data stay, and are removed later\"",
+                  self->options.data_dir, file->name, err_name(error));
     }
     return error;
+}
+
+int removed_save(struct logd *self)
+{
+    int error = save_list(self, STOPPED);
+    return error == 0 ? save_list(self, REMOVED) : error;
 }
 
 void removed_release(struct logd *self)

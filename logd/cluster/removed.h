@@ -1,6 +1,8 @@
 /* removed: the replicas that this disk had and has removed, because their streams did not need them
  * any more. The disk never gets one of them again: it has forgotten what the replica voted and
- * acknowledged. The list is in DATA_DIR/removed-replicas. @thread loop */
+ * acknowledged. The list is in DATA_DIR/removed-replicas. A second list,
+ * DATA_DIR/stopped-replicas, has the replicas that are kept but never vote again (stopped.h).
+ * @thread loop */
 #ifndef LOGD_CLUSTER_REMOVED_H
 #define LOGD_CLUSTER_REMOVED_H
 
@@ -8,7 +10,7 @@
 
 struct logd;
 
-/* Read the list. Call it before the database is loaded. Returns 0, or an error that has been
+/* Read the lists. Call it before the database is loaded. Returns 0, or an error that has been
  * logged. */
 int removed_read(struct logd *logd);
 /* The highest incarnation of this stream that was removed; 0: none. */
@@ -21,7 +23,10 @@ void removed_add(struct logd *logd, uint64_t log_group, uint32_t incarnation);
 void removed_begin(struct logd *logd, uint64_t log_group, uint32_t incarnation);
 /* The highest incarnation that was noted by removed_begin; 0: none. */
 uint32_t removed_begun(const struct logd *logd, uint64_t log_group);
-/* Write the list. Only then may data of these replicas be removed. Returns 0, or an error that has
+/* The same as removed_upto and removed_add, for stopped replicas. */
+uint32_t removed_stopped_upto(const struct logd *logd, uint64_t log_group);
+void removed_add_stopped(struct logd *logd, uint64_t log_group, uint32_t incarnation);
+/* Write the lists. Only then may data of these replicas be removed. Returns 0, or an error that has
  * been logged. */
 int removed_save(struct logd *logd);
 void removed_release(struct logd *logd);

@@ -71,7 +71,9 @@ struct stream {
     uint64_t stays_until_ms;
     uint64_t leads_since_ms; /* loop time when this node became the leader */
 
-    bool is_lost;         /* the replica on this node cannot be used; the stream has others */
+    bool is_lost;         /* the replica on this node cannot be used, or is on another disk */
+    bool is_stopped;      /* the replica never votes or leads again: see cluster/stopped.h */
+    bool is_only_copy;    /* the catalogue says that no other node can serve the stream */
     bool is_damaged;      /* the reason for is_lost is a damaged journal: its files must be kept */
     bool must_leave;      /* this replica leads, but its group is to go on without it */
     bool is_removed;      /* the replica is not needed, and place_end removes its data */

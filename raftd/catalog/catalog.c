@@ -505,6 +505,11 @@ static int catalog_apply_endpoint(struct catalog *self, const Railgun__CatalogEn
 
 /* --- numbers that a restored backup lacks --- */
 
+uint64_t catalog_next_log_group(const struct catalog *self)
+{
+    return self->next_log_group;
+}
+
 bool catalog_gave_out(const struct catalog *self, const Railgun__CatalogNumbers *numbers)
 {
     return numbers->log_group < self->next_log_group && numbers->group_id < self->next_group_id;

@@ -143,6 +143,8 @@ struct catalog_outcome {
 };
 void catalog_outcome_release(struct catalog_outcome *self);
 
+/* The log group that the next stream gets. */
+uint64_t catalog_next_log_group(const struct catalog *self);
 /* Has this catalogue assigned these numbers? If not, its data are from an older copy. */
 bool catalog_gave_out(const struct catalog *self, const Railgun__CatalogNumbers *numbers);
 /* Streams and groups up to these numbers may exist in logd although the catalogue lacks them. */
