@@ -160,6 +160,12 @@ static struct copy *find_open(struct comparison *self)
     return NULL;
 }
 
+/* Each replica deletes its files of uploaded records at another time. */
+static bool is_comparable(const struct comparison *self, const struct copy *copy)
+{
+    return takes_part(self, copy) && copy->part.checksum != 0;
+}
+
 /* The replica that agrees with the most others; in doubt the first one. NULL: none takes part. */
 static struct copy *find_usual(struct comparison *self)
 {
@@ -167,8 +173,8 @@ static struct copy *find_usual(struct comparison *self)
     size_t most = 0;
     for (size_t i = 0; i < self->count; i++) {
         size_t same = 0;
-        for (size_t k = 0; k < self->count && takes_part(self, &self->copies[i]); k++) {
-            same += takes_part(self, &self->copies[k]) &&
+        for (size_t k = 0; k < self->count && is_comparable(self, &self->copies[i]); k++) {
+            same += is_comparable(self, &self->copies[k]) &&
                     self->copies[k].part.checksum == self->copies[i].part.checksum;
         }
         if (same > most) {
@@ -212,7 +218,7 @@ static int compare_part(struct comparison *self)
     const struct copy *usual = find_usual(self);
     for (size_t i = 0; i < self->count && usual != NULL; i++) {
         struct copy *copy = &self->copies[i];
-        if (takes_part(self, copy) && copy->part.checksum != usual->part.checksum) {
+        if (is_comparable(self, copy) && copy->part.checksum != usual->part.checksum) {
             uint64_t offset = self->first;
             int result = find_difference(self, *copy, *usual, &offset);
             if (result < 0) {

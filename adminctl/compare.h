@@ -20,9 +20,9 @@ enum compare_state {
 
 /* What a replica says about the records [first, next). */
 struct compare_part {
-    uint64_t first; /* above the one asked for, if the records before it were removed */
-    uint64_t next;  /* equal to `first` if the replica has no records there yet */
-    uint32_t checksum;
+    uint64_t first;    /* above the one asked for, if the records before it were removed */
+    uint64_t next;     /* equal to `first` if the replica has no records there yet */
+    uint32_t checksum; /* 0: the replica has left these records to the object store */
     bool is_damaged;
     bool is_unusable; /* the replica is not in use, because its log is damaged */
 };

@@ -23,6 +23,7 @@ enum {
 };
 
 struct reading {
+    uint64_t first;
     uint64_t next; /* offset of the next record */
     uint64_t before;
     uint64_t hole_end; /* the records from `next` to this offset cannot be read; 0: none found */
@@ -107,7 +108,10 @@ static int read_block(const struct stream *stream, const struct chunk_place *pla
     buf_release(&content);
     *cost += block.raw_bytes;
     if (error == ERR_AGAIN) { /* the object store has the records, which are checked when read */
-        reading->next = place->last + 1 < reading->before ? place->last + 1 : reading->before;
+        if (reading->next == reading->first) {
+            reading->next = place->last + 1 < reading->before ? place->last + 1 : reading->before;
+        }
+        reading->before = reading->next; /* they are a part of their own */
         return 0;
     }
     return end_run(reading, block.records != 0 ? block.first + block.records : place->last + 1,
@@ -125,6 +129,7 @@ int verify_read(const struct stream *stream, uint64_t first, uint64_t before,
     struct cold_stream places = stream_places(stream);
     uint64_t cost = 0;
     int error = 0;
+    reading.first = reading.next;
     *ret_part = (struct verify_part){.first = reading.next};
     while (error == 0 && reading.hole_end == 0 && reading.next < reading.before &&
            cost < STEP_BYTES) {

@@ -12,10 +12,11 @@ struct logd;
 struct stream;
 
 struct verify_part {
-    uint64_t first;    /* above the one asked for, if the records before it were removed */
-    uint64_t next;     /* the records [first, next) were read; none: the replica ends here */
-    uint32_t checksum; /* equal for equal records, however they were published */
-    bool is_damaged;   /* the records [first, next) cannot be read */
+    uint64_t first; /* above the one asked for, if the records before it were removed */
+    uint64_t next;  /* the records [first, next) were read; none: the replica ends here */
+    /* equal for equal records, however they were published; 0: only the object store has them */
+    uint32_t checksum;
+    bool is_damaged; /* the records [first, next) cannot be read */
 };
 
 /* Read the first part of the records [first, before). Returns 0, or an error of cold_walk. */

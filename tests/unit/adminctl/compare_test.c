@@ -16,6 +16,7 @@ struct replica {
     uint64_t odd;           /* the first record that differs; 0: none */
     uint64_t damaged_first; /* [damaged_first, damaged_end) cannot be read */
     uint64_t damaged_end;
+    uint64_t stored_end; /* records below it are only in the object store */
     bool is_down;
     bool is_unusable;
 };
@@ -38,6 +39,10 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
     uint64_t at = first > self->first ? first : self->first;
     before = before < self->end ? before : self->end;
     *ret_part = (struct compare_part){.first = at, .is_unusable = self->is_unusable};
+    if (at < self->stored_end) {
+        ret_part->next = self->stored_end < before ? self->stored_end : before;
+        return 0;
+    }
     ret_part->is_damaged = at >= self->damaged_first && at < self->damaged_end;
     /* replicas read parts of different sizes, and stop before damaged records */
     for (uint64_t size = 0; size < 5 + 3 * node && at < before; size++, at++) {
@@ -112,6 +117,15 @@ TEST_WITH(world, the_first_record_that_differs_is_named)
                         "2 different %" PRIu64 "-100\n1 ok 1-100\n3 ok 1-100\n", odd);
         expect(world, 3, found);
     }
+}
+
+TEST_WITH(world, records_that_a_replica_has_left_to_the_store_are_no_difference)
+{
+    world->replicas[0].stored_end = 60;
+    world->replicas[1].stored_end = 30;
+    expect(world, 3, "1 ok 1-100\n2 ok 1-100\n3 ok 1-100\n");
+    world->replicas[2].odd = 40;
+    expect(world, 3, "3 different 40-100\n1 ok 1-100\n2 ok 1-100\n");
 }
 
 TEST_WITH(world, the_majority_is_right_even_against_the_leader)
