@@ -1,0 +1,137 @@
+"""nodes: a cluster of three in a temporary folder, of which each node runs the programs of any release.
+
+The catalogue in data.tar.xz has the addresses of the nodes, so their ports are fixed. It names the store as
+dir:/proc/self/cwd/store, so all programs run in the cluster's folder.
+"""
+import json
+import os
+import shutil
+import socket
+import subprocess
+import time
+
+KIT = os.path.dirname(os.path.abspath(__file__))
+NUMBERS = (1, 2, 3)
+STORE = 'dir:/proc/self/cwd/store'
+PATIENCE = 120  # seconds, for whatever must happen
+
+
+class Failed(Exception):
+    """Something went wrong, so that the steps after it make no sense."""
+
+
+def client_port(number):
+    return 27470 + number
+
+
+def cluster_port(number):
+    return 27400 + 100 * number
+
+
+def wait_for(fact, what):
+    """`what` is a function that describes the failure."""
+    deadline = time.monotonic() + PATIENCE
+    while not fact():
+        if time.monotonic() > deadline:
+            raise Failed(what())
+        time.sleep(0.1)
+
+
+def need_free_ports():
+    for number in NUMBERS:
+        for port in [client_port(number)] + [cluster_port(number) + i for i in (0, 1, 2, 20, 21, 40, 41)]:
+            with socket.socket() as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                try:
+                    probe.bind(('', port))
+                except OSError as error:
+                    raise Failed(f'the stored cluster needs port {port}: {error.strerror}') from None
+
+
+class Cluster:
+    def __init__(self, folder, archive=None):
+        need_free_ports()
+        self.folder = folder
+        self.programs = {}  # of the nodes that were started
+        self.said = ''      # by the last command
+        os.makedirs(folder + '/store')
+        if archive:
+            subprocess.run(['tar', '--no-same-owner', '-mxJf', archive, '-C', folder], check=True)
+        for number in NUMBERS:
+            shutil.copytree(KIT + '/etc', self.dir(number) + '/etc')
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, _kind, error, _trace):
+        if isinstance(error, Failed):
+            print(self.logs())
+        for number in list(self.programs):
+            self.run(number, 'down')
+
+    def dir(self, number):
+        return f'{self.folder}/node-{number}'
+
+    def connection_string(self, name):
+        with open(f'{self.folder}/users/{name}') as file:
+            return file.read().strip()
+
+    def call(self, words, text='', **variables):
+        try:
+            done = subprocess.run(words, input=text, capture_output=True, text=True, errors='replace', cwd=self.folder,
+                                  env=dict(os.environ, **variables), timeout=2 * PATIENCE)
+        except subprocess.TimeoutExpired:
+            raise Failed(f'{" ".join(words)} does not end') from None
+        self.said = f'{" ".join(words[1:])[:200]}: exit code {done.returncode}: {done.stdout[-1500:]} {done.stderr[-1500:]}'
+        return done
+
+    def run(self, number, *words, text=''):
+        """Run the adminctl of this node."""
+        return self.call([self.programs[number] + '/adminctl', '--dir', self.dir(number), *words], text)
+
+    def must(self, number, *words, text=''):
+        done = self.run(number, *words, text=text)
+        if done.returncode != 0:
+            raise Failed(self.said)
+        return done.stdout
+
+    def json(self, number, *words):
+        return json.loads(self.must(number, '-o', 'json', *words))
+
+    def begin(self, number, programs, *words):
+        self.programs[number] = programs
+        return self.run(number, 'up', '--detach', '--port', str(client_port(number)),
+                        '--cluster-port', str(cluster_port(number)), *words)
+
+    def start(self, number, programs, *words):
+        if self.begin(number, programs, *words).returncode != 0:
+            raise Failed(self.said)
+
+    def start_all(self, programs):
+        for number in NUMBERS:  # the first one cannot become ready alone
+            self.begin(number, programs, '--timeout', '100ms')
+        self.wait_until_ok()
+
+    def stop(self, number):
+        self.must(number, 'down')
+        del self.programs[number]
+
+    def stop_all(self):
+        for number in list(self.programs):
+            self.stop(number)
+
+    def wait_until_ok(self):
+        for number in self.programs:
+            for words in ['status'], ['cluster', 'status']:
+                wait_for(lambda: self.run(number, *words).returncode == 0, lambda: self.said)
+
+    def logs(self):
+        """The last warnings and errors of all daemons."""
+        lines = []
+        for number in NUMBERS:
+            folder = self.dir(number) + '/log'
+            for name in sorted(os.listdir(folder)) if os.path.isdir(folder) else []:
+                with open(f'{folder}/{name}', errors='replace') as file:
+                    lines += [f'node {number}: {line[:300].rstrip()}' for line in file
+                              if ' level=warn' in line or ' level=error' in line or ' level=fatal' in line][-4:]
+        return '\n'.join(lines)
