@@ -228,6 +228,10 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     if (error == 0 && (join->node == NULL || cluster_node_from(join->node, &node) != 0)) {
         error = ERR_BAD_REQUEST;
     }
+    if (error == 0 && (join->has_level ? join->level : CLUSTER_LEVEL_OLDEST) <
+                          catalog_level(raftd_catalog(self->raftd))) {
+        error = ERR_VERSION;
+    }
     if (error == 0 && self->opening_count == JOINING_OPEN_MAX) {
         error = ERR_OVERLOADED;
     }

@@ -290,6 +290,7 @@ static void raftd_answer(struct raftd *self, uint64_t ticket, const struct catal
         handle_register_reply(self, ticket, outcome->error);
         break;
     case CATALOG_CLUSTER:
+    case CATALOG_MODE:
         handle_cluster_reply(self, ticket, outcome);
         break;
     case CATALOG_ACCESS:

@@ -375,6 +375,8 @@ static int recovery_propose_bootstrap(struct recovery *self)
     node.cluster = (ProtobufCBinaryData){sizeof(cluster.bytes), cluster.bytes};
     node.has_created_us = 1;
     node.created_us = now_us;
+    node.has_level = 1;
+    node.level = CLUSTER_LEVEL_NEWEST;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     command.has_now_us = 1;
     command.now_us = now_us;

@@ -18,6 +18,7 @@
 #include "common/store/fs.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/mode.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -95,6 +96,7 @@ static int ask_host(const struct invitation *invitation, size_t place,
     pb_append_bytes(&question, CLUSTER_JOIN__SECRET,
                     span_make(invitation->secret, CLUSTER_KEY_SIZE));
     pb_append_bytes(&question, CLUSTER_JOIN__NODE, buf_span(&part));
+    pb_append_varint(&question, CLUSTER_JOIN__LEVEL, CLUSTER_LEVEL_NEWEST);
     int error = ERR_TIMEOUT;
     for (int i = 0; i < TRIES && error == ERR_TIMEOUT; i++) {
         error = join_ask(host, invitation->ports[place], invitation->public_key,

@@ -42,6 +42,7 @@ struct catalog {
     struct catalog_exchanges *exchanges;
     struct users *users;
     uint64_t users_serial;
+    struct cluster_mode mode;
     uint64_t revision;
     uint64_t watch_revision; /* the catalogue is complete when `revision` reaches this */
     uint64_t generation;     /* the number of snapshots so far */
@@ -374,6 +375,7 @@ int catalog_apply(struct catalog *self, struct span changes)
         self->is_reset = true;
         self->generation++;
     }
+    (void) cluster_mode_learn(&self->mode, changes); /* most changes leave it as it is */
     struct pb_field field;
     while (pb_next(&changes, &field) == 1) {
         if (catalog_apply_field(self, &field) != 0) {
@@ -415,6 +417,11 @@ void catalog_distrust(struct catalog *self)
 bool catalog_is_known(const struct catalog *self)
 {
     return self->is_known;
+}
+
+const struct cluster_mode *catalog_mode(const struct catalog *self)
+{
+    return &self->mode;
 }
 
 const struct users *catalog_users(const struct catalog *self)

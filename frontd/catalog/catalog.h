@@ -8,6 +8,7 @@
 
 #include "common/base/span.h"
 #include "common/base/uuid.h"
+#include "common/wire/mode.h"
 
 struct catalog;
 
@@ -66,6 +67,8 @@ void catalog_distrust(struct catalog *self);
 bool catalog_is_known(const struct catalog *self);
 /* All changes up to this revision are applied. */
 uint64_t catalog_revision(const struct catalog *self);
+
+const struct cluster_mode *catalog_mode(const struct catalog *self);
 
 /* The users of the cluster; never NULL. */
 const struct users *catalog_users(const struct catalog *self);

@@ -24,6 +24,7 @@
 #include "common/replica/replica.h"
 #include "common/store/journal.h"
 #include "common/wire/batch.h"
+#include "common/wire/mode.h"
 #include "logd/base/logd.h"
 
 struct append;
@@ -133,9 +134,10 @@ struct logd {
 
     int dir_fd;
     int lock_fd;
-    struct uuid cluster; /* nil: not known yet */
-    struct uuid disk;    /* see place_read_disk */
-    struct buf disks;    /* see place_take_disks */
+    struct uuid cluster;      /* nil: not known yet */
+    struct uuid disk;         /* see place_read_disk */
+    struct buf disks;         /* see place_take_disks */
+    struct cluster_mode mode; /* from the catalogue */
     struct journal *journal;
     struct loop_fd *journal_watch;
     struct replica_set *replicas;

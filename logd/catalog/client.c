@@ -462,10 +462,11 @@ static bool catalog_may_forget(const struct catalog_client *self, uint64_t revis
     return true;
 }
 
-/* Does raftd lack this stream because its data were restored from an older copy? */
+/* Does raftd lack this stream because its newest changes were lost? */
 static bool catalog_has_lost(const struct catalog_client *self, const struct stream *stream)
 {
-    return stream->log_group <= self->lost_log_group &&
+    return (stream->log_group <= self->lost_log_group ||
+            cluster_skipped_has(&self->logd->mode.log_groups, stream->log_group)) &&
            hash64_get(self->named_streams, stream->log_group) == NULL;
 }
 
@@ -478,7 +479,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
         size_t cursor = 0;
         struct stream *stream;
         while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
-            if (stream->log_group > self->lost_log_group &&
+            if (!catalog_has_lost(self, stream) &&
                 hash64_get(self->named_streams, stream->log_group) == NULL) {
                 catalog_delete_stream(self, stream->log_group);
             }
@@ -542,6 +543,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     if (head.reset) {
         catalog_begin_snapshot(self);
     }
+    (void) cluster_mode_learn(&logd->mode, changes); /* most changes leave it as it is */
     nodes_learn(logd->bus, changes);
     struct span rest = changes;
     struct pb_field field;

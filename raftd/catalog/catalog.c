@@ -19,6 +19,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->exchanges = hash_new();
     self->endpoints = hash_new();
     self->users = users_new();
+    self->mode.level = CLUSTER_LEVEL_OLDEST;
     self->next_log_group = CATALOG_LOG_GROUP_FIRST;
     self->next_group_id = CATALOG_GROUP_ID_FIRST;
     railgun__catalog_numbers__init(&self->lost);
@@ -321,12 +322,16 @@ int catalog_apply_bootstrap(struct catalog *self, const Railgun__CatalogNode *me
 {
     struct uuid cluster;
     if (self->node != 0 || !message->has_node || message->node == 0 || !message->has_cluster ||
+        message->level > CLUSTER_LEVEL_NEWEST ||
         uuid_from_bytes(span_make(message->cluster.data, message->cluster.len), &cluster) != 0) {
         return ERR_BAD_FORMAT;
     }
     self->node = message->node;
     self->cluster = cluster;
     self->node_created_us = message->has_created_us ? message->created_us : 0;
+    if (message->level > self->mode.level) {
+        self->mode.level = message->level;
+    }
     return 0;
 }
 
@@ -551,7 +556,7 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->delete_ != NULL) + (command->endpoint != NULL) +
                 (command->undelete != NULL) + (command->reap != NULL) + (command->lock != NULL) +
                 (command->lost != NULL) + (command->cluster != NULL) + (command->access != NULL) +
-                (command->replicas != NULL);
+                (command->replicas != NULL) + (command->mode != NULL);
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -600,6 +605,10 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
     if (command->replicas != NULL) {
         outcome->command = CATALOG_REPLICAS;
         return catalog_apply_replicas(self, command->replicas, outcome);
+    }
+    if (command->mode != NULL) {
+        outcome->command = CATALOG_MODE;
+        return catalog_apply_mode(self, command->mode);
     }
     outcome->command = CATALOG_ENDPOINT;
     return catalog_apply_endpoint(self, command->endpoint, &outcome->error);

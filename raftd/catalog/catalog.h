@@ -13,6 +13,7 @@
 #include "common/base/uuid.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/cluster.h"
+#include "common/wire/mode.h"
 #include "raftd/catalog/items.h"
 #include "raftd/spec/ensure.h"
 
@@ -42,6 +43,7 @@ enum catalog_change_kind {
     CATALOG_ENDPOINT_PUT,
     CATALOG_NODES_CHANGED, /* see catalog_nodes */
     CATALOG_USERS_CHANGED, /* see catalog_users */
+    CATALOG_MODE_CHANGED,  /* see catalog_mode */
 };
 struct catalog_change {
     enum catalog_change_kind kind;
@@ -98,6 +100,10 @@ const struct cluster_node *catalog_find_key(const struct catalog *self,
  * append the reason, with the names of some of these streams, for people. */
 bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *reason);
 
+const struct cluster_mode *catalog_mode(const struct catalog *self);
+uint32_t catalog_level(const struct catalog *self);
+bool catalog_is_on_hold(const struct catalog *self);
+
 /* Never returns NULL. */
 const struct users *catalog_users(const struct catalog *self);
 
@@ -124,6 +130,7 @@ enum catalog_command {
     CATALOG_CLUSTER,
     CATALOG_ACCESS,
     CATALOG_REPLICAS,
+    CATALOG_MODE,
     CATALOG_NOTHING, /* the empty command */
 };
 

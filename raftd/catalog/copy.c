@@ -13,7 +13,10 @@ void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud
 {
     struct buf item = {0};
     const struct catalog_stream *stream;
-    if (self->nodes != NULL) { /* first, because logd begins streams only on a disk that is known */
+    cluster_mode_write(&self->mode, &item);
+    put(ud, CATALOG_CHANGES__MODE, buf_span(&item));
+    buf_reset(&item);
+    if (self->nodes != NULL) { /* early, because logd begins streams only on a disk that is known */
         cluster_table_write(self->nodes, false, &item);
         put(ud, CATALOG_CHANGES__CLUSTER, buf_span(&item));
         buf_reset(&item);

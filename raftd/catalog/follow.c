@@ -201,6 +201,15 @@ static int follow_users(struct catalog *self, struct span bytes)
     return error;
 }
 
+static int follow_mode(struct catalog *self, struct span bytes)
+{
+    int error = cluster_mode_read(bytes, &self->mode);
+    if (error == 0) {
+        catalog_tell_mode(self);
+    }
+    return error;
+}
+
 /* --- changes --- */
 
 static int follow_field(struct catalog *self, const struct pb_field *field)
@@ -219,6 +228,8 @@ static int follow_field(struct catalog *self, const struct pb_field *field)
         return follow_nodes(self, field->bytes);
     case CATALOG_CHANGES__USERS:
         return follow_users(self, field->bytes);
+    case CATALOG_CHANGES__MODE:
+        return follow_mode(self, field->bytes);
     case CATALOG_CHANGES__STREAMS_DELETED:
         if ((object = hash64_get(self->streams_by_group, field->value)) != NULL) {
             catalog_drop_stream(self, (struct catalog_stream *) object);

@@ -23,6 +23,7 @@ struct catalog {
     Railgun__CatalogNumbers lost;
     struct cluster_table *nodes; /* NULL: the cluster was never opened to a second node */
     struct users *users;
+    struct cluster_mode mode;
     bool follows;      /* filled by catalog_follow, not by commands */
     bool in_snapshot;  /* a snapshot is being received */
     bool is_behind;    /* changes could not be read: a new snapshot is needed */
@@ -46,6 +47,7 @@ struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct 
 void catalog_set_nodes(struct catalog *self, const struct cluster_table *table);
 
 void catalog_tell(const struct catalog *self, const struct catalog_change *change);
+void catalog_tell_mode(const struct catalog *self);
 
 /* Add an object whose key is new. Takes ownership of it. Deleted streams and their groups are added
  * without a key. */
@@ -100,6 +102,7 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
                           uint64_t now_us, struct catalog_outcome *outcome);
 int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas *message,
                            struct catalog_outcome *outcome);
+int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message);
 void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *message,
                         uint64_t steady_us);
 

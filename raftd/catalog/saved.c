@@ -170,6 +170,9 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
         error = cluster_table_from(message->cluster, &nodes);
     }
     if (error == 0) {
+        error = cluster_mode_read(span_make(message->mode.data, message->mode.len), &self->mode);
+    }
+    if (error == 0) {
         error = users_set(self->users, span_make(message->users.data, message->users.len));
     }
     if (error == 0) {
@@ -219,5 +222,10 @@ void catalog_pack_state(const struct catalog *self, struct buf *out)
     }
     if (users_bytes(self->users).size != 0) {
         pb_append_bytes(out, CATALOG_STATE__USERS, users_bytes(self->users));
+    }
+    if (self->mode.level > CLUSTER_LEVEL_OLDEST) {
+        size_t mode = pb_begin(out, CATALOG_STATE__MODE);
+        cluster_mode_write(&self->mode, out);
+        pb_end(out, mode);
     }
 }

@@ -267,6 +267,7 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
                        buf_span(&self->packed));
     case CATALOG_NODES_CHANGED:
     case CATALOG_USERS_CHANGED:
+    case CATALOG_MODE_CHANGED:
         break; /* nodes and users are in the state, which every commit writes */
     }
     return 0;

@@ -185,6 +185,10 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         cluster_table_write(catalog_nodes(self->catalog), false, &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__CLUSTER, buf_span(&self->item));
         break;
+    case CATALOG_MODE_CHANGED:
+        cluster_mode_write(catalog_mode(self->catalog), &self->item);
+        pb_append_bytes(&to->content, CATALOG_CHANGES__MODE, buf_span(&self->item));
+        break;
     case CATALOG_USERS_CHANGED:
         pb_append_bytes(&to->content, CATALOG_CHANGES__USERS,
                         users_bytes(catalog_users(self->catalog)));

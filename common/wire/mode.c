@@ -1,0 +1,122 @@
+/* mode: see the header. Checks every number: the messages may come from another machine. */
+#include "common/wire/mode.h"
+
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+static int skipped_read(struct span message, uint32_t number, struct cluster_skipped *self)
+{
+    struct pb_field field;
+    while (pb_next(&message, &field) == 1) {
+        if (field.number != number || field.type != PB_BYTES) {
+            continue;
+        }
+        uint64_t first = pb_find_varint(field.bytes, CATALOG_RANGE__FIRST);
+        uint64_t last = pb_find_varint(field.bytes, CATALOG_RANGE__LAST);
+        if (first > last || self->count == CLUSTER_SKIPPED_MAX ||
+            (self->count != 0 && first <= self->ranges[self->count - 1].last)) {
+            return ERR_BAD_FORMAT;
+        }
+        cluster_skipped_add(self, first, last);
+    }
+    return 0;
+}
+
+int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
+{
+    struct cluster_mode mode = {.level = CLUSTER_LEVEL_OLDEST};
+    int error = PB_READ(message, PB_TO(CATALOG_MODE__LEVEL, &mode.level),
+                        PB_TO(CATALOG_MODE__ON_HOLD, &mode.is_on_hold),
+                        PB_TO(CATALOG_MODE__RECOVERIES, &mode.recoveries),
+                        PB_TO(CATALOG_MODE__GENERATION, &mode.generation),
+                        PB_TO(CATALOG_MODE__BEGAN_AT, &mode.began_at));
+    if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
+        skipped_read(message, CATALOG_MODE__SKIPPED_LOG_GROUPS, &mode.log_groups) != 0 ||
+        skipped_read(message, CATALOG_MODE__SKIPPED_GROUP_IDS, &mode.group_ids) != 0) {
+        return ERR_BAD_FORMAT;
+    }
+    *ret_mode = mode;
+    return 0;
+}
+
+static void skipped_write(const struct cluster_skipped *self, uint32_t number, struct buf *out)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        size_t range = pb_begin(out, number);
+        pb_append_varint(out, CATALOG_RANGE__FIRST, self->ranges[i].first);
+        pb_append_varint(out, CATALOG_RANGE__LAST, self->ranges[i].last);
+        pb_end(out, range);
+    }
+}
+
+void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
+{
+    pb_append_varint(out, CATALOG_MODE__LEVEL, self->level);
+    if (self->generation != 0) {
+        pb_append_varint(out, CATALOG_MODE__ON_HOLD, self->is_on_hold);
+        pb_append_varint(out, CATALOG_MODE__RECOVERIES, self->recoveries);
+        pb_append_varint(out, CATALOG_MODE__GENERATION, self->generation);
+        pb_append_varint(out, CATALOG_MODE__BEGAN_AT, self->began_at);
+    }
+    skipped_write(&self->log_groups, CATALOG_MODE__SKIPPED_LOG_GROUPS, out);
+    skipped_write(&self->group_ids, CATALOG_MODE__SKIPPED_GROUP_IDS, out);
+}
+
+bool cluster_mode_learn(struct cluster_mode *self, struct span changes)
+{
+    struct span message = pb_find_bytes(changes, CATALOG_CHANGES__MODE);
+    /* The snapshot of an older raftd has no mode. */
+    return (message.size != 0 || pb_find_varint(changes, CATALOG_CHANGES__RESET) != 0) &&
+           cluster_mode_read(message, self) == 0;
+}
+
+/* --- skipped numbers --- */
+
+/* Returns the place of the range with this number, or `count`. */
+static size_t skipped_find(const struct cluster_skipped *self, uint64_t number)
+{
+    size_t at = 0;
+    while (at < self->count &&
+           (number < self->ranges[at].first || number > self->ranges[at].last)) {
+        at++;
+    }
+    return at;
+}
+
+bool cluster_skipped_has(const struct cluster_skipped *self, uint64_t number)
+{
+    return skipped_find(self, number) < self->count;
+}
+
+void cluster_skipped_add(struct cluster_skipped *self, uint64_t first, uint64_t last)
+{
+    if (self->count < CLUSTER_SKIPPED_MAX) {
+        self->ranges[self->count++].first = first;
+    }
+    self->ranges[self->count - 1].last = last;
+}
+
+void cluster_skipped_remove(struct cluster_skipped *self, uint64_t number)
+{
+    size_t at = skipped_find(self, number);
+    if (at == self->count) {
+        return;
+    }
+    size_t following = (self->count - at - 1) * sizeof(self->ranges[0]);
+    if (self->ranges[at].first == self->ranges[at].last) {
+        memmove(&self->ranges[at], &self->ranges[at + 1], following);
+        self->count--;
+    } else if (number == self->ranges[at].first) {
+        self->ranges[at].first++;
+    } else if (number == self->ranges[at].last) {
+        self->ranges[at].last--;
+    } else if (self->count < CLUSTER_SKIPPED_MAX) {
+        memmove(&self->ranges[at + 1], &self->ranges[at], following + sizeof(self->ranges[0]));
+        self->count++;
+        self->ranges[at].last = number - 1;
+        self->ranges[at + 1].first = number + 1;
+    }
+}
