@@ -2,6 +2,7 @@
 #include "adminctl/ask.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum { ASK_ERROR_FIELD = 23 };
@@ -37,6 +39,26 @@ static int refuse_answer(struct ctl *ctl, int error, const char *detail, const c
     return what != NULL ? ctl_fail(ctl, error, detail, "cannot %s", what) : CTL_FAILED;
 }
 
+/* If this is the answer to a change, name the nodes that have not confirmed it. */
+static void note_unconfirmed(const ProtobufCMessageDescriptor *answer_type, struct span answer)
+{
+    const ProtobufCFieldDescriptor *list =
+        protobuf_c_message_descriptor_get_field_by_name(answer_type, "unconfirmed");
+    struct buf nodes = {0};
+    struct pb_field field;
+    while (list != NULL && pb_next(&answer, &field) == 1) {
+        if (field.number == list->id && field.type == PB_VARINT) {
+            buf_printf(&nodes, "%snode %" PRIu64, nodes.size != 0 ? ", " : "", field.value);
+        }
+    }
+    if (nodes.size != 0) {
+        ctl_note("not confirmed by %s: a node that hangs or is cut off may act as before until it "
+                 "hears of the change. See `adminctl cluster status`",
+                 buf_text(&nodes));
+    }
+    buf_release(&nodes);
+}
+
 int ask_quietly(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *request,
                 const ProtobufCMessageDescriptor *answer_type, ProtobufCMessage **ret_answer,
                 Railgun__Error **ret_refusal)
@@ -58,6 +80,7 @@ int ask_quietly(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *r
         error = ERR_PROTOCOL;
     } else if (error == 0) {
         error = scan_unpack(span_make(body, size), answer_type, &ask_limits, ret_answer);
+        note_unconfirmed(answer_type, span_make(body, size));
     }
     rg_free(body);
     return error;
@@ -122,6 +145,22 @@ int ask_describe(struct ctl *ctl, const char *name, const char *group, const cha
     }
     *ret_answer = answer;
     return 0;
+}
+
+int ask_delete(struct ctl *ctl, const char *name, const char *group)
+{
+    Railgun__Delete request = RAILGUN__DELETE__INIT;
+    Railgun__DeleteOk *answer = NULL;
+    char what[320];
+    request.has_kind = true;
+    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_EXCHANGE;
+    memcpy(&request.name, &name, sizeof(request.name));
+    memcpy(&request.group, &group, sizeof(request.group)); /* casts away const */
+    (void) snprintf(what, sizeof(what), "delete %s '%.255s'", group != NULL ? "group" : "exchange",
+                    group != NULL ? group : name);
+    int result = ASK(ctl, ASK_DELETE, &request, railgun__delete_ok, what, &answer);
+    SCAN_FREE(&answer);
+    return result;
 }
 
 int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uuid *ret_id)

@@ -52,6 +52,10 @@ struct Railgun__DescribeOk;
 int ask_describe(struct ctl *ctl, const char *name, const char *group, const char *what,
                  struct Railgun__DescribeOk **ret_answer);
 
+/* Delete a group of the stream `name`, or the exchange `name` if `group` is NULL. Returns errors
+ * like ask. */
+int ask_delete(struct ctl *ctl, const char *name, const char *group);
+
 /* Find a counter of the node's daemons. Returns false if no daemon that answers has it. */
 struct Railgun__NodeInfo;
 bool ask_find_counter(const struct Railgun__NodeInfo *node, const char *name, uint64_t *ret_value);

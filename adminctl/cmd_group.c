@@ -249,14 +249,9 @@ static int group_delete(struct ctl *ctl, int argc, char **argv)
     if (confirm == NULL || strcmp(confirm, args.arguments[1]) != 0) {
         return ctl_usage("group delete: repeat the name to confirm: --yes %s", args.arguments[1]);
     }
-    int result = ctl_connect(ctl);
+    int result = ask_delete(ctl, args.arguments[0], args.arguments[1]);
     if (result != 0) {
         return result;
-    }
-    result = rg_group_delete(ctl->client, args.arguments[0], args.arguments[1]);
-    if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot delete group '%s'",
-                        args.arguments[1]);
     }
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);

@@ -180,14 +180,9 @@ int exchange_delete(struct ctl *ctl, int argc, char **argv)
     if (confirm == NULL || strcmp(confirm, args.arguments[0]) != 0) {
         return ctl_usage("es delete: repeat the name to confirm: --yes %s", args.arguments[0]);
     }
-    int result = ctl_connect(ctl);
+    int result = ask_delete(ctl, args.arguments[0], NULL);
     if (result != 0) {
         return result;
-    }
-    int error = rg_exchange_delete(ctl->client, args.arguments[0]);
-    if (error < 0) {
-        return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot delete exchange '%s'",
-                        args.arguments[0]);
     }
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);

@@ -148,6 +148,8 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     }
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_STREAM;
+    request.has_reads_unconfirmed = true;
+    request.reads_unconfirmed = true;
     request.has_now = now || shreds;
     request.now = now || shreds;
     request.has_stream_id = has_id;

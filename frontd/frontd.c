@@ -15,6 +15,7 @@
 #include "common/access/roles.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/daemon/freshness.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -107,6 +108,12 @@ void frontd_catalog_changed(struct frontd *self)
     }
     inlets_progress(self->inlets);
     conn_set_retry(self->conns);
+}
+
+static void freshness_changed(void *ud)
+{
+    struct frontd *self = ud;
+    auth_freshness_changed(self->auth);
 }
 
 /* --- metrics --- */
@@ -334,6 +341,8 @@ static void frontd_build(struct frontd *self)
     const struct settings *settings = self->settings;
     self->requests = request_pool_new();
     self->catalog = catalog_new();
+    self->freshness = freshness_new(&(struct freshness_options){
+        .loop = self->loop, .bus = self->bus, .on_change = freshness_changed, .ud = self});
     self->auth = auth_new(self);
     self->away = away_new(self);
     self->quotas = quotas_new(self);
@@ -433,6 +442,7 @@ static void frontd_stop(void *ud)
     away_destroy(&self->away);
     quotas_destroy(&self->quotas);
     stored_destroy(&self->stored);
+    freshness_destroy(&self->freshness);
     catalog_destroy(&self->catalog);
     request_pool_destroy(&self->requests);
     buf_release(&self->scratch);
@@ -453,6 +463,7 @@ static void frontd_reload(void *ud)
 static void frontd_on_up(void *ud, struct bus_link *link)
 {
     struct frontd *self = ud;
+    freshness_greet(self->freshness, link);
     if (to_logd_on_up(self->logd, link)) {
         return;
     }
@@ -497,9 +508,13 @@ static void frontd_on_message(void *ud, struct bus_link *link, struct bus_messag
     if (logd == NULL && ephemeral_on_message(self, link, message)) {
         return;
     }
-    if (message->is_request) {
+    if (message->is_request && message->type == RAILGUN__BUS_TYPE__BUS_LOG_SEEN) {
+        freshness_answer(self->freshness, message);
+    } else if (message->is_request) {
         (void) bus_reply_error(self->bus, message->ticket, ERR_UNSUPPORTED,
                                "frontd does not know that"); /* the asking daemon may be gone */
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_REVISION) {
+        freshness_hear(self->freshness, message->meta);
     } else if (logd != NULL) {
         deliver_message(self, logd, message);
     } else if (upstream_is(to_raftd_upstream(self->raftd), link) &&

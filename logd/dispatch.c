@@ -3,14 +3,15 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
+#include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
+#include "logd/catalog/confirm.h"
 #include "logd/base/events.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/bury.h"
@@ -100,6 +101,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     if (stream != NULL && stream->follows && place_refuse(stream, message->ticket)) {
         return;
     }
+    if (stream != NULL && parking_hold(self->parking, link, message, stream)) {
+        return;
+    }
     if (stream != NULL && is_publish) {
         append_handle(self->append, link, message, stream);
         return;
@@ -159,24 +163,6 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     default:
         groups_handle_pending(stream->groups, message);
         break;
-    }
-}
-
-/* Answer when logd has applied all changes of the catalogue up to a revision, so that the sender
- * can report them as done. */
-static void dispatch_seen(struct logd *self, struct bus_link *link, struct bus_message *message)
-{
-    Railgun__LogSeen *seen = NULL;
-    int error = SCAN_UNPACK(message->meta, railgun__log_seen, &seen);
-    uint64_t revision = error == 0 ? seen->revision : 0;
-    SCAN_FREE(&seen);
-    if (error == 0) {
-        error = parking_take(self->parking, link, message, revision);
-    }
-    if (error == ERR_NOT_FOUND) { /* the revision was seen already */
-        answer_ok(self, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_SEEN, (struct span){0}, NULL);
-    } else if (error != 0) {
-        answer_error(self, message->ticket, &(struct answer_error){.error = error});
     }
 }
 
@@ -241,6 +227,11 @@ static bool dispatch_event(struct logd *self, struct bus_link *link,
     case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
         shipper_receive(self->shipper, message);
         return true;
+    case RAILGUN__BUS_TYPE__BUS_REVISION:
+        if (self->freshness != NULL) {
+            freshness_hear(self->freshness, message->meta);
+        }
+        return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES:
         catalog_client_on_changes(self->catalog, link, message->meta);
         return true;
@@ -298,7 +289,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_SEEN:
         if (message->is_request) {
-            dispatch_seen(self, link, message);
+            confirm_answer(self, link, message);
             return;
         }
         break;

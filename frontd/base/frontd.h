@@ -21,6 +21,7 @@ struct channels;
 struct conn_set;
 struct drain;
 struct exchanges;
+struct freshness;
 struct inlets;
 struct leaders;
 struct limits;
@@ -66,6 +67,7 @@ struct frontd {
     struct dashboard *dashboard; /* NULL: HTTP is off */
     struct request_pool *requests;
     struct catalog *catalog;
+    struct freshness *freshness; /* is the catalogue outdated? */
     struct channels *channels;
     struct watchers *watchers;
     struct to_logd *logd;

@@ -36,6 +36,7 @@ struct request {
     uint64_t reply_bytes;        /* reserved in the output queue for the reply */
     uint64_t consumer;           /* the consumer that the request is about, or 0 */
     uint64_t number;             /* for free use by the part that made the request */
+    void *ud;                    /* the same */
     struct gathering *gathering; /* set if the answer is a part of a larger one (gathering.h) */
     struct buf keep;             /* bytes that are needed for the answer */
     struct audit *audit;         /* set if the request is logged with its outcome (auth.h) */

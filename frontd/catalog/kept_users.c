@@ -10,6 +10,7 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
+#include "common/daemon/freshness.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/wire/fields.h"
@@ -63,6 +64,9 @@ static int users_apply(const struct frontd *frontd, struct span table)
     pb_append_varint(&changes, CATALOG_CHANGES__MORE, 1);
     pb_append_bytes(&changes, CATALOG_CHANGES__USERS, table);
     int result = catalog_apply(frontd->catalog, buf_span(&changes));
+    if (result == 0) {
+        freshness_apply(frontd->freshness, buf_span(&changes));
+    }
     buf_release(&changes);
     return result;
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
@@ -183,7 +184,8 @@ static void refresh_ask(struct to_raftd *self)
 
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
 {
-    if (!self->has_others || upstream_link(self->upstream) == NULL) {
+    if (!self->has_others || upstream_link(self->upstream) == NULL ||
+        freshness_is_stuck(self->frontd->freshness)) {
         *mark = 0;
         return true;
     }
@@ -288,6 +290,7 @@ static void to_raftd_watch(struct to_raftd *self)
 void to_raftd_on_up(struct to_raftd *self)
 {
     log_info("connected to raftd", "revision=%" PRIu64, catalog_revision(self->frontd->catalog));
+    freshness_set_raftd(self->frontd->freshness, upstream_link(self->upstream));
     upstream_ready(self->upstream);
     to_raftd_watch(self);
 }
@@ -298,6 +301,7 @@ void to_raftd_on_down(struct to_raftd *self)
              "connection to raftd lost",
              "revision=%" PRIu64 " action=\"the last known catalogue is used\"",
              catalog_revision(self->frontd->catalog));
+    freshness_set_raftd(self->frontd->freshness, NULL);
     catalog_unwatched(self->frontd->catalog);
     upstream_down(self->upstream);
 }
@@ -335,5 +339,6 @@ void to_raftd_on_changes(struct to_raftd *self, struct span changes)
     frontd_nodes_changed(self->frontd, changes);
     nodes_keep(self->frontd, changes);
     frontd_catalog_changed(self->frontd);
+    freshness_apply(self->frontd->freshness, changes);
     waiting_resume(self, false);
 }

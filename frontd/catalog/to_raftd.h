@@ -27,7 +27,7 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
 
 /* Call this before refusing a name as unknown: in a cluster, the object may just have been created
  * through another node. Set `*mark` to 0 before the first call. Returns true when the catalogue
- * here has everything that existed at the first call, or if raftd is away. While it returns false,
+ * here has everything that existed at the first call, or if raftd is away or stuck. While it returns false,
  * let the frame wait: its handler is called again when the catalogue is up to date. */
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
 

@@ -1,6 +1,5 @@
 /* access: tells a client who it is, and shows and changes the users of the cluster. raftd makes the
- * changes. The client is answered when this frontd knows the change, so a revoked token no longer
- * works here by then. */
+ * changes. The client is answered when they are in effect (effect.h). */
 #include "frontd/rgp/handle.h"
 
 #include <stdio.h>
@@ -18,6 +17,7 @@
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/listener.h"
+#include "frontd/rgp/effect.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/stored.h"
@@ -167,25 +167,10 @@ static int tell_whether(struct session *self, const struct frame_view *view,
 
 /* --- changes --- */
 
-static void access_resume(struct request *request)
-{
-    if (request->session != NULL) {
-        session_send(request->session, request->channel, request->corr,
-                     RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&request->keep));
-    }
-}
-
 static void access_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
-    if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
-        session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_ACCESS_OK, true);
-        return;
-    }
-    buf_append(&request->keep, reply->meta);
-    request->resume = access_resume;
-    to_raftd_when(request->frontd->raftd, request,
-                  pb_find_varint(reply->meta, ACCESS_OK__REVISION));
+    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_ACCESS_OK, ACCESS_OK__REVISION);
 }
 
 static int access_change(struct session *self, const struct frame_view *view,

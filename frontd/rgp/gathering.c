@@ -13,8 +13,8 @@ static void asker_done(struct request *request, enum bus_outcome outcome,
     (void) reply;
 }
 
-struct gathering *gathering_new(struct request *asker,
-                                void (*answer)(struct request *asker, struct span parts))
+static struct gathering *gathering_new(struct request *asker,
+                                       void (*answer)(struct request *asker, struct span parts))
 {
     struct gathering *self = MEM_NEW(struct gathering);
     self->asker = asker;

@@ -20,9 +20,6 @@ struct gathering {
 int gathering_begin(struct session *session, const struct frame_view *view,
                     void (*answer)(struct request *asker, struct span parts),
                     struct gathering **ret_gathering);
-/* Like gathering_begin, for a client's request that was held earlier. */
-struct gathering *gathering_new(struct request *asker,
-                                void (*answer)(struct request *asker, struct span parts));
 /* Create a part, to be sent to a daemon. Its `done` must call gathering_part_over. */
 struct request *gathering_part(struct gathering *self, request_done_fn *done);
 /* May free the gathering. */

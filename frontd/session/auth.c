@@ -12,16 +12,20 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/daemon/freshness.h"
 #include "common/run/log.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"
+#include "frontd/session/away.h"
 
 enum {
     LOG_LINES_PER_SECOND = 10,
     AUDIT_SIZE = 2 * NAME_SIZE_MAX + 512,
 };
 static const uint64_t LOOK_MS_MAX = UINT64_C(3600) * 1000;
+static const char OUTDATED[] = "users have changed, and this node has not got the change: use "
+                               "another node";
 
 struct auth {
     struct frontd *frontd;
@@ -200,6 +204,9 @@ static int greet_user(struct session *session, const Railgun__Hello *hello, cons
     if (result != 0) {
         return result;
     }
+    if (freshness_lacks_users(session->frontd->freshness)) {
+        return freshness_is_stuck(session->frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
+    }
     const Railgun__User *user = credential_user(session->frontd, hello->auth, &token);
     if (user == NULL) {
         *ret_why = "no whole token";
@@ -258,6 +265,8 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
                                      : greet_local(session, hello->namespace_, ret_detail);
     if (result == ERR_AUTH_FAILED) {
         log_refusal(session, "login refused", why);
+    } else if (result == ERR_GOING_AWAY) {
+        *ret_detail = OUTDATED;
     }
     return result;
 }
@@ -341,6 +350,10 @@ static void auth_visit(void *ud, struct conn *conn)
     if (who->user == NULL) {
         return;
     }
+    if (freshness_lacks_users(self->frontd->freshness)) {
+        conn_fail(conn, ERR_GOING_AWAY, OUTDATED);
+        return;
+    }
     if (who->expires_us != 0 && now_us() >= who->expires_us) {
         conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
         return;
@@ -375,6 +388,18 @@ void auth_catalog_changed(struct auth *self)
         auth_look(self);
         kept_users_write(self->frontd);
     }
+}
+
+void auth_freshness_changed(struct auth *self)
+{
+    const struct freshness *freshness = self->frontd->freshness;
+    bool lacks_users = freshness_lacks_users(freshness);
+    if (lacks_users) {
+        conn_set_each(self->frontd->conns, auth_visit, self);
+    }
+    away_set(self->frontd->away, AWAY_OLD_CATALOGUE,
+             lacks_users && freshness_is_stuck(freshness) ? OUTDATED : NULL);
+    frontd_retry(self->frontd); /* logins may wait */
 }
 
 struct auth *auth_new(struct frontd *frontd)

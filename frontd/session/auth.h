@@ -18,7 +18,7 @@ void auth_destroy(struct auth **self);
 int auth_users_known(const struct frontd *frontd);
 
 /* Decide who sent this Hello, and set session->who and its namespace. Returns 0, an error of
- * auth_users_known, or ERR_AUTH_FAILED. Only programs on this machine are told the reason: for
+ * auth_users_known, ERR_GOING_AWAY if the users here are outdated, or ERR_AUTH_FAILED. Then only programs on this machine are told the reason: for
  * others *ret_detail is NULL. */
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail);
 /* Replace the credential by another one of the same user. Returns 0 or ERR_AUTH_FAILED. */
@@ -44,6 +44,8 @@ bool auth_sees(const struct session *session, struct span stream);
 /* The catalogue has changed: end the connections whose token was revoked, or whose user lost a
  * role or has other rules. */
 void auth_catalog_changed(struct auth *self);
+/* While the users are known to have changed, but not how, no token is valid here. */
+void auth_freshness_changed(struct auth *self);
 
 /* Log who asked for a change as soon as its outcome is known, at most ten times a second. Refusals
  * are logged, too, with a limit of their own. Otherwise many refusals could keep a change out of

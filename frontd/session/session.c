@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -269,6 +270,9 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
             (void) session_refuse(self, view, ERR_STREAM_DELETED, NULL);
         } else if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
             return ERR_AGAIN;
+        } else if (freshness_is_stuck(frontd->freshness)) {
+            (void) session_refuse(self, view, ERR_NO_QUORUM,
+                                  "this node's catalogue is outdated: use another node");
         } else if (catalog_is_known(frontd->catalog)) {
             (void) session_refuse(self, view, unknown_error, NULL);
         } else if (loop_now_ms(frontd->loop) <

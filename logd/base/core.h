@@ -36,6 +36,7 @@ struct deadletter;
 struct events;
 struct fetcher;
 struct fitness;
+struct freshness;
 struct repairer;
 struct group_index;
 struct ids_pool;
@@ -178,6 +179,7 @@ struct logd {
     struct sealer *sealer;
     struct rereader *rereader;
     struct catalog_client *catalog;
+    struct freshness *freshness; /* belongs to `catalog`; NULL without it */
     struct events *events;
     struct deadletter *deadletter;
     /* struct link_streams by link id: the streams that had members of that link */

@@ -28,9 +28,17 @@ bool logd_expire_group(struct logd *self, struct stream *stream, uint64_t group_
 /* Was the catalogue read since the start? Before that, decide nothing that cannot be undone:
  * streams and groups may have changed while logd did not run. True if logd has no catalogue. */
 bool logd_has_read_catalog(const struct logd *self);
-/* Does logd know the latest state of the catalogue? False while raftd is not connected, because its
- * last changes may be missing. True if logd has no catalogue. */
+/* May logd remove what the catalogue's limits allow? In a cluster, that needs a lease
+ * (common/daemon/freshness.h): the limits may have been raised. True if logd has no catalogue. */
+bool logd_catalog_is_leased(const struct logd *self);
+/* Does logd know the latest state of the catalogue? Like logd_catalog_is_leased, but also false
+ * while raftd is not connected, because its last changes may be missing. */
 bool logd_catalog_is_current(const struct logd *self);
+/* Does logd lack a change of the catalogue that may concern this stream? Then it does not serve the
+ * stream. */
+bool logd_lacks_change(const struct stream *stream);
+/* Does logd lack any change, and does raftd send nothing? */
+bool logd_catalog_is_stuck(const struct logd *self);
 
 /* The clock for delays, in ms. Nobody sets it, and it continues over restarts (steady_wait_us).
  * Returns the present time, not that of the turn's start: after a long turn, a delay counted from

@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/changes.h"
@@ -22,6 +23,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/parking.h"
+#include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/place.h"
 #include "logd/stream/retention.h"
@@ -48,8 +50,9 @@ struct catalog_client {
     /* If raftd has lost its newest changes, it may not know some streams any more. Keep all streams
      * whose log group is at most this number. 0: nothing was lost */
     uint64_t lost_log_group;
-    bool has_read;    /* a complete catalogue was read since the start */
-    bool is_outdated; /* the last snapshot was older than what was seen before */
+    bool has_read;  /* a complete catalogue was read since the start */
+    bool went_back; /* the last snapshot was older than what was seen before */
+    bool has_held;  /* a stream was not served, because a change was missing */
     /* while a snapshot arrives */
     bool in_snapshot;
     struct hash64 *named_streams; /* a set of log groups */
@@ -65,11 +68,35 @@ static void catalog_on_retry(struct wheel_timer *timer, void *ud)
     catalog_watch(ud);
 }
 
+static void catalog_on_freshness(void *ud)
+{
+    struct logd *logd = ud;
+    fitness_set(logd->fitness, FITNESS_OLD_CATALOG, logd_catalog_is_stuck(logd));
+    if (logd_catalog_is_leased(logd)) {
+        retention_resume(logd->retention);
+    }
+    parking_wake(logd->parking);
+    bool has_held = logd->catalog->has_held;
+    struct stream *stream;
+    logd->catalog->has_held = false;
+    for (size_t at = 0; has_held && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        logd_mark_dirty(logd, stream);
+    }
+}
+
 struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
 {
     struct catalog_client *self = MEM_NEW(struct catalog_client);
     self->logd = logd;
     wheel_timer_init(&self->retry, catalog_on_retry, self);
+    logd->freshness = freshness_new(&(struct freshness_options){
+        .loop = logd->loop,
+        .bus = logd->bus,
+        .is_logd = true,
+        .revision = state_revision(logd->state),
+        .on_change = catalog_on_freshness,
+        .ud = logd,
+    });
     self->peer = bus_connect(logd->bus, peer);
     return self;
 }
@@ -84,6 +111,7 @@ void catalog_client_destroy(struct catalog_client **self)
         bus_request_cancel(client->logd->bus, client->request);
     }
     wheel_cancel(loop_wheel(client->logd->loop), &client->retry);
+    freshness_destroy(&client->logd->freshness);
     hash64_destroy(&client->named_streams);
     hash64_destroy(&client->named_groups);
     MEM_FREE(*self);
@@ -106,12 +134,33 @@ bool logd_has_read_catalog(const struct logd *self)
     return self->catalog == NULL || self->catalog->has_read;
 }
 
+bool logd_catalog_is_leased(const struct logd *self)
+{
+    return self->catalog == NULL ||
+           (self->catalog->has_read && freshness_is_leased(self->freshness));
+}
+
+bool logd_lacks_change(const struct stream *stream)
+{
+    const struct logd *logd = stream->logd;
+    if (logd->catalog == NULL || !freshness_lacks_stream(logd->freshness, stream->log_group)) {
+        return false;
+    }
+    logd->catalog->has_held = true;
+    return true;
+}
+
+bool logd_catalog_is_stuck(const struct logd *self)
+{
+    return self->catalog != NULL && freshness_is_stuck(self->freshness);
+}
+
 bool logd_catalog_is_current(const struct logd *self)
 {
     const struct catalog_client *client = self->catalog;
     return client == NULL ||
-           (client->has_read && client->is_watching && !client->in_snapshot &&
-            !client->is_outdated && client->revision >= client->revision_watched &&
+           (logd_catalog_is_leased(self) && client->is_watching && !client->in_snapshot &&
+            !client->went_back && client->revision >= client->revision_watched &&
             client->revision >= client->revision_heard);
 }
 
@@ -233,9 +282,14 @@ static void catalog_watch(struct catalog_client *self)
 
 void catalog_client_on_up(struct catalog_client *self, struct bus_link *link)
 {
-    if (self == NULL || link != bus_peer_link(self->peer)) {
+    if (self == NULL) {
         return;
     }
+    if (link != bus_peer_link(self->peer)) {
+        freshness_greet(self->logd->freshness, link);
+        return;
+    }
+    freshness_set_raftd(self->logd->freshness, link);
     self->link = link;
     self->wrong_cluster = false;
     catalog_watch(self);
@@ -246,6 +300,7 @@ void catalog_client_on_down(struct catalog_client *self, struct bus_link *link)
     if (self == NULL || link != self->link) {
         return;
     }
+    freshness_set_raftd(self->logd->freshness, NULL);
     self->link = NULL;
     self->is_watching = false;
     self->in_snapshot = false;
@@ -473,8 +528,8 @@ static bool catalog_has_lost(const struct catalog_client *self, const struct str
 static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
 {
     struct logd *logd = self->logd;
-    self->is_outdated = !catalog_may_forget(self, revision);
-    if (!self->is_outdated) {
+    self->went_back = !catalog_may_forget(self, revision);
+    if (!self->went_back) {
         elsewhere_keep(deadletter_elsewheres(logd->deadletter), self->named_streams);
         size_t cursor = 0;
         struct stream *stream;
@@ -577,6 +632,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         retention_resume(logd->retention);
     }
     streams_propose_configs(logd);
+    freshness_apply(logd->freshness, changes);
     parking_wake(logd->parking);
     logd_start_saving(logd);
 }

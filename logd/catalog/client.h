@@ -17,7 +17,7 @@ struct logd;
 struct catalog_client *catalog_client_new(struct logd *logd, const char *peer);
 void catalog_client_destroy(struct catalog_client **self);
 
-/* A session began or ended; only raftd's matters. Accepts NULL. */
+/* A session began or ended. Call it before anything is sent there. Accepts NULL. */
 void catalog_client_on_up(struct catalog_client *self, struct bus_link *link);
 void catalog_client_on_down(struct catalog_client *self, struct bus_link *link);
 /* Handle BUS_CATALOG_CHANGES. */

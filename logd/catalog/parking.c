@@ -6,10 +6,14 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/bus.pb-c.h"
 #include "logd/base/answer.h"
 #include "logd/catalog/client.h"
 #include "logd/base/core.h"
 #include "logd/stream/body.h"
+#include "logd/stream/lead.h"
+
+enum { PARKING_LOOK_MS = 50 }; /* how soon a held request notices that another replica leads */
 
 struct parked {
     struct list link;
@@ -44,7 +48,40 @@ static void parking_start_timer(struct parking *self)
         return;
     }
     const struct parked *first = LIST_ENTRY(self->parked.next, struct parked, link);
-    wheel_add(loop_wheel(self->logd->loop), &self->timer, first->deadline_ms);
+    uint64_t due_ms = loop_now_ms(self->logd->loop) + PARKING_LOOK_MS;
+    wheel_add(loop_wheel(self->logd->loop), &self->timer,
+              first->deadline_ms < due_ms ? first->deadline_ms : due_ms);
+}
+
+/* Must the request wait, although its stream is known? Those that only ask for numbers need not. */
+static bool must_hold(const struct stream *stream, const struct bus_message *message)
+{
+    return logd_lacks_change(stream) && stream_leads(stream) && !stream->logd->draining &&
+           message->type != RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO &&
+           message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO &&
+           message->type != RAILGUN__BUS_TYPE__BUS_LOG_PENDING;
+}
+
+/* An earlier leader may have stored a publish that frontd now sends a second time. */
+static bool may_be_stored(const struct stream *stream, const struct bus_message *message)
+{
+    return message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH && stream != NULL &&
+           stream->replica != NULL && replica_is_member(stream->replica);
+}
+
+static struct answer_error late_error(const struct parking *self, const struct parked *parked)
+{
+    const struct stream *stream = streams_find(self->logd, parked->message.subject);
+    if (stream == NULL) {
+        return (struct answer_error){
+            .error = parked->revision != 0 ? ERR_NO_QUORUM : ERR_NOT_FOUND,
+            .detail = "logd has not received this stream from the catalogue yet",
+        };
+    }
+    return (struct answer_error){
+        .error = may_be_stored(stream, &parked->message) ? ERR_TIMEOUT : ERR_NO_QUORUM,
+        .detail = "the node that leads the stream has an outdated catalogue: check its raftd",
+    };
 }
 
 static void parking_on_timer(struct wheel_timer *timer, void *ud)
@@ -52,15 +89,13 @@ static void parking_on_timer(struct wheel_timer *timer, void *ud)
     (void) timer;
     struct parking *self = ud;
     uint64_t now_ms = loop_now_ms(self->logd->loop);
+    parking_wake(self);
     while (!list_is_empty(&self->parked)) {
         struct parked *first = LIST_ENTRY(self->parked.next, struct parked, link);
         if (first->deadline_ms > now_ms) {
             break;
         }
-        struct answer_error error = {
-            .error = first->revision != 0 ? ERR_NO_QUORUM : ERR_NOT_FOUND,
-            .detail = "logd has not received this stream from the catalogue yet",
-        };
+        struct answer_error error = late_error(self, first);
         answer_release(self->logd, first->message.ticket);
         answer_error(self->logd, first->message.ticket, &error);
         parking_free(self, first);
@@ -89,6 +124,37 @@ void parking_destroy(struct parking **self)
     MEM_FREE(*self);
 }
 
+static void parking_add(struct parking *self, struct bus_link *link, struct bus_message *message,
+                        uint64_t revision)
+{
+    struct logd *logd = self->logd;
+    struct parked *parked = MEM_NEW(struct parked);
+    parked->bus_link = link;
+    parked->message = *message;
+    parked->message.meta =
+        span_make(mem_copy(message->meta.data, message->meta.size), message->meta.size);
+    parked->message.body = slice_ref(&message->body);
+    parked->revision = revision;
+    parked->deadline_ms = loop_now_ms(logd->loop) + logd->options.park_ms;
+    bus_message_hold(message);
+    list_push_back(&self->parked, &parked->link);
+    self->count++;
+    (*logd->count.parked)++;
+    if (!wheel_timer_is_running(&self->timer)) {
+        parking_start_timer(self);
+    }
+}
+
+bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
+                  const struct stream *stream)
+{
+    if (!must_hold(stream, message)) {
+        return false;
+    }
+    parking_add(self, link, message, 0); /* the sender's credit limits their number */
+    return true;
+}
+
 int parking_take(struct parking *self, struct bus_link *link, struct bus_message *message,
                  uint64_t revision)
 {
@@ -105,21 +171,7 @@ int parking_take(struct parking *self, struct bus_link *link, struct bus_message
         (*logd->count.overloaded)++;
         return ERR_OVERLOADED;
     }
-    struct parked *parked = MEM_NEW(struct parked);
-    parked->bus_link = link;
-    parked->message = *message;
-    parked->message.meta =
-        span_make(mem_copy(message->meta.data, message->meta.size), message->meta.size);
-    parked->message.body = slice_ref(&message->body);
-    parked->revision = revision;
-    parked->deadline_ms = loop_now_ms(logd->loop) + logd->options.park_ms;
-    bus_message_hold(message);
-    list_push_back(&self->parked, &parked->link);
-    self->count++;
-    (*logd->count.parked)++;
-    if (!wheel_timer_is_running(&self->timer)) {
-        parking_start_timer(self);
-    }
+    parking_add(self, link, message, revision);
     return 0;
 }
 
@@ -130,7 +182,8 @@ void parking_wake(struct parking *self)
     LIST_FOREACH (&self->parked, node) {
         struct parked *parked = LIST_ENTRY(node, struct parked, link);
         bool seen = parked->revision != 0 && parked->revision <= revision;
-        if (!seen && streams_find(logd, parked->message.subject) == NULL) {
+        const struct stream *stream = streams_find(logd, parked->message.subject);
+        if (stream != NULL ? must_hold(stream, &parked->message) : !seen) {
             continue;
         }
         list_remove(&parked->link);
@@ -150,7 +203,10 @@ void parking_refuse(struct parking *self, int error)
     LIST_FOREACH (&self->parked, node) {
         struct parked *parked = LIST_ENTRY(node, struct parked, link);
         answer_release(self->logd, parked->message.ticket);
-        answer_error(self->logd, parked->message.ticket, &(struct answer_error){.error = error});
+        const struct stream *stream = streams_find(self->logd, parked->message.subject);
+        answer_error(
+            self->logd, parked->message.ticket,
+            &(struct answer_error){.error = stream != NULL ? stream_leave_error(stream) : error});
         parking_free(self, parked);
     }
 }

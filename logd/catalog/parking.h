@@ -1,5 +1,6 @@
 /* parking: keeps requests for streams that the sender knows from the catalogue, but that logd does
- * not know yet. Limited in number and time. */
+ * not know yet, and requests that arrive while logd's catalogue is outdated. Limited in number and
+ * time. */
 #ifndef LOGD_CATALOG_PARKING_H
 #define LOGD_CATALOG_PARKING_H
 
@@ -9,6 +10,7 @@
 
 struct logd;
 struct parking;
+struct stream;
 
 struct parking *parking_new(struct logd *logd);
 void parking_destroy(struct parking **self);
@@ -19,6 +21,11 @@ void parking_destroy(struct parking **self);
  * with. */
 int parking_take(struct parking *self, struct bus_link *link, struct bus_message *message,
                  uint64_t revision);
+/* Keep a request for this stream if it would be carried out with an outdated catalogue. It is
+ * dispatched again when the catalogue is updated, or another replica leads. Returns false if the
+ * request need not wait. */
+bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
+                  const struct stream *stream);
 /* Streams were added, or a new revision was seen: dispatch requests that waited for it. */
 void parking_wake(struct parking *self);
 /* Answer all waiting requests with this error. */

@@ -240,7 +240,7 @@ void groups_wake(struct groups *self)
     LIST_FOREACH (&self->active, node) {
         struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
         struct group_page page;
-        bool is_readable = !self->is_settling;
+        bool is_readable = !self->is_settling && !logd_lacks_change(self->stream);
         groups_tick(self, hosted);
         expired_tell(self, hosted);
         groups_exclusive_turn(self, hosted);

@@ -209,7 +209,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     if (stream_is_gone(stream) || !stream_is_open(stream) || stream->is_restoring) {
         return UINT64_MAX;
     }
-    if (!logd_has_read_catalog(stream->logd)) {
+    if (!logd_catalog_is_leased(stream->logd)) {
         stream->logd->retention->waits_for_catalog = true;
         return UINT64_MAX;
     }

@@ -14,8 +14,9 @@
  *                forces its other limits
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
- * raised while logd did not run. ACKED also waits while raftd is away, because only the catalogue
- * knows groups that have not consumed anything yet.
+ * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease
+ * on its catalogue. ACKED also waits while raftd is away, because only the catalogue knows groups
+ * that have not consumed anything yet.
  *
  * Ages are counted by a clock that nobody sets (records/timeline.h). As a further protection from
  * wrong clocks, the age rule has a limit per minute. The limit is the largest of these numbers:

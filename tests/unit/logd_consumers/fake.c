@@ -119,6 +119,12 @@ const struct uuid *stream_id(const struct stream *self)
     return &id;
 }
 
+bool logd_lacks_change(const struct stream *stream)
+{
+    (void) stream;
+    return false;
+}
+
 struct logd *stream_logd(const struct stream *self)
 {
     (void) self;

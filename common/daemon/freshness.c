@@ -1,0 +1,515 @@
+/* freshness: see the header. Owns those who wait for a revision, and the question to the
+ * catalogue's leader. Must be outdated before it tells anybody that it lacks a revision. */
+#include "common/daemon/freshness.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/crc32c.h"
+#include "common/base/hash.h"
+#include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/bus/nodes.h"
+#include "common/run/log.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/changes.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum {
+    ANNOUNCE_MS = 500, /* revisions that follow one another are announced together */
+    RENEW_MS = 500,
+    /* Counted from the question. A change waits longer than this for a daemon that does not
+     * answer. */
+    LEASE_MS = 1500,
+    QUESTION_MS = 6000, /* raftd waits 5 s for a leader */
+    RECENT_MAX = 32,
+};
+
+/* A state of the catalogue. */
+struct version {
+    uint64_t revision;
+    uint64_t users; /* see users_checksum; 0: not known */
+};
+
+struct change {
+    uint64_t log_group;
+    uint64_t revision;
+};
+
+struct waiter {
+    struct list link;
+    uint64_t revision;
+    struct buf seen;
+    uint64_t until_ms;
+    freshness_done_fn *done; /* NULL: the revision was only announced */
+    void *ud;
+};
+
+/* A question for the leader's revision. */
+struct question {
+    uint64_t asked_ms;
+    uint64_t needed;   /* freshness.needed at that time */
+    uint64_t revision; /* the answer; 0: none */
+};
+
+struct freshness {
+    struct freshness_options options;
+    struct version own;
+    struct version needed; /* the daemon is outdated without it */
+    /* the streams that have changed after revision `since`, oldest first; since 0: not known */
+    struct change recent[RECENT_MAX];
+    size_t recent_count;
+    uint64_t since;
+    bool in_snapshot;
+    /* While outdated: the log groups of all streams that have changed up to `stale_upto`. */
+    struct hash64 *stale;
+    uint64_t stale_upto;
+    uint64_t moved_ms; /* when it last got a revision, or began to lack one */
+    bool is_outdated;
+    bool is_stuck;
+    bool has_others;     /* the cluster has other nodes */
+    struct list waiters; /* oldest first */
+    struct wheel_timer wait_timer;
+    struct wheel_timer announce_timer;
+
+    struct bus_link *raftd;
+    uint64_t request; /* 0: no question is open */
+    struct question open;
+    struct question answered; /* the daemon does not have its revision yet */
+    uint64_t lease_until_ms;
+    struct wheel_timer ask_timer;
+};
+
+static uint64_t now_ms(const struct freshness *self)
+{
+    return loop_now_ms(self->options.loop);
+}
+
+static uint64_t users_checksum(struct span users)
+{
+    return UINT64_C(1) << 32 | crc32c_extend(0, users);
+}
+
+static bool has_revision(const struct freshness *self, uint64_t revision)
+{
+    return revision <= self->own.revision || revision <= self->options.revision;
+}
+
+/* --- outdated or not --- */
+
+/* The daemon lacks the revision of this LogSeen, and may not wait for it any longer. */
+static void need(struct freshness *self, struct span seen)
+{
+    struct version version = {pb_find_varint(seen, LOG_SEEN__REVISION),
+                              pb_find_varint(seen, LOG_SEEN__USERS)};
+    uint64_t since = pb_find_varint(seen, LOG_SEEN__SINCE);
+    struct pb_field field;
+    if (version.revision > self->needed.revision ||
+        (version.revision == self->needed.revision && version.users != 0)) {
+        self->needed = version;
+    }
+    if (since == 0 || version.revision <= self->stale_upto ||
+        (since > self->stale_upto && !has_revision(self, since))) {
+        return;
+    }
+    self->stale_upto = version.revision;
+    while (pb_next(&seen, &field) == 1) {
+        if (field.number == LOG_SEEN__CHANGES && field.type == PB_BYTES &&
+            !has_revision(self, pb_find_varint(field.bytes, LOG_SEEN_CHANGE__REVISION))) {
+            /* only the key matters */
+            (void) hash64_put(self->stale, pb_find_varint(field.bytes, LOG_SEEN_CHANGE__LOG_GROUP),
+                              self);
+        }
+    }
+}
+
+static void waiter_free(struct waiter *self)
+{
+    buf_release(&self->seen);
+    mem_free(self);
+}
+
+static void note_lack(struct freshness *self)
+{
+    if (!self->is_outdated && list_is_empty(&self->waiters)) {
+        self->moved_ms = now_ms(self);
+    }
+}
+
+static void start_timers(struct freshness *self)
+{
+    uint64_t due_ms = UINT64_MAX;
+    if (!list_is_empty(&self->waiters)) {
+        due_ms = LIST_ENTRY(self->waiters.next, struct waiter, link)->until_ms;
+    }
+    if (self->is_outdated && !self->is_stuck && self->moved_ms + FRESHNESS_GRACE_MS < due_ms) {
+        due_ms = self->moved_ms + FRESHNESS_GRACE_MS;
+    }
+    if (due_ms != UINT64_MAX) {
+        wheel_add(loop_wheel(self->options.loop), &self->wait_timer, due_ms);
+    } else {
+        wheel_cancel(loop_wheel(self->options.loop), &self->wait_timer);
+    }
+    bool must_ask = self->is_outdated || (self->options.is_logd && self->has_others);
+    if (must_ask && self->raftd != NULL && self->request == 0 &&
+        !wheel_timer_is_running(&self->ask_timer)) {
+        uint64_t at_ms = self->open.asked_ms + RENEW_MS;
+        wheel_add(loop_wheel(self->options.loop), &self->ask_timer,
+                  at_ms > now_ms(self) ? at_ms : now_ms(self));
+    }
+}
+
+/* Use the leader's answer, if the daemon has its revision. Returns true if a lease begins. */
+static bool take_answer(struct freshness *self)
+{
+    struct question answered = self->answered;
+    bool had_lease = now_ms(self) < self->lease_until_ms;
+    if (answered.revision == 0 || answered.revision > self->own.revision) {
+        return false;
+    }
+    self->answered.revision = 0;
+    self->lease_until_ms = answered.asked_ms + LEASE_MS;
+    if (answered.needed == self->needed.revision) {
+        /* If that revision is higher, it is from before the catalogue was restored. */
+        self->needed = (struct version){0};
+    }
+    return !had_lease;
+}
+
+static void set_stuck(struct freshness *self, bool is_stuck)
+{
+    if (is_stuck && !self->is_stuck) {
+        log_warn("the catalogue here is outdated",
+                 "revision=%" PRIu64 " newest=%" PRIu64 " action=\"%s\" remedy=\"check this node's "
+                 "raftd, and its connection to the other nodes\"",
+                 self->own.revision, self->needed.revision,
+                 self->options.is_logd ? "other nodes lead the streams, or requests wait"
+                                       : "tokens are refused if users have changed");
+    } else if (!is_stuck && self->is_stuck) {
+        log_info("the catalogue here is updated again", "revision=%" PRIu64, self->own.revision);
+    }
+    self->is_stuck = is_stuck;
+}
+
+/* Draw all conclusions from what is known now. */
+static void look(struct freshness *self)
+{
+    struct list ended;
+    struct list *node;
+    bool was_outdated = self->is_outdated;
+    bool is_leased_anew = take_answer(self);
+    list_init(&ended);
+    LIST_FOREACH (&self->waiters, at) {
+        const struct waiter *waiter = LIST_ENTRY(at, struct waiter, link);
+        if (!has_revision(self, waiter->revision)) {
+            if (waiter->until_ms > now_ms(self)) {
+                continue;
+            }
+            need(self, buf_span(&waiter->seen));
+        }
+        list_remove(at);
+        list_push_back(&ended, at);
+    }
+    self->is_outdated = !has_revision(self, self->needed.revision);
+    if (!self->is_outdated && self->stale_upto != 0) {
+        hash64_destroy(&self->stale);
+        self->stale = hash64_new();
+        self->stale_upto = 0;
+    }
+    set_stuck(self, self->is_outdated && now_ms(self) >= self->moved_ms + FRESHNESS_GRACE_MS);
+    start_timers(self);
+    if (was_outdated || self->is_outdated || is_leased_anew) {
+        self->options.on_change(self->options.ud);
+    }
+    while ((node = list_pop_front(&ended)) != NULL) {
+        struct waiter *waiter = LIST_ENTRY(node, struct waiter, link);
+        if (waiter->done != NULL) {
+            waiter->done(waiter->ud, has_revision(self, waiter->revision));
+        }
+        waiter_free(waiter);
+    }
+}
+
+static void on_wait_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    look(ud);
+}
+
+void freshness_wait(struct freshness *self, struct span seen, freshness_done_fn *done, void *ud)
+{
+    uint64_t revision = pb_find_varint(seen, LOG_SEEN__REVISION);
+    bool has_it = has_revision(self, revision);
+    if (!has_it && !self->is_stuck) {
+        struct waiter *waiter = MEM_NEW(struct waiter);
+        *waiter = (struct waiter){.revision = revision,
+                                  .until_ms = now_ms(self) + FRESHNESS_GRACE_MS,
+                                  .done = done,
+                                  .ud = ud};
+        buf_append(&waiter->seen, seen);
+        note_lack(self);
+        list_push_back(&self->waiters, &waiter->link);
+        start_timers(self);
+        return;
+    }
+    if (!has_it) {
+        need(self, seen);
+        look(self);
+    }
+    if (done != NULL) {
+        done(ud, has_it);
+    }
+}
+
+struct asker {
+    struct bus *bus;
+    uint64_t ticket;
+};
+
+static void answer_asker(void *ud, bool has_it)
+{
+    struct asker *asker = ud;
+    struct buf meta = {0};
+    pb_append_varint(&meta, LOG_SEEN_OK__IS_OUTDATED, !has_it);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
+    (void) bus_reply(asker->bus, asker->ticket, &out); /* the asker may be gone */
+    buf_release(&meta);
+    mem_free(asker);
+}
+
+void freshness_answer(struct freshness *self, const struct bus_message *message)
+{
+    struct asker *asker = MEM_NEW(struct asker);
+    *asker = (struct asker){self->options.bus, message->ticket};
+    freshness_wait(self, message->meta, answer_asker, asker);
+}
+
+bool freshness_lacks_stream(const struct freshness *self, uint64_t log_group)
+{
+    return self->is_outdated &&
+           (self->stale_upto < self->needed.revision || hash64_get(self->stale, log_group) != NULL);
+}
+
+bool freshness_is_stuck(const struct freshness *self)
+{
+    return self->is_stuck;
+}
+
+bool freshness_lacks_users(const struct freshness *self)
+{
+    return self->is_outdated && self->needed.users != self->own.users;
+}
+
+bool freshness_is_leased(const struct freshness *self)
+{
+    return !self->is_outdated && (now_ms(self) < self->lease_until_ms || !self->has_others);
+}
+
+/* --- the leader's revision --- */
+
+static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct freshness *self = ud;
+    self->request = 0;
+    /* Keep an answer that may still give a lease. Otherwise a daemon that is always a little behind
+     * would get none. */
+    bool is_free =
+        self->answered.revision == 0 || now_ms(self) >= self->answered.asked_ms + LEASE_MS;
+    if (outcome == BUS_OK && reply->status == 0 && is_free) {
+        self->answered = self->open;
+        self->answered.revision = pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION);
+    }
+    if (outcome == BUS_OK) {
+        look(self);
+    } else {
+        start_timers(self);
+    }
+}
+
+static void on_ask_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct freshness *self = ud;
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION};
+    self->open = (struct question){.asked_ms = now_ms(self), .needed = self->needed.revision};
+    if (bus_request(self->raftd, &out, QUESTION_MS, on_answer, self, &self->request) != 0) {
+        self->request = 0;
+        start_timers(self);
+    }
+}
+
+void freshness_set_raftd(struct freshness *self, struct bus_link *link)
+{
+    self->raftd = link;
+    start_timers(self);
+}
+
+/* --- other daemons --- */
+
+void freshness_put_question(const struct freshness *self, uint64_t revision, struct buf *out)
+{
+    bool has_it = revision <= self->own.revision;
+    pb_append_varint(out, LOG_SEEN__REVISION, has_it ? self->own.revision : revision);
+    if (!has_it || self->in_snapshot) {
+        return;
+    }
+    pb_append_varint(out, LOG_SEEN__USERS, self->own.users);
+    pb_append_varint(out, LOG_SEEN__SINCE, self->since);
+    for (size_t i = 0; i < self->recent_count; i++) {
+        size_t change = pb_begin(out, LOG_SEEN__CHANGES);
+        pb_append_varint(out, LOG_SEEN_CHANGE__LOG_GROUP, self->recent[i].log_group);
+        pb_append_varint(out, LOG_SEEN_CHANGE__REVISION, self->recent[i].revision);
+        pb_end(out, change);
+    }
+}
+
+/* Send this daemon's revision, if the other one wants it. Returns false if that has failed. */
+static bool tell(const struct freshness *self, struct bus_link *link, bool is_first)
+{
+    const char *name = bus_link_name(link);
+    struct buf meta = {0};
+    if (strncmp(name, "logd-", 5) != 0 &&
+        (!self->options.is_logd || strncmp(name, "frontd-", 7) != 0)) {
+        return true;
+    }
+    freshness_put_question(self, self->own.revision, &meta);
+    pb_append_varint(&meta, LOG_SEEN__IS_FIRST, is_first);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_REVISION, .meta = buf_span(&meta)};
+    int error = bus_event(link, &out);
+    buf_release(&meta);
+    return error == 0;
+}
+
+static void on_announce_timer(struct wheel_timer *timer, void *ud)
+{
+    const struct freshness *self = ud;
+    struct bus_link *link;
+    for (size_t cursor = 0; (link = bus_link_next(self->options.bus, &cursor)) != NULL;) {
+        if (!tell(self, link, false)) {
+            loop_timer_start(self->options.loop, timer, ANNOUNCE_MS);
+        }
+    }
+}
+
+void freshness_greet(struct freshness *self, struct bus_link *link)
+{
+    if (self->has_others) {
+        (void) tell(self, link, true); /* a new session has credit */
+    }
+}
+
+void freshness_hear(struct freshness *self, struct span seen)
+{
+    if (pb_find_varint(seen, LOG_SEEN__IS_FIRST) == 0) {
+        freshness_wait(self, seen, NULL, NULL);
+    } else if (!has_revision(self, pb_find_varint(seen, LOG_SEEN__REVISION))) {
+        note_lack(self);
+        need(self, seen);
+        look(self);
+    }
+}
+
+/* --- this daemon's catalogue --- */
+
+static void note_change(struct freshness *self, uint64_t log_group, uint64_t revision)
+{
+    size_t at = 0;
+    while (at < self->recent_count && self->recent[at].log_group != log_group) {
+        at++;
+    }
+    if (at == RECENT_MAX) {
+        at = 0;
+        self->since = self->recent[0].revision;
+    }
+    if (at < self->recent_count) {
+        self->recent_count--;
+        memmove(&self->recent[at], &self->recent[at + 1],
+                (self->recent_count - at) * sizeof(self->recent[0]));
+    }
+    self->recent[self->recent_count++] = (struct change){log_group, revision};
+}
+
+/* A snapshot does not say what has changed, and a deleted group does not name its stream. */
+static void note_changes(struct freshness *self, struct span changes, uint64_t revision)
+{
+    bool is_known = !self->in_snapshot && self->since != 0;
+    struct pb_field field;
+    while (is_known && pb_next(&changes, &field) == 1) {
+        if (field.number == CATALOG_CHANGES__STREAMS) {
+            note_change(self, pb_find_varint(field.bytes, CATALOG_STREAM__LOG_GROUP), revision);
+        } else if (field.number == CATALOG_CHANGES__GROUPS) {
+            note_change(self, pb_find_varint(field.bytes, CATALOG_GROUP__LOG_GROUP), revision);
+        } else if (field.number == CATALOG_CHANGES__STREAMS_DELETED) {
+            note_change(self, field.value, revision);
+        } else if (field.number == CATALOG_CHANGES__GROUPS_DELETED) {
+            is_known = false;
+        }
+    }
+    if (!is_known) {
+        self->since = revision;
+        self->recent_count = 0;
+    }
+}
+
+void freshness_apply(struct freshness *self, struct span changes)
+{
+    struct changes_head head;
+    struct span users = pb_find_bytes(changes, CATALOG_CHANGES__USERS);
+    if (changes_read_head(changes, &head) != 0) {
+        return;
+    }
+    if (users.data != NULL) {
+        self->own.users = users_checksum(users);
+    }
+    self->moved_ms = now_ms(self);
+    self->has_others = bus_next_node(self->options.bus, 0) != 0;
+    self->in_snapshot = self->in_snapshot || head.reset || head.more;
+    if (head.more) {
+        return;
+    }
+    note_changes(self, changes, head.revision);
+    self->in_snapshot = false;
+    self->own.revision = head.revision;
+    if (self->options.is_logd && self->has_others &&
+        !wheel_timer_is_running(&self->announce_timer)) {
+        loop_timer_start(self->options.loop, &self->announce_timer, ANNOUNCE_MS);
+    }
+    look(self);
+}
+
+struct freshness *freshness_new(const struct freshness_options *options)
+{
+    struct freshness *self = MEM_NEW(struct freshness);
+    self->options = *options;
+    self->own.users = users_checksum(span_of(""));
+    self->stale = hash64_new();
+    list_init(&self->waiters);
+    wheel_timer_init(&self->wait_timer, on_wait_timer, self);
+    wheel_timer_init(&self->announce_timer, on_announce_timer, self);
+    wheel_timer_init(&self->ask_timer, on_ask_timer, self);
+    return self;
+}
+
+void freshness_destroy(struct freshness **self)
+{
+    struct freshness *freshness = *self;
+    struct list *node;
+    if (freshness == NULL) {
+        return;
+    }
+    while ((node = list_pop_front(&freshness->waiters)) != NULL) {
+        struct waiter *waiter = LIST_ENTRY(node, struct waiter, link);
+        if (waiter->done == answer_asker) {
+            mem_free(waiter->ud);
+        } else if (waiter->done != NULL) {
+            waiter->done(waiter->ud, false);
+        }
+        waiter_free(waiter);
+    }
+    wheel_cancel(loop_wheel(freshness->options.loop), &freshness->wait_timer);
+    wheel_cancel(loop_wheel(freshness->options.loop), &freshness->announce_timer);
+    wheel_cancel(loop_wheel(freshness->options.loop), &freshness->ask_timer);
+    hash64_destroy(&freshness->stale);
+    MEM_FREE(*self);
+}

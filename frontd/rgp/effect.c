@@ -1,0 +1,285 @@
+/* effect: see the header. Owns one struct effect for each change that waits for the logds. Must
+ * never count a node as confirmed that has not said so itself. */
+#include "frontd/rgp/effect.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/bus/nodes.h"
+#include "common/daemon/freshness.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/cluster.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/base/upstream.h"
+#include "frontd/catalog/to_raftd.h"
+#include "frontd/session/session.h"
+#include "frontd/stream/to_logd.h"
+
+enum {
+    EFFECT_WAIT_MS = 2 * FRESHNESS_GRACE_MS, /* for the logds, and again if they have to relay */
+    /* fields in the `keep` of the client's request */
+    KEPT_REPLICA = 1, /* the node of each replica of the guarded stream */
+    KEPT_ANSWER = 2,
+};
+
+static_assert(ENSURE_OK__UNCONFIRMED == (int) DELETE_OK__UNCONFIRMED &&
+                  ENSURE_OK__UNCONFIRMED == (int) UNDELETE_OK__UNCONFIRMED &&
+                  ENSURE_OK__UNCONFIRMED == (int) LOCK_OK__UNCONFIRMED &&
+                  ENSURE_OK__UNCONFIRMED == (int) ACCESS_OK__UNCONFIRMED,
+              "finish sends all of them");
+
+enum state {
+    UNREACHED, /* its logd has not answered, and may act on the old catalogue */
+    OUTDATED,  /* its logd lacks the change, and has stopped */
+    LOGD_ONLY, /* its logd has the change, but not all of its frontds */
+    CONFIRMED,
+};
+
+struct node {
+    struct effect *effect;
+    uint32_t number;
+    struct upstream *logd;
+    struct request *question; /* NULL: none is open */
+    enum state state;
+};
+
+struct effect {
+    struct request *request; /* the client's */
+    struct node *nodes;      /* the first one is this node */
+    size_t count;
+    unsigned open;
+    bool is_relaying;
+    struct wheel_timer timer;
+};
+
+/* --- the answer --- */
+
+void effect_guard(struct request *request, const struct catalog_stream *stream)
+{
+    struct pb_field field;
+    if (stream == NULL) {
+        return;
+    }
+    struct span rest = stream->message;
+    uint32_t list = pb_find_bytes(rest, CATALOG_STREAM__MEMBERS).size != 0
+                        ? CATALOG_STREAM__MEMBERS
+                        : CATALOG_STREAM__FOUNDERS;
+    while (pb_next(&rest, &field) == 1) {
+        if (field.number == list && field.type == PB_BYTES) {
+            pb_append_varint(&request->keep, KEPT_REPLICA,
+                             pb_find_varint(field.bytes, CATALOG_REPLICA__NODE));
+        }
+    }
+    if (request->keep.size == 0) {
+        pb_append_varint(&request->keep, KEPT_REPLICA, CLUSTER_FOUNDER);
+    }
+}
+
+/* A removed node is refused by all others. */
+static enum state state_of(const struct effect *self, uint64_t number)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->nodes[i].number == number) {
+            return self->nodes[i].state;
+        }
+    }
+    return OUTDATED;
+}
+
+/* May the guarded stream have a leader that has not heard of the change? Such a leader needs a
+ * session with one of any majority, and would hear of it there. */
+static bool may_take_publishes(const struct effect *self)
+{
+    struct span rest = buf_span(&self->request->keep);
+    struct pb_field field;
+    unsigned replicas = 0;
+    unsigned confirmed = 0;
+    bool has_unreached = false;
+    while (pb_next(&rest, &field) == 1 && field.number == KEPT_REPLICA) {
+        enum state state = state_of(self, field.value);
+        replicas++;
+        confirmed += state == LOGD_ONLY || state == CONFIRMED;
+        has_unreached = has_unreached || state == UNREACHED;
+    }
+    return self->count > 1 && has_unreached && 2 * confirmed <= replicas;
+}
+
+static void refuse(const struct effect *self)
+{
+    struct request *request = self->request;
+    struct buf detail = {0};
+    buf_append_text(&detail, "the change is stored, but the stream may still accept publishes as "
+                             "before, because there is no answer from");
+    for (size_t i = 0, named = 0; i < self->count; i++) {
+        if (self->nodes[i].state == UNREACHED) {
+            buf_printf(&detail, "%s node %" PRIu32, named++ != 0 ? "," : "", self->nodes[i].number);
+        }
+    }
+    request->error = ERR_TIMEOUT;
+    session_send_error(request->session, request->channel, request->corr, ERR_TIMEOUT,
+                       buf_text(&detail));
+    buf_release(&detail);
+}
+
+static void accept_change(const struct effect *self)
+{
+    const struct request *request = self->request;
+    struct buf answer = {0};
+    buf_append(&answer, pb_find_bytes(buf_span(&request->keep), KEPT_ANSWER));
+    for (size_t i = 0; i < self->count; i++) {
+        const struct node *node = &self->nodes[i];
+        /* The logd of a lone node reads the catalogue when it starts. */
+        bool is_stopped = self->count == 1 && upstream_link(node->logd) == NULL;
+        bool lags_here = i == 0 && catalog_revision(request->frontd->catalog) < request->number;
+        if ((node->state != CONFIRMED && !is_stopped) || lags_here) {
+            pb_append_varint(&answer, ENSURE_OK__UNCONFIRMED, node->number);
+        }
+    }
+    session_send(request->session, request->channel, request->corr, request->type,
+                 buf_span(&answer));
+    buf_release(&answer);
+}
+
+/* Answer the client, and free the effect. The caller ends the request. */
+static void finish(struct effect *self)
+{
+    struct request *request = self->request;
+    if (request->session != NULL && may_take_publishes(self)) {
+        refuse(self);
+    } else if (request->session != NULL) {
+        accept_change(self);
+    }
+    wheel_cancel(loop_wheel(request->frontd->loop), &self->timer);
+    mem_free(self->nodes);
+    mem_free(self);
+}
+
+/* --- asking the logds --- */
+
+static void go_on(struct effect *self);
+
+static void on_answer(struct request *question, enum bus_outcome outcome,
+                      const struct bus_message *reply)
+{
+    struct node *node = question->ud;
+    struct effect *self = node->effect;
+    node->question = NULL;
+    if (!self->is_relaying && outcome == BUS_OK && reply->status == 0) {
+        node->state = pb_find_varint(reply->meta, LOG_SEEN_OK__IS_OUTDATED) != 0  ? OUTDATED
+                      : pb_find_varint(reply->meta, LOG_SEEN_OK__OTHERS_LAG) != 0 ? LOGD_ONLY
+                                                                                  : CONFIRMED;
+    }
+    if (--self->open == 0) {
+        go_on(self);
+    }
+}
+
+/* A question that waits for credit has a longer timeout of its own. */
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct effect *self = ud;
+    for (size_t i = 0; i < self->count; i++) {
+        struct node *node = &self->nodes[i];
+        if (node->question != NULL) {
+            upstream_recall(node->logd, node->question);
+            frontd_request_end(self->request->frontd, node->question);
+            node->question = NULL;
+        }
+    }
+    self->open = 0;
+    go_on(self);
+}
+
+static void ask(struct effect *self)
+{
+    struct frontd *frontd = self->request->frontd;
+    struct buf meta = {0};
+    freshness_put_question(frontd->freshness, self->request->number, &meta);
+    for (size_t i = 0; self->is_relaying && i < self->count; i++) {
+        if (self->nodes[i].state == UNREACHED) {
+            pb_append_varint(&meta, LOG_SEEN__NODES, self->nodes[i].number);
+        }
+    }
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
+    for (size_t i = 0; i < self->count; i++) {
+        struct node *node = &self->nodes[i];
+        if (upstream_link(node->logd) == NULL || (self->is_relaying && node->state == UNREACHED)) {
+            continue;
+        }
+        node->question = request_take(frontd->requests);
+        node->question->frontd = frontd;
+        node->question->done = on_answer;
+        node->question->ud = node;
+        node->question->is_session_bound = true;
+        self->open++;
+        upstream_ask(node->logd, node->question, &out, EFFECT_WAIT_MS);
+    }
+    buf_release(&meta);
+    loop_timer_start(frontd->loop, &self->timer, EFFECT_WAIT_MS);
+}
+
+/* No question is open. */
+static void go_on(struct effect *self)
+{
+    bool has_unreached = false;
+    for (size_t i = 0; i < self->count; i++) {
+        has_unreached = has_unreached || self->nodes[i].state == UNREACHED;
+    }
+    if (has_unreached && !self->is_relaying && self->request->session != NULL) {
+        self->is_relaying = true;
+        ask(self);
+    }
+    if (self->open == 0) {
+        struct request *request = self->request;
+        finish(self);
+        frontd_request_end(request->frontd, request);
+    }
+}
+
+/* This frontd has the change, or has waited too long for it. */
+static void begin(struct request *request)
+{
+    struct frontd *frontd = request->frontd;
+    struct upstream *logd;
+    if (request->session == NULL) {
+        return; /* the logds announce their revision anyway */
+    }
+    struct effect *self = MEM_NEW(struct effect);
+    self->request = request;
+    wheel_timer_init(&self->timer, on_timer, self);
+    for (size_t cursor = 0; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
+        uint32_t number = upstream_node(logd);
+        if (number == 0 || bus_next_node(frontd->bus, number - 1) == number) {
+            self->nodes = mem_resize(self->nodes, self->count + 1, sizeof(struct node));
+            self->nodes[self->count++] = (struct node){
+                .effect = self,
+                .number = number != 0 ? number : (uint32_t) frontd->node,
+                .logd = logd,
+            };
+        }
+    }
+    ask(self);
+    if (self->open == 0) {
+        finish(self);
+    } else {
+        request_hold(request);
+    }
+}
+
+void effect_answer(struct request *request, enum bus_outcome outcome,
+                   const struct bus_message *reply, uint32_t field_ok, uint32_t field_revision)
+{
+    if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
+        session_pass_reply(request, outcome, reply, field_ok, true);
+        return;
+    }
+    pb_append_bytes(&request->keep, KEPT_ANSWER, reply->meta);
+    request->type = (uint16_t) field_ok;
+    request->resume = begin;
+    to_raftd_when(request->frontd->raftd, request, pb_find_varint(reply->meta, field_revision));
+}

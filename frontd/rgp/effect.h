@@ -1,0 +1,25 @@
+/* effect: answers a change of the catalogue when it is in effect on all nodes, or names the nodes
+ * that have not confirmed it.
+ *
+ * Every logd is asked, and asks the frontds of its node. A daemon that lacks the change stops what
+ * depends on it before it says so (common/daemon/freshness.h). If a logd cannot be reached, the
+ * other logds ask the daemons of its node. Nobody waits for a node without a session. */
+#ifndef FRONTD_RGP_EFFECT_H
+#define FRONTD_RGP_EFFECT_H
+
+#include <stdint.h>
+
+#include "frontd/base/request.h"
+#include "frontd/catalog/catalog.h"
+
+/* Call it before raftd is asked, if records may be lost as long as this stream accepts publishes
+ * without knowing of the change. If that is still possible afterwards, the client gets TIMEOUT.
+ * `stream` may be NULL. */
+void effect_guard(struct request *request, const struct catalog_stream *stream);
+
+/* Call it in the request's `done`. The client gets raftd's answer as the message `field_ok`, whose
+ * field `field_revision` has the revision of the change. */
+void effect_answer(struct request *request, enum bus_outcome outcome,
+                   const struct bus_message *reply, uint32_t field_ok, uint32_t field_revision);
+
+#endif

@@ -1,0 +1,111 @@
+/* confirm: see the header. Owns one struct for each open request. Must not answer before each
+ * daemon that it has asked has answered, or its time is over. */
+#include "logd/catalog/confirm.h"
+
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/bus/nodes.h"
+#include "common/daemon/freshness.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/answer.h"
+#include "logd/base/core.h"
+
+enum { CONFIRM_RELAY_MS = FRESHNESS_GRACE_MS + 500 };
+
+struct confirmation {
+    struct logd *logd;
+    uint64_t ticket;
+    unsigned open; /* answers that are still to come */
+    bool is_outdated;
+    bool others_lag;
+};
+
+static void part_over(struct confirmation *self)
+{
+    struct buf meta = {0};
+    if (--self->open != 0) {
+        return;
+    }
+    pb_append_varint(&meta, LOG_SEEN_OK__IS_OUTDATED, self->is_outdated);
+    pb_append_varint(&meta, LOG_SEEN_OK__OTHERS_LAG, self->others_lag);
+    answer_ok(self->logd, self->ticket, RAILGUN__BUS_TYPE__BUS_LOG_SEEN, buf_span(&meta), NULL);
+    buf_release(&meta);
+    mem_free(self);
+}
+
+static void on_own(void *ud, bool has_revision)
+{
+    struct confirmation *self = ud;
+    self->is_outdated = !has_revision;
+    part_over(self);
+}
+
+/* A frontd of an older release does not know the request. It has the same raftd as this logd. */
+static void on_other(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct confirmation *self = ud;
+    bool has_revision =
+        outcome == BUS_OK &&
+        (reply->status == ERR_UNSUPPORTED ||
+         (reply->status == 0 && pb_find_varint(reply->meta, LOG_SEEN_OK__IS_OUTDATED) == 0));
+    self->others_lag = self->others_lag || !has_revision;
+    part_over(self);
+}
+
+/* Does this LogSeen want the daemon at the other end of the link to be asked? */
+static bool is_meant(struct span seen, const struct bus_link *link)
+{
+    bool is_frontd = strncmp(bus_link_name(link), "frontd-", 7) == 0;
+    bool has_nodes = false;
+    struct pb_field field;
+    while (pb_next(&seen, &field) == 1) {
+        if (field.number == LOG_SEEN__NODES && field.type == PB_VARINT) {
+            has_nodes = true;
+            if (field.value == bus_link_node(link)) {
+                return is_frontd || strcmp(bus_link_name(link), "logd-0") == 0;
+            }
+        }
+    }
+    return !has_nodes && is_frontd && bus_link_node(link) == 0;
+}
+
+static void ask_others(struct confirmation *self, const struct bus_link *from, struct span seen)
+{
+    struct buf meta = {0};
+    struct bus_link *link;
+    struct pb_field field;
+    for (struct span rest = seen, from_here = seen; pb_next(&rest, &field) == 1; from_here = rest) {
+        if (field.number != LOG_SEEN__NODES) {
+            buf_append(&meta, span_make(from_here.data, from_here.size - rest.size));
+        }
+    }
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
+    for (size_t cursor = 0; (link = bus_link_next(self->logd->bus, &cursor)) != NULL;) {
+        if (link == from || !is_meant(seen, link)) {
+            continue;
+        }
+        if (bus_request(link, &out, CONFIRM_RELAY_MS, on_other, self, NULL) == 0) {
+            self->open++;
+        } else {
+            self->others_lag = true;
+        }
+    }
+    buf_release(&meta);
+}
+
+void confirm_answer(struct logd *logd, const struct bus_link *from,
+                    const struct bus_message *message)
+{
+    struct confirmation *self = MEM_NEW(struct confirmation);
+    *self = (struct confirmation){.logd = logd, .ticket = message->ticket, .open = 1};
+    ask_others(self, from, message->meta);
+    if (logd->freshness != NULL) {
+        freshness_wait(logd->freshness, message->meta, on_own, self);
+    } else {
+        part_over(self);
+    }
+}

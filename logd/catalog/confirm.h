@@ -1,0 +1,15 @@
+/* confirm: tells a frontd whether a change of the catalogue is in effect on this node. logd also
+ * asks the frontds of its node, or all daemons of the nodes that the frontd cannot reach itself. A
+ * daemon that is asked and lacks the change stops what depends on it (common/daemon/freshness.h). */
+#ifndef LOGD_CATALOG_CONFIRM_H
+#define LOGD_CATALOG_CONFIRM_H
+
+struct bus_link;
+struct bus_message;
+struct logd;
+
+/* Answer BUS_LOG_SEEN. */
+void confirm_answer(struct logd *logd, const struct bus_link *from,
+                    const struct bus_message *message);
+
+#endif
