@@ -11,6 +11,7 @@
 
 #include "adminctl/access.h"
 #include "adminctl/ask.h"
+#include "adminctl/cmd_recover.h"
 #include "adminctl/ctl.h"
 #include "adminctl/drain.h"
 #include "adminctl/options.h"
@@ -324,6 +325,9 @@ int cmd_cluster(struct ctl *ctl, int argc, char **argv)
     static const struct verb verbs[] = {
         {"status", cluster_status, "show the nodes, and whether all are up"},
         {"token", cluster_token, "print a token with which other machines join"},
+        {"upgrade", cluster_upgrade, "raise the level, when all nodes have this version"},
+        {"recover", cluster_recover, "continue after the catalogue has lost its majority"},
+        {"resume", cluster_resume, "end the hold after a recovery"},
     };
     return VERBS_RUN("cluster", verbs, ctl, argc, argv);
 }

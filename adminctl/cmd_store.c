@@ -18,6 +18,7 @@
 #include "adminctl/key_file.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
+#include "adminctl/stored_key.h"
 #include "adminctl/verbs.h"
 
 int store_send(struct ctl *ctl, Railgun__Cluster *request, const char *what,
@@ -335,6 +336,25 @@ static int rotate_key(struct ctl *ctl)
     return result;
 }
 
+/* Append the master key; nothing if there is none. */
+static int ask_key(struct ctl *ctl, struct buf *out)
+{
+    Railgun__ClusterOk *answer = NULL;
+    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE_KEY, "get the master key", &answer);
+    if (result != 0) {
+        return result;
+    }
+    INVARIANT(answer != NULL); /* store_ask returned 0 */
+    if (answer->store != NULL) {
+        buf_append(out, span_make(answer->store->master_key.data, answer->store->master_key.len));
+    }
+    if (answer->no_quorum && out->size != 0) {
+        ctl_note("the catalogue has no leader: this is the newest key that this node has");
+    }
+    SCAN_FREE(&answer);
+    return 0;
+}
+
 static int store_key(struct ctl *ctl, int argc, char **argv)
 {
     bool rotates = false;
@@ -344,30 +364,28 @@ static int store_key(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl store key [--rotate]",
         "Print the master key, in hexadecimal digits. What is in the store is encrypted with it: "
-        "keep a copy in a safe place, elsewhere. `adminctl restore` needs it.\nWith --rotate, the "
+        "keep a copy in a safe place, elsewhere. `adminctl restore` needs it. It needs no quorum; "
+        "with --dir, the node need not run.\nWith --rotate, the "
         "cluster changes to a new key. `adminctl store status` says how long the old one is "
         "needed. Add the new one to the same file: `adminctl store key --rotate >> FILE`."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
     if (rotates) {
         return rotate_key(ctl);
     }
-    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE_KEY, "get the master key", &answer);
-    if (result != 0) {
-        return result;
+    struct buf key = {0};
+    int result = stored_key_is_wanted(ctl) ? stored_key_read(ctl, &key) : ask_key(ctl, &key);
+    if (result == 0 && key.size == 0) {
+        result =
+            ctl_refuse(ERR_NOT_FOUND, "there is no master key yet: `adminctl store set` makes it");
+    } else if (result == 0) {
+        result = print_key(key.data, key.size) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
-    INVARIANT(answer != NULL); /* store_ask returned 0 */
-    if (answer->store == NULL || answer->store->master_key.len == 0) {
-        SCAN_FREE(&answer);
-        return ctl_refuse(ERR_NOT_FOUND,
-                          "there is no master key yet: `adminctl store set` makes it");
-    }
-    int error = print_key(answer->store->master_key.data, answer->store->master_key.len);
-    SCAN_FREE(&answer);
-    return error == ERR_IO ? CTL_FAILED : CTL_OK;
+    OPENSSL_cleanse(key.data, key.size);
+    buf_release(&key);
+    return result;
 }
 
 int cmd_store(struct ctl *ctl, int argc, char **argv)

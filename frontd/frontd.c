@@ -98,6 +98,11 @@ void frontd_catalog_changed(struct frontd *self)
                  catalog_group_count(self->catalog));
         daemon_ready(self->context);
     }
+    bus_require_level(self->bus, catalog_mode(self->catalog)->level);
+    away_set(self->away, AWAY_ON_HOLD,
+             catalog_mode(self->catalog)->is_on_hold
+                 ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"
+                 : NULL);
     auth_catalog_changed(self->auth);
     quotas_catalog_changed(self->quotas);
     stored_catalog_changed(self->stored);

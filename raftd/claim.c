@@ -27,6 +27,9 @@ static const char WAITS[] =
     "uploads begin within 6 minutes after raftd has started, when it is sure that no copy of this "
     "cluster uses the store";
 
+static const char ON_HOLD[] =
+    "the cluster is on hold: nothing is stored or deleted there until `adminctl cluster resume`";
+
 enum { MISSES_MAX = 2 }; /* at first, tierd may use the old address */
 
 struct claim {
@@ -58,19 +61,26 @@ static struct owner_marks marks_of(const struct claim *self)
     return marks;
 }
 
+static bool is_on_hold(const struct claim *self)
+{
+    return catalog_is_on_hold(raftd_catalog(self->raftd));
+}
+
 static bool may_change(const struct claim *self)
 {
-    return self->owner.state != OWNER_OTHER && loop_now_ms(self->loop) < self->until_ms;
+    return self->owner.state != OWNER_OTHER && !is_on_hold(self) &&
+           loop_now_ms(self->loop) < self->until_ms;
 }
 
 static void allow(struct claim *self)
 {
     const char *why = !object_store_is_set(self->store)  ? ""
+                      : is_on_hold(self)                 ? ON_HOLD
                       : self->owner.state == OWNER_OTHER ? OTHER
                       : self->misses >= MISSES_MAX       ? ELSEWHERE
                                                          : "";
-    bool is_bad = why[0] != '\0';
-    bool waits = !is_bad && !may_change(self) && self->owner.has_seen;
+    bool is_bad = why[0] != '\0' && !is_on_hold(self);
+    bool waits = why[0] == '\0' && !may_change(self) && self->owner.has_seen;
     object_store_allow(self->store, may_change(self), waits, waits ? WAITS : why);
     if (is_bad != self->is_warned) {
         char text[sizeof(ELSEWHERE) + sizeof(OTHER)];
@@ -156,7 +166,8 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
 
 static void look(struct claim *self)
 {
-    if (!self->is_busy && object_store_is_set(self->store) && raftd_leads(self->raftd)) {
+    if (!self->is_busy && object_store_is_set(self->store) && raftd_leads(self->raftd) &&
+        !is_on_hold(self)) {
         self->asked_ms = loop_now_ms(self->loop);
         self->is_busy = object_store_ask_owner(self->store, NULL, on_found, self) == 0;
     }
@@ -165,9 +176,14 @@ static void look(struct claim *self)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct claim *self = ud;
+    claim_look(self);
+    loop_timer_start(self->loop, timer, self->look_ms);
+}
+
+void claim_look(struct claim *self)
+{
     allow(self);
     look(self);
-    loop_timer_start(self->loop, timer, self->look_ms);
 }
 
 /* --- older master keys --- */
@@ -344,6 +360,7 @@ int claim_open(struct raftd *raftd, struct daemon_context *context, const char *
     self->look_ms = look_ms;
     wheel_timer_init(&self->timer, on_timer, self);
     loop_timer_start(self->loop, &self->timer, look_ms);
+    allow(self);
     *ret_claim = self;
     return 0;
 }

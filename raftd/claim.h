@@ -24,6 +24,9 @@ bool claim_accepts(const struct claim *self, struct span owner);
 /* The store was changed. `takes`: it has no owner, or an operator wants it nevertheless. */
 void claim_begin(struct claim *self, bool takes);
 
+/* The hold has begun or ended. */
+void claim_look(struct claim *self);
+
 /* Append the nodes that still need the older master keys, for people: "node 2, node 3". */
 void claim_old_keys_for(const struct claim *self, struct buf *out);
 

@@ -15,6 +15,7 @@
 #include "raftd/cluster/hosts.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/joining.h"
+#include "raftd/level.h"
 #include "raftd/membership.h"
 #include "raftd/quorum.h"
 #include "raftd/raftd.h"
@@ -263,6 +264,10 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
         case RAILGUN__CLUSTER__OP__STORE_READ:
         case RAILGUN__CLUSTER__OP__ROTATE_KEY:
             error = handle_store(self, request, message->ticket, &detail);
+            break;
+        case RAILGUN__CLUSTER__OP__UPGRADE:
+        case RAILGUN__CLUSTER__OP__RESUME:
+            level_handle(self, request, message->ticket);
             break;
         case RAILGUN__CLUSTER__OP__REVOKE:
             error = change_propose(self, request, message->ticket, &detail);

@@ -47,6 +47,9 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
         claim_old_keys_for(raftd_claim(self), &nodes);
     }
     object_store_describe(store, with_key, buf_text(&nodes), &meta);
+    if (!raftd_leads(self)) {
+        pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
+    }
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
                                .meta = buf_span(&meta)};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */

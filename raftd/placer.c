@@ -44,7 +44,7 @@ static void placer_on_timer(struct wheel_timer *timer, void *ud)
     const struct cluster_table *nodes = catalog_nodes(catalog);
     const struct catalog_stream *stream;
     unsigned placed = 0;
-    if (nodes == NULL || !raftd_leads(self->raftd)) {
+    if (nodes == NULL || !raftd_leads(self->raftd) || catalog_is_on_hold(catalog)) {
         return; /* placer_look is called when this changes */
     }
     for (size_t at = 0;

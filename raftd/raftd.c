@@ -29,11 +29,14 @@
 #include "raftd/cluster/authorities.h"
 #include "raftd/cluster/object_store.h"
 #include "raftd/gauges.h"
+#include "raftd/generation.h"
 #include "raftd/handle.h"
 #include "raftd/joining.h"
+#include "raftd/level.h"
 #include "raftd/membership.h"
 #include "raftd/placer.h"
 #include "raftd/reaper.h"
+#include "raftd/recover.h"
 #include "raftd/recovery.h"
 #include "raftd/settings.h"
 
@@ -56,6 +59,7 @@ struct raftd {
     struct membership *membership;
     struct leader *leader;
     struct quorum *quorum;
+    struct generation *generation;
     struct authorities *authorities;
     struct claim *claim;
     struct secret secret;
@@ -106,6 +110,11 @@ bool raftd_leads(const struct raftd *self)
 struct authorities *raftd_authorities(const struct raftd *self)
 {
     return self->authorities;
+}
+
+struct generation *raftd_generation(const struct raftd *self)
+{
+    return self->generation;
 }
 
 struct claim *raftd_claim(const struct raftd *self)
@@ -258,6 +267,12 @@ static void raftd_on_change(void *ud, const struct catalog_change *change)
     if (self->reaper != NULL && change->kind == CATALOG_STREAM_DELETED) {
         reaper_look(self->reaper);
     }
+    if (self->membership != NULL && change->kind == CATALOG_MODE_CHANGED) {
+        level_enforce(self, self->parts.log);
+        reaper_look(self->reaper);
+        placer_look(self->placer);
+        claim_look(self->claim);
+    }
     if (self->membership != NULL && change->kind == CATALOG_NODES_CHANGED) {
         membership_nodes_changed(self->membership);
         quorum_look(self->quorum);
@@ -289,8 +304,10 @@ static void raftd_answer(struct raftd *self, uint64_t ticket, const struct catal
     case CATALOG_ENDPOINT:
         handle_register_reply(self, ticket, outcome->error);
         break;
-    case CATALOG_CLUSTER:
     case CATALOG_MODE:
+        level_reply(self, ticket);
+        break;
+    case CATALOG_CLUSTER:
         handle_cluster_reply(self, ticket, outcome);
         break;
     case CATALOG_ACCESS:
@@ -364,7 +381,9 @@ static void raftd_on_poisoned(void *ud, const char *cause)
 
 static void raftd_on_send(void *ud, uint32_t node, struct span message)
 {
-    quorum_send(((struct raftd *) ud)->quorum, node, message);
+    if (generation_awaited(((struct raftd *) ud)->generation) == 0) {
+        quorum_send(((struct raftd *) ud)->quorum, node, message);
+    }
 }
 
 static void raftd_on_lead(void *ud)
@@ -482,6 +501,7 @@ static void raftd_on_turn_end(void *ud)
 {
     struct raftd *self = (struct raftd *) ud;
     if (!self->is_failed) {
+        generation_announce(self->generation);
         catalog_log_submit(self->parts.log);
         quorum_wait(self->quorum);
     }
@@ -501,6 +521,7 @@ static int raftd_send_changes(void *ud, struct bus_link *link, struct span chang
 static void raftd_on_up(void *ud, struct bus_link *link)
 {
     if (bus_link_node(link) != 0) {
+        generation_on_up(((struct raftd *) ud)->generation, link);
         quorum_greet(((struct raftd *) ud)->quorum, link);
         membership_greet(((struct raftd *) ud)->membership, link);
         membership_on_session(((struct raftd *) ud)->membership, bus_link_node(link), 0);
@@ -557,7 +578,13 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
     case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
         claim_give(self->claim, link, message);
         return true;
+    case RAILGUN__BUS_TYPE__BUS_RECOVER_STEP:
+        recover_on_step(self, message);
+        return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER:
+        if (recover_answer_here(self, message)) {
+            return true;
+        }
         if (!raftd_leads(self) && leader_link(self->leader) == NULL &&
             handle_cluster_is_status(message)) {
             handle_cluster(self, message); /* answered with what this node knows */
@@ -579,6 +606,9 @@ static void raftd_lead_request(void *ud, struct bus_message *message)
 static void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct raftd *self = (struct raftd *) ud;
+    if (generation_on_message(self->generation, link, message)) {
+        return;
+    }
     if (!message->is_request) {
         raftd_on_event(self, link, message);
     } else if (self->is_draining) {
@@ -609,6 +639,7 @@ static void raftd_stop(void *ud)
     loop_fd_remove(&self->log_fd);
     wheel_cancel(loop_wheel(daemon_loop(self->context)), &self->commit_timer);
     quorum_destroy(&self->quorum);
+    generation_close(&self->generation);
     leader_destroy(&self->leader);
     joining_destroy(&self->joining);
     membership_close(&self->membership);
@@ -718,7 +749,8 @@ static int raftd_open_log(struct raftd *self)
         log_error("the journal cannot be watched", "error=%s", err_name(ERR_NO_MEMORY));
         return ERR_NO_MEMORY;
     }
-    return 0;
+    level_enforce(self, self->parts.log);
+    return generation_open(self, self->context, self->parts.log, &self->generation);
 }
 
 static int raftd_open(struct raftd *self)

@@ -14,6 +14,7 @@
 
 struct authorities;
 struct claim;
+struct generation;
 struct raftd;
 struct joining;
 struct leader;
@@ -55,6 +56,7 @@ struct membership *raftd_membership(const struct raftd *self);
 struct joining *raftd_joining(const struct raftd *self);
 struct quorum *raftd_quorum(const struct raftd *self);
 struct authorities *raftd_authorities(const struct raftd *self);
+struct generation *raftd_generation(const struct raftd *self);
 struct claim *raftd_claim(const struct raftd *self);
 
 /* The clock for durations. raftd_propose writes its time into each command. */

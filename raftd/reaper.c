@@ -32,8 +32,9 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
     uint64_t wait_ms = next_us == UINT64_MAX ? UINT64_MAX
                        : next_us <= now_us   ? 0
                                              : (next_us - now_us) / 1000 + 1;
-    if (count > 0 && !raftd_leads(self->raftd)) {
-        wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods */
+    if (count > 0 &&
+        (!raftd_leads(self->raftd) || catalog_is_on_hold(raftd_catalog(self->raftd)))) {
+        wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, unless it is on hold */
     } else if (count > 0) {
         Railgun__CatalogReap reap = RAILGUN__CATALOG_REAP__INIT;
         Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;

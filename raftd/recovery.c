@@ -1,13 +1,10 @@
 /* recovery: see the header. */
 #include "raftd/recovery.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -19,17 +16,14 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/scan.h"
 #include "raftd/identity.h"
+#include "raftd/replace.h"
 
 enum {
     RECOVERY_PATH_MAX = 4200,
     RECOVERY_BOOTSTRAP_MS_MAX = 30000,
     RECOVERY_NODE = 1,
     RECOVERY_STORE_PENDING_MAX = 1024,
-    RECOVERY_COPY_MAX = 256 << 20,
-    RECOVERY_NODES_MIN = 3, /* with so many nodes, the others can decide without the founder */
 };
-
-static const char RECOVERY_COPY_FILE[] = "catalogue-copy";
 
 /* The identity in the log's first entry. */
 struct recovery_owner {
@@ -151,7 +145,7 @@ static int recovery_load_db(struct recovery *self)
 int recovery_write_copy(const struct recovery *self, struct span copy)
 {
     int dir_fd = fs_open_dir(self->data_dir);
-    int error = dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, RECOVERY_COPY_FILE, copy);
+    int error = dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, REPLACE_COPY_FILE, copy);
     if (dir_fd >= 0) {
         (void) close(dir_fd);
     }
@@ -182,7 +176,7 @@ static int recovery_load_copy(struct recovery *self)
     struct buf copy = {0};
     int dir_fd = fs_open_dir(self->data_dir);
     int error =
-        dir_fd < 0 ? dir_fd : fs_read_file(dir_fd, RECOVERY_COPY_FILE, RECOVERY_COPY_MAX, &copy);
+        dir_fd < 0 ? dir_fd : fs_read_file(dir_fd, REPLACE_COPY_FILE, REPLACE_COPY_MAX, &copy);
     if (error == 0) {
         error = recovery_take_copy(self, buf_span(&copy));
     } else if (error == ERR_NOT_FOUND) {
@@ -191,7 +185,7 @@ static int recovery_load_copy(struct recovery *self)
     if (error != 0) {
         log_error("the copy of the catalogue cannot be read",
                   "dir=\"%s\" file=%s error=%s remedy=\"restore the data directory from a copy\"",
-                  self->data_dir, RECOVERY_COPY_FILE, err_name(error));
+                  self->data_dir, REPLACE_COPY_FILE, err_name(error));
     }
     if (dir_fd >= 0) {
         (void) close(dir_fd);
@@ -208,48 +202,12 @@ static int recovery_load_mirror(struct recovery *self)
 
 /* --- the log --- */
 
-static int recovery_remove_folder(int parent_fd, const char *name)
-{
-    int fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == ENOENT ? 0 : err_from_errno(errno);
-    }
-    DIR *dir = fdopendir(fd);
-    const struct dirent *entry;
-    int error = dir == NULL ? ERR_NO_MEMORY : 0;
-    while (error == 0 && (entry = readdir(dir)) != NULL) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
-            error = fs_unlink(NULL, fd, entry->d_name);
-        }
-    }
-    /* a failed close loses nothing: the folder was opened for reading */
-    (void) (dir != NULL ? closedir(dir) : close(fd));
-    return error == 0 && unlinkat(parent_fd, name, AT_REMOVEDIR) != 0 ? err_from_errno(errno)
-                                                                      : error;
-}
-
 /* A node that only learns begins with a new log and a copy of the catalogue. It cannot use its old
- * log: if the founder was restored from an older copy, the same indexes may have other changes. The
- * log is renamed before it is deleted. Otherwise a crash could leave a part of it, which would look
- * like an old copy of the data directory. */
+ * log: if the founder was restored from an older copy, the same indexes may have other changes. */
 static int recovery_remove_log(struct recovery *self)
 {
     catalog_log_close(&self->log);
-    int dir_fd = fs_open_dir(self->data_dir);
-    int error = dir_fd < 0 ? dir_fd : recovery_remove_folder(dir_fd, "journal-old");
-    if (error == 0) {
-        error = fs_rename(NULL, dir_fd, "journal", "journal-old");
-    }
-    if (error == 0) {
-        error = fs_sync_dir(NULL, dir_fd);
-    }
-    if (error == 0) {
-        error = recovery_remove_folder(dir_fd, "journal-old");
-    }
-    if (dir_fd >= 0) {
-        (void) close(dir_fd);
-    }
-    return error;
+    return replace_remove_folder(self->data_dir, "journal");
 }
 
 static int recovery_open_log(struct recovery *self)
@@ -261,7 +219,7 @@ static int recovery_open_log(struct recovery *self)
     struct journal_recovery found = {0};
     uint32_t joined = self->joined != NULL ? self->joined->self.node : 0;
     const struct cluster_table *nodes = catalog_nodes(self->catalog);
-    if (self->identity != NULL && nodes != NULL && nodes->node_count >= RECOVERY_NODES_MIN) {
+    if (self->identity != NULL && nodes != NULL && nodes->node_count > 1) {
         joined = self->identity->self.node; /* a node without a log gets one from the other nodes */
     }
     int error = catalog_log_open(&options, joined, &self->handlers, &found, &self->log);
@@ -537,6 +495,9 @@ int recovery_run(struct recovery *self)
                                  : "make it readable for this user");
     }
     buf_release(&problem);
+    if (error == 0) {
+        error = replace_finish(self->data_dir, &self->journal);
+    }
     if (error == 0) {
         error = recovery_load_mirror(self);
     }

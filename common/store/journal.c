@@ -498,13 +498,14 @@ void journal_files_add(struct journal *self, const struct journal_file_header *h
 
 void journal_release_before(struct journal *self, uint64_t position)
 {
-    if (!self->is_running) {
+    uint64_t last_seq;
+    if (!self->is_running || journal_raise_last(self, &last_seq) != 0) {
         return;
     }
     pthread_mutex_lock(&self->lock);
     size_t count = 0;
-    /* The last file is still being written. */
-    while (count + 1 < self->file_count && self->files[count].seq < position_seq(position)) {
+    /* The last file is still being written, and keeps the version. */
+    while (self->files[count].seq < last_seq && self->files[count].seq < position_seq(position)) {
         struct journal_released *released = MEM_NEW(struct journal_released);
         released->header = self->files[count];
         list_push_back(&self->released, &released->node);

@@ -203,6 +203,11 @@ int journal_check_file(int dir_fd, const struct fs_ops *ops, uint64_t seq,
 /* Nothing before this position is needed any more. Files that end before it are reused. */
 void journal_release_before(struct journal *self, uint64_t position);
 
+/* From now on, the journal has a file of version 2. Releases before 0.2.0 refuse to open it, and so
+ * never misread what only later ones write into entries. Blocks the first time. Returns 0 when that
+ * is on disk, ERR_READ_ONLY, or an error of the file system. */
+int journal_use_version_2(struct journal *self);
+
 /* The first position that may not be durable. */
 uint64_t journal_durable_upto(const struct journal *self);
 uint64_t journal_queued_bytes(const struct journal *self);

@@ -122,7 +122,8 @@ int journal_prepare_from_reserve(struct journal *self, struct journal_file *ret_
         .header = {.seq = self->preparer.next_seq,
                    .file_bytes = self->reserve_bytes,
                    .previous = self->preparer.next_seq - 1,
-                   .is_fresh = true},
+                   .is_fresh = true,
+                   .is_version_2 = atomic_load(&self->is_version_2)},
         .fd = fd,
     };
     int error = journal_file_adopt(self->ops, self->dir_fd, JOURNAL_RESERVE_NAME, fd, &file.header);
@@ -183,7 +184,8 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
     struct journal_file file = {
         .header = {.seq = self->preparer.next_seq,
                    .file_bytes = self->file_bytes,
-                   .previous = self->preparer.next_seq - 1},
+                   .previous = self->preparer.next_seq - 1,
+                   .is_version_2 = atomic_load(&self->is_version_2)},
     };
     int error = 0;
     if (file.header.seq > UINT32_MAX) {

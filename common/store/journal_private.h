@@ -266,7 +266,8 @@ struct journal {
     /* any thread may read these: */
     atomic_bool is_full;
     atomic_bool is_poisoned;
-    atomic_int system_errno; /* errno of the write or sync that failed */
+    atomic_bool is_version_2; /* new files get this version */
+    atomic_int system_errno;  /* errno of the write or sync that failed */
     atomic_uint_fast64_t durable_upto;
     atomic_uint slow_rounds; /* > 0: recent syncs were slow */
     /* bytes that are left for frames in the current file; see journal_promise in journal.c */
@@ -322,6 +323,10 @@ int journal_prepare_recycle(struct journal *self, const struct journal_file_head
 int journal_prepare_look(struct journal *self);
 /* Is disk_free_min still free after taking `bytes` more? */
 bool journal_prepare_has_room(struct journal *self, uint64_t bytes);
+
+/* In journal_version.c: give the file that is being written the journal's version, if it was prepared
+ * with an older one. *ret_seq is its number. Returns 0 or an error of the file system. */
+int journal_raise_last(struct journal *self, uint64_t *ret_seq);
 
 /* journal_read.c */
 void journal_readers_init(struct journal *self);

@@ -116,6 +116,9 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
     }
     if (error == 0) {
         file->header = header;
+        if (header.is_version_2) {
+            atomic_store(&self->journal->is_version_2, true);
+        }
         return 0;
     }
     if (error == ERR_INCOMPLETE || error == ERR_CORRUPT || error == ERR_IO) {

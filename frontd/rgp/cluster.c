@@ -99,6 +99,12 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (!is_for_operators(op) && !auth_allows(self, view, ACCESS_ROOT)) {
         return 0;
     }
+    if (op == RAILGUN__CLUSTER__OP__RECOVER && !self->is_owner &&
+        (self->who.user != NULL || !limits_address_is_loopback(&self->address))) {
+        return session_refuse(self, view, ERR_DENIED,
+                              "a token is not enough: run it on the machine of a node, as the "
+                              "node's user or with sudo");
+    }
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }

@@ -18,8 +18,7 @@ struct away {
 static bool concerns(enum away_cause cause, const struct session *session)
 {
     bool is_remote = !limits_address_is_loopback(&session->address);
-    return !session->is_owner && (cause == AWAY_REMOVED || is_remote ||
-                                  (cause == AWAY_OLD_CATALOGUE && session->who.user != NULL));
+    return !session->is_owner && (cause == AWAY_REMOVED || is_remote || session->who.user != NULL);
 }
 
 const char *away_refusal(const struct away *self, const struct session *session)

@@ -544,6 +544,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
         for (size_t at = 0; at + 8 <= gone.size; at += 8) {
             uint64_t group_id = bytes_get_u64(gone.data + at);
             if (hash64_get(self->named_groups, group_id) == NULL &&
+                !cluster_skipped_has(&logd->mode.group_ids, group_id) &&
                 !catalog_has_lost(self, group_index_find(logd->groups, group_id))) {
                 catalog_delete_group(self, group_id);
             }
@@ -583,6 +584,21 @@ static void catalog_tell_ready(const struct catalog_client *self)
     }
 }
 
+/* Shut out older releases before anything of a new level is written. Returns false if logd ends. */
+static bool catalog_enforce_level(struct logd *logd)
+{
+    if (logd->mode.level == CLUSTER_LEVEL_OLDEST) {
+        return true;
+    }
+    bus_require_level(logd->bus, logd->mode.level);
+    int error = journal_use_version_2(logd->journal);
+    if (error != 0) {
+        logd_fail(logd, "the journal failed",
+                  "its version cannot be raised; repair the disk, then start again");
+    }
+    return error == 0;
+}
+
 void catalog_client_on_changes(struct catalog_client *self, struct bus_link *link,
                                struct span changes)
 {
@@ -598,7 +614,9 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     if (head.reset) {
         catalog_begin_snapshot(self);
     }
-    (void) cluster_mode_learn(&logd->mode, changes); /* most changes leave it as it is */
+    if (cluster_mode_learn(&logd->mode, changes) && !catalog_enforce_level(logd)) {
+        return;
+    }
     nodes_learn(logd->bus, changes);
     struct span rest = changes;
     struct pb_field field;
@@ -665,7 +683,8 @@ bool logd_expire_group(struct logd *logd, struct stream *stream, uint64_t group_
     if (stream_is_gone(stream)) {
         return false; /* keep the group: it must still exist if the stream is undeleted */
     }
-    if (self == NULL || !logd_catalog_is_current(logd) || stream_name(stream).size == 0) {
+    if (self == NULL || !logd_catalog_is_current(logd) || logd->mode.is_on_hold ||
+        stream_name(stream).size == 0) {
         return false;
     }
     pb_append_bytes(&meta, CATALOG_DELETE__NAMESPACE, name_path_namespace(stream_path(stream)));

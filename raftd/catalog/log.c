@@ -3,11 +3,13 @@
 #include "raftd/catalog/log.h"
 
 #include <inttypes.h>
+#include <poll.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/replica/peek.h"
 
 /* Times of a group. Election timeouts are long, so that a busy machine does not cause new
  * elections. Heartbeats are far apart, because they are what wakes an idle machine most often. */
@@ -209,6 +211,66 @@ void catalog_log_close(struct catalog_log **self)
     MEM_FREE(*self);
 }
 
+/* --- a new generation --- */
+
+static void catalog_log_on_written(void *ud, const struct journal_done *done)
+{
+    *(int *) ud = done->error;
+}
+
+static int catalog_log_write_hard(struct journal *journal, struct span hard)
+{
+    struct replica_hard state;
+    uint64_t wseq;
+    int error = replica_hard_decode(hard, 0, &state);
+    struct payload *payload = error == 0 ? payload_copy(hard) : NULL;
+    if (payload == NULL) {
+        return error != 0 ? error : ERR_NO_MEMORY;
+    }
+    const struct journal_entry entry = {.type = JOURNAL_HARD_STATE,
+                                        .group = CATALOG_LOG_GROUP,
+                                        .term = state.commit_term,
+                                        .payload = {payload, payload_span(payload)}};
+    error = journal_append(journal, &entry, &wseq);
+    payload_unref(&payload);
+    journal_submit(journal);
+    while (error == 0 && journal_poll(journal, catalog_log_on_written, &error) == 0) {
+        struct pollfd waiting = {.fd = journal_fd(journal), .events = POLLIN};
+        (void) poll(&waiting, 1, -1); /* after a signal, the loop waits again */
+    }
+    return error;
+}
+
+int catalog_log_create(const struct journal_options *options, struct span hard)
+{
+    struct journal *journal = NULL;
+    int error = journal_open(options, NULL, NULL, &journal);
+    error = error != 0 ? error : journal_use_version_2(journal);
+    error = error != 0 ? error : catalog_log_write_hard(journal, hard);
+    journal_close(&journal);
+    return error;
+}
+
+uint64_t catalog_log_last_term(const struct catalog_log *self)
+{
+    struct replica_hard last;
+    if (!replica_is_member(self->replica)) {
+        return replica_term(self->replica);
+    }
+    int error = replica_snapshot(self->replica, replica_last_index(self->replica), &last);
+    return error == 0 ? last.commit_term : 0;
+}
+
+void catalog_log_apply_rest(const struct catalog_log *self, struct catalog *catalog)
+{
+    struct journal_entry entry;
+    struct catalog_outcome outcome;
+    while (replica_peek(self->replica, catalog_revision(catalog) + 1, &entry) &&
+           catalog_apply(catalog, entry.index, command_of(&entry), &outcome) == 0) {
+        catalog_outcome_release(&outcome);
+    }
+}
+
 /* --- replay --- */
 
 struct catalog_log_replaying {
@@ -327,6 +389,11 @@ int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t 
 int catalog_log_fd(const struct catalog_log *self)
 {
     return journal_fd(self->journal);
+}
+
+int catalog_log_use_version_2(struct catalog_log *self)
+{
+    return journal_use_version_2(self->journal);
 }
 
 void catalog_log_poll(struct catalog_log *self)

@@ -44,7 +44,14 @@ int catalog_log_open(const struct journal_options *options, uint32_t joined,
                      struct journal_recovery *ret_recovery, struct catalog_log **ret_log);
 void catalog_log_close(struct catalog_log **self); /* accepts NULL */
 
+/* Write a new log that has only this encoded replica_hard: it continues from a copy of the catalogue.
+ * Returns 0 when that is on disk, ERR_BAD_FORMAT, or an error of the journal. */
+int catalog_log_create(const struct journal_options *options, struct span hard);
+
 uint64_t catalog_log_last_index(const struct catalog_log *self);
+uint64_t catalog_log_last_term(const struct catalog_log *self); /* 0: the log is empty */
+/* Apply all entries that `catalog` lacks, also those that are not committed. */
+void catalog_log_apply_rest(const struct catalog_log *self, struct catalog *catalog);
 
 /* Visit the committed commands after `applied_index`, oldest first. Call it before the first
  * propose. Returns ERR_CORRUPT if a command may be missing; `problem` says why. An error of `visit`
@@ -63,6 +70,7 @@ int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t 
 
 /* These call the functions of the journal with the same names. */
 int catalog_log_fd(const struct catalog_log *self);
+int catalog_log_use_version_2(struct catalog_log *self);
 void catalog_log_poll(struct catalog_log *self);
 /* Handle what the calls of this turn have caused, and start writing. Call it at the end of each
  * turn. */
