@@ -20,6 +20,7 @@
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/place.h"
 #include "logd/consumers/groups.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/dedup.h"
 #include "logd/stream/info.h"
 #include "logd/catalog/parking.h"
@@ -127,6 +128,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     if (stream->is_restoring && !is_for_restoring(message->type)) {
         answer_error(self, message->ticket,
                      &(struct answer_error){.error = ERR_READ_ONLY, .detail = STREAM_IS_RESTORING});
+        return;
+    }
+    if (read_index_request(stream, link, message)) {
         return;
     }
     switch (message->type) {
@@ -283,7 +287,9 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_COUNTS:
         if (message->is_request) {
-            info_answer_counts(self, message);
+            if (!read_index_counts(self, link, message)) {
+                info_answer_counts(self, message);
+            }
             return;
         }
         break;

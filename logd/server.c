@@ -33,6 +33,7 @@
 #include "logd/stream/group_index.h"
 #include "logd/ids/cold.h"
 #include "logd/catalog/parking.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/rereader.h"
@@ -678,6 +679,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->append = append_new(self);
     self->ids = ids_pool_new(self, options->ids_bytes);
     self->readers = readers_new(self);
+    self->read_index = read_index_new(self);
     self->pace = pace_new(self);
     self->parking = parking_new(self);
     self->retention = retention_new(self);
@@ -685,7 +687,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->sealer = sealer_new(self);
     self->wants = wants_new();
     self->shipper = shipper_new(self);
-    self->events = events_new(self, stream_path);
+    self->events = events_new(self, stream_path, stream_reports);
     self->deadletter = deadletter_new(self);
     return self;
 }
@@ -769,6 +771,7 @@ void logd_close(struct logd **self)
     deadletter_destroy(&logd->deadletter);
     ids_pool_destroy(&logd->ids);
     readers_destroy(&logd->readers);
+    read_index_destroy(&logd->read_index);
     pace_destroy(&logd->pace);
     retention_destroy(&logd->retention);
     links_destroy_all(logd);

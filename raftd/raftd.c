@@ -38,6 +38,7 @@
 #include "raftd/reaper.h"
 #include "raftd/recover.h"
 #include "raftd/recovery.h"
+#include "raftd/resign.h"
 #include "raftd/settings.h"
 
 enum {
@@ -60,6 +61,7 @@ struct raftd {
     struct leader *leader;
     struct quorum *quorum;
     struct generation *generation;
+    struct resign *resign;
     struct authorities *authorities;
     struct claim *claim;
     struct secret secret;
@@ -502,6 +504,7 @@ static void raftd_on_turn_end(void *ud)
     struct raftd *self = (struct raftd *) ud;
     if (!self->is_failed) {
         generation_announce(self->generation);
+        resign_turn(self->resign);
         catalog_log_submit(self->parts.log);
         quorum_wait(self->quorum);
     }
@@ -640,6 +643,7 @@ static void raftd_stop(void *ud)
     wheel_cancel(loop_wheel(daemon_loop(self->context)), &self->commit_timer);
     quorum_destroy(&self->quorum);
     generation_close(&self->generation);
+    resign_destroy(&self->resign);
     leader_destroy(&self->leader);
     joining_destroy(&self->joining);
     membership_close(&self->membership);
@@ -741,6 +745,7 @@ static int raftd_open_log(struct raftd *self)
     leader_set(self->leader, self->has_identity ? self->identity.contact.node : 0,
                raftd_leads(self));
     self->quorum = quorum_new(self, daemon_loop(self->context), self->parts.log, self->leader);
+    self->resign = resign_new(daemon_loop(self->context), catalog_log_replica(self->parts.log));
     self->reaper = reaper_new(self, daemon_loop(self->context));
     self->placer = placer_new(self, daemon_loop(self->context));
     self->log_fd = loop_fd_add(daemon_loop(self->context), catalog_log_fd(self->parts.log),

@@ -242,6 +242,8 @@ void core_tell(struct core *self)
     if (is_leader && self->leads == 0 && self->replica->commit_index != 0 &&
         raft_trail_reads.term_at(&self->trail, self->replica->commit_index) == term) {
         self->leads = term;
+        self->led = term;
+        self->is_in_round = false; /* nobody waits for a round of an earlier term */
         self->leader = self->id;
         self->will_lead = false;
         handlers->lead(self->replica->ud, term);
@@ -262,7 +264,9 @@ static void on_commit(struct core *self, raft_index commit)
                                       .count = own->note.count,
                                       .ts_us = own->note.ts_us,
                                       .payload = slice_ref(&own->payload)};
+        self->applies_own = own->term == self->led;
         replica->set->handlers.apply(replica->ud, &entry, own->place, own->place_bytes);
+        self->applies_own = false;
         slice_release(&entry.payload);
         if (self->is_closed) {
             return;
@@ -271,6 +275,26 @@ static void on_commit(struct core *self, raft_index commit)
     raft_applied(self->raft, replica->commit_index);
     core_tell(self);
     shrink(self);
+}
+
+static void on_read(struct core *self, uint64_t round, int error)
+{
+    /* a round fails only if the replica no longer leads, and core_tell has said so */
+    if (self->is_in_round && round == self->round && error == 0) {
+        self->is_in_round = false;
+        self->replica->set->handlers.confirmed(self->replica->ud, round);
+    }
+}
+
+/* Begin a round of replica_confirm for all that wait, when the last one has ended. */
+static void begin_round(struct core *self)
+{
+    if (self->wants_round && !self->is_in_round && self->leads != 0 &&
+        raft_read(self->raft, self->replica->set->now, self->round + 1) == 0) {
+        self->round++;
+        self->is_in_round = true;
+        self->wants_round = false;
+    }
 }
 
 static void on_output(struct core *self, const struct raft_output *output)
@@ -299,6 +323,8 @@ static void on_output(struct core *self, const struct raft_output *output)
         sessions_meet(self);
         break;
     case RAFT_OUTPUT_READ:
+        on_read(self, output->read.token, output->read.error);
+        break;
     default:
         break;
     }
@@ -315,6 +341,7 @@ bool core_turn(struct core *self)
             is_busy = true;
             break;
         }
+        begin_round(self);
         if (self->is_stopped || !raft_drain(self->raft, &output)) {
             break;
         }
@@ -462,7 +489,7 @@ bool replica_leads(const struct replica *self)
 
 bool replica_is_elected(const struct replica *self)
 {
-    return self->core != NULL && self->core->raft != NULL &&
+    return self->core != NULL && self->core->raft != NULL && !self->core->is_stopped &&
            raft_state_of(self->core->raft) == RAFT_LEADER;
 }
 
@@ -607,6 +634,29 @@ int replica_transfer(struct replica *self, struct raft_id to)
         core_touch(self->core);
     }
     return error;
+}
+
+void replica_decline(struct replica *self, bool declines)
+{
+    if (self->core != NULL) {
+        self->core->declines = declines;
+    }
+}
+
+uint64_t replica_confirm(struct replica *self)
+{
+    struct core *core = self->core;
+    if (core == NULL || core->leads == 0) {
+        return 0;
+    }
+    core->wants_round = true;
+    core_touch(core);
+    return core->round + 1;
+}
+
+bool replica_applies_own(const struct replica *self)
+{
+    return self->core != NULL && self->core->applies_own;
 }
 
 bool replica_is_transferring(const struct replica *self)

@@ -164,6 +164,9 @@ int replica_set_receive(struct replica_set *self, raft_time now, struct span mes
     if (core->raft == NULL || core->write_left != 0) {
         return 0; /* treat the message as lost: the last write is not complete */
     }
+    if (header.type == RAFT_MESSAGE_TIMEOUT_NOW && core->declines) {
+        return 0;
+    }
     if (header.count != 0 && core->is_copying) {
         return 0; /* ignore new entries during a copy: they would replace the copied ones */
     }

@@ -98,6 +98,12 @@ struct core { /* the Raft core of a member, and its other data */
     raft_term leads;
     struct raft_id leader; /* the leader, as reported to the owner */
     struct core_offer offer;
+    raft_term led;    /* the last term in which it led */
+    bool applies_own; /* see replica_applies_own */
+    bool declines;    /* see replica_decline */
+    uint64_t round;   /* see replica_confirm: the last round that has begun */
+    bool is_in_round; /* ... and has not ended */
+    bool wants_round;
 };
 
 struct core_message { /* a received message */

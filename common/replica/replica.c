@@ -275,6 +275,11 @@ void replica_set_turn(struct replica_set *self)
     }
 }
 
+const struct journal *replica_journal(const struct replica *self)
+{
+    return self->set->journal;
+}
+
 uint64_t replica_term(const struct replica *self)
 {
     if (self->core != NULL && self->core->raft != NULL) {

@@ -50,6 +50,8 @@ struct replica_handlers {
     /* The leader no longer has what this replica needs. Copy the state from a replica that has
      * applied at least `index`, then call replica_restore. Called again and again until then. */
     void (*behind)(void *group_ud, uint64_t index);
+    /* This round of replica_confirm has ended. Needed only if that function is used. */
+    void (*confirmed)(void *group_ud, uint64_t round);
 };
 
 /* Borrows the journal. The owner calls replica_set_poll when journal_fd is readable. */
@@ -75,6 +77,7 @@ void replica_close(struct replica **self);
 int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
                     uint64_t ts_us, const struct slice *payload, uint64_t *ret_index);
 
+const struct journal *replica_journal(const struct replica *self);
 uint64_t replica_term(const struct replica *self);
 uint64_t replica_last_index(const struct replica *self); /* last proposed index */
 /* the last committed index; inside apply: the index of the entry being applied */
@@ -151,6 +154,14 @@ bool replica_keeps_up(const struct replica *self, struct raft_id id);
  * transfer has failed. Returns ERR_THROTTLED if the target does not answer, or lags. Other errors
  * as for raft_transfer. */
 int replica_transfer(struct replica *self, struct raft_id to);
+/* While this is set, the replica does not campaign when its leader hands over to it. */
+void replica_decline(struct replica *self, bool declines);
+/* Ask a majority whether this replica still leads (read index). Returns the number of a round that
+ * begins after this call: `confirmed` follows, or `follow`. Returns 0 if the replica is alone, or
+ * does not lead. */
+uint64_t replica_confirm(struct replica *self);
+/* Inside apply: did this process propose the entry, as a member? */
+bool replica_applies_own(const struct replica *self);
 /* Is a transfer under way? */
 bool replica_is_transferring(const struct replica *self);
 

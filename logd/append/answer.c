@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 
 static const struct publish_exception *publish_exceptions(const struct publish *publish,
                                                           size_t *ret_count)
@@ -77,7 +78,12 @@ void publish_answer(struct append *self, struct publish *publish)
         }
         /* release the message first: then the reply also gives its credit back to the sender */
         answer_release(logd, publish->ticket);
-        answer_ok(logd, publish->ticket, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, buf_span(meta), NULL);
+        uint16_t type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+        if (publish->count == 0) { /* no entry has shown that this replica still leads */
+            read_index_answer(publish->stream, publish->ticket, type, buf_span(meta), NULL);
+        } else {
+            answer_ok(logd, publish->ticket, type, buf_span(meta), NULL);
+        }
     }
     publish_free(self, publish);
 }
@@ -94,6 +100,12 @@ void publish_answer_stored(struct append *self, struct publish *publish,
     publish_answer(self, publish);
 }
 
+static bool depends_on_records(int error)
+{
+    return error == ERR_WRONG_OFFSET || error == ERR_DUPLICATE_ID ||
+           error == ERR_DUPLICATE_MISMATCH || error == ERR_DEDUP_FULL;
+}
+
 void publish_refuse(struct append *self, struct publish *publish, const struct answer_error *error)
 {
     struct logd *logd = self->logd;
@@ -104,7 +116,11 @@ void publish_refuse(struct append *self, struct publish *publish, const struct a
     }
     if (publish->ticket != 0) {
         answer_release(logd, publish->ticket);
-        answer_error(logd, publish->ticket, error);
+        if (depends_on_records(error->error)) {
+            read_index_error(publish->stream, publish->ticket, error);
+        } else {
+            answer_error(logd, publish->ticket, error);
+        }
     }
     publish_free(self, publish);
 }

@@ -52,17 +52,13 @@ static void answer_put_publish(struct buf *meta, const struct answer_error *erro
     }
 }
 
-void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error)
+int answer_pack_error(const struct answer_error *error, struct buf *meta)
 {
-    if (logd->bus == NULL) {
-        return;
-    }
     int status = answer_public(error->error);
     const char *detail = error->detail;
     if (detail == NULL && status != error->error) {
         detail = err_text(error->error);
     }
-    struct buf *meta = &logd->scratch;
     buf_reset(meta);
     pb_append_varint(meta, ERROR__CODE, (uint64_t) -status);
     pb_append_bytes(meta, ERROR__TEXT, span_of(err_text(status)));
@@ -82,7 +78,16 @@ void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error 
         pb_append_bytes(meta, ERROR__STREAM_ID, uuid_span(error->stream_id));
     }
     answer_put_publish(meta, error);
-    struct bus_outgoing out = {.status = status, .meta = buf_span(meta)};
+    return status;
+}
+
+void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error)
+{
+    if (logd->bus == NULL) {
+        return;
+    }
+    int status = answer_pack_error(error, &logd->scratch);
+    struct bus_outgoing out = {.status = status, .meta = buf_span(&logd->scratch)};
     (void) bus_reply(logd->bus, ticket, &out); /* ERR_CLOSED: the sender is gone */
 }
 

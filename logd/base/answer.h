@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/buf.h"
 #include "common/base/payload.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
@@ -32,6 +33,8 @@ struct answer_error {
 void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
                const struct slice *body);
 void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error);
+/* Replace `meta` by that of such a reply. Returns its status. */
+int answer_pack_error(const struct answer_error *error, struct buf *meta);
 /* Give back the credit of a held message. */
 void answer_release(struct logd *logd, uint64_t ticket);
 

@@ -104,7 +104,8 @@ static int64_t median(int64_t *values, size_t count, int64_t near)
     return llabs(upper - near) < llabs(lower - near) ? upper : lower;
 }
 
-int64_t clocks_error_s(struct logd *logd)
+/* See clocks_error_s. *ret_others: how many other nodes answer. */
+static int64_t own_error_us(struct logd *logd, size_t *ret_others)
 {
     const struct clocks *self = logd->clocks;
     const struct other *other;
@@ -116,12 +117,27 @@ int64_t clocks_error_s(struct logd *logd)
             values[count++] = other->ahead_us;
         }
     }
+    *ret_others = count;
     if (count != 1) {
         values[count++] = own_us;
     }
     int64_t error_us = own_us - median(values, count, own_us);
     mem_free(values);
-    return error_us / 1000000;
+    return error_us;
+}
+
+int64_t clocks_error_s(struct logd *logd)
+{
+    size_t others;
+    return own_error_us(logd, &others) / 1000000;
+}
+
+uint64_t clocks_real_us(struct logd *logd)
+{
+    size_t others = 0;
+    int64_t error_us = clocks_any_differs(logd) ? own_error_us(logd, &others) : 0;
+    bool is_wrong = others >= 2 && llabs(error_us) > SAME_US;
+    return logd_now(logd).real_us - (uint64_t) (is_wrong ? error_us : 0);
 }
 
 bool clocks_any_differs(struct logd *logd)

@@ -26,6 +26,9 @@ void clocks_lose(struct clocks *self, uint32_t node);
 /* How far this node's wall clock is ahead of the median of all nodes that answer; of two, the other
  * one counts. */
 int64_t clocks_error_s(struct logd *logd);
+/* The wall clock for what belongs to no group of replicas: the median of all nodes that answer, if
+ * there are at least three, or else this node's. */
+uint64_t clocks_real_us(struct logd *logd);
 /* Does any known clock differ noticeably from this node's? If not, this node's is the median. */
 bool clocks_any_differs(struct logd *logd);
 

@@ -32,6 +32,7 @@ struct catalog_client;
 struct chunks;
 struct clocks;
 struct cold;
+struct read_index;
 struct deadletter;
 struct events;
 struct fetcher;
@@ -167,6 +168,7 @@ struct logd {
     struct append *append;
     struct ids_pool *ids;
     struct readers *readers;
+    struct read_index *read_index;
     struct pace *pace;
     struct parking *parking;
     struct retention *retention;

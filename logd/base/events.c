@@ -4,7 +4,6 @@
 
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
@@ -14,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/base/answer.h"
+#include "logd/base/clocks.h"
 #include "logd/base/core.h"
 #include "logd/base/range.h"
 
@@ -37,16 +37,18 @@ struct watcher {
 struct events {
     struct logd *logd;
     events_path_fn *path_of;
+    events_reports_fn *reports;
     struct list watchers;
     size_t count;
     struct buf one; /* the current event, encoded */
 };
 
-struct events *events_new(struct logd *logd, events_path_fn *path_of)
+struct events *events_new(struct logd *logd, events_path_fn *path_of, events_reports_fn *reports)
 {
     struct events *self = MEM_NEW(struct events);
     self->logd = logd;
     self->path_of = path_of;
+    self->reports = reports;
     list_init(&self->watchers);
     return self;
 }
@@ -111,7 +113,7 @@ static void event_encode(struct buf *out, uint64_t now_us, struct span stream,
 static void watcher_send(struct events *self, struct watcher *watcher)
 {
     if (watcher->lost != 0 && watcher->pending.size < EVENTS_PENDING_MAX) {
-        event_encode(&self->one, timesource_real_us(self->logd->time), (struct span){0},
+        event_encode(&self->one, clocks_real_us(self->logd), (struct span){0},
                      &(struct event){.type = RAILGUN__EVENT__TYPE__LOST, .count = watcher->lost});
         pb_append_bytes(&watcher->pending, EVENTS__EVENTS, buf_span(&self->one));
         watcher->lost = 0;
@@ -126,9 +128,14 @@ static void watcher_send(struct events *self, struct watcher *watcher)
     }
 }
 
+bool events_are_own(const struct events *self, const struct stream *stream)
+{
+    return self->reports(stream);
+}
+
 void events_note(struct events *self, const struct stream *stream, const struct event *event)
 {
-    if (self->count == 0) {
+    if (self->count == 0 || !events_are_own(self, stream)) {
         return;
     }
     struct span path = self->path_of(stream);
@@ -143,7 +150,7 @@ void events_note(struct events *self, const struct stream *stream, const struct 
             continue;
         }
         if (!is_encoded) {
-            event_encode(&self->one, timesource_real_us(self->logd->time), name, event);
+            event_encode(&self->one, clocks_real_us(self->logd), name, event);
             is_encoded = true;
         }
         if (watcher->pending.size + self->one.size > EVENTS_PENDING_MAX) {

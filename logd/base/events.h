@@ -4,6 +4,7 @@
 #ifndef LOGD_BASE_EVENTS_H
 #define LOGD_BASE_EVENTS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/span.h"
@@ -16,7 +17,9 @@ struct stream;
 
 /* `path_of` returns the path of a stream (common/base/name.h). */
 typedef struct span events_path_fn(const struct stream *stream);
-struct events *events_new(struct logd *logd, events_path_fn *path_of);
+/* `reports` says whether this replica is the one that reports what happens to the stream now. */
+typedef bool events_reports_fn(const struct stream *stream);
+struct events *events_new(struct logd *logd, events_path_fn *path_of, events_reports_fn *reports);
 void events_destroy(struct events **self);
 
 /* Zeroed fields are absent. Spans are borrowed for the call. */
@@ -30,6 +33,9 @@ struct event {
     struct span consumer;
     struct span detail;
 };
+/* All replicas apply the same entries, but only one reports their events. Counters of events must
+ * ask this, too. */
+bool events_are_own(const struct events *self, const struct stream *stream);
 void events_note(struct events *self, const struct stream *stream, const struct event *event);
 
 /* Send the events of this turn. */

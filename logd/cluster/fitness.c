@@ -18,6 +18,7 @@
 #include "logd/base/core.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/relief.h"
 
 enum {
     TELL_MS = 1000,
@@ -44,6 +45,7 @@ struct fitness {
     struct disk_watch disk;
     unsigned problems;
     uint64_t rests_until_ms;
+    size_t relief_cursor;
     struct hash64 *peers;     /* struct peer by node */
     struct wheel_timer timer; /* runs while there are sessions */
 };
@@ -101,6 +103,9 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         if (peer->request == 0) {
             peer_tell(peer);
         }
+    }
+    if (has_sessions && (self->problems & FITNESS_FULL_DISK) != 0 && self->logd->bus != NULL) {
+        relief_look(self->logd, &self->relief_cursor);
     }
     if (has_sessions) {
         loop_timer_start(self->logd->loop, timer, TELL_MS);

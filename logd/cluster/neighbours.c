@@ -16,6 +16,7 @@
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/handover.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
 
 enum {
@@ -249,6 +250,7 @@ void neighbours_handlers(struct replica_handlers *handlers)
     handlers->follow = on_follow;
     handlers->cut = on_cut;
     handlers->behind = on_behind;
+    handlers->confirmed = read_index_done;
 }
 
 void neighbours_begin(struct neighbours *self)

@@ -11,6 +11,7 @@
 #include "logd/consumers/private.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/stream.h"
 
 /* --- sync acknowledgements --- */
@@ -19,6 +20,8 @@ static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
 {
     if (error != 0) {
         groups_refuse(self, sync->ticket, error, NULL);
+    } else if (sync->index == 0) { /* no entry has shown that this replica still leads */
+        read_index_answer(self->stream, sync->ticket, sync->type, buf_span(&sync->reply), NULL);
     } else {
         groups_answer(self, sync->ticket, sync->type,
                       &sync->reply); /* if the link is closed, the sender is gone */
@@ -76,9 +79,10 @@ static void syncs_assign(struct groups *self, uint64_t index, int error)
     LIST_FOREACH (&self->syncs, node) {
         struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
         if (sync->index == 0) {
-            sync->index = index;
             if (error != 0 || index <= self->acks_applied) {
                 sync_answer(self, sync, error);
+            } else {
+                sync->index = index;
             }
         }
     }

@@ -29,7 +29,9 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
                                   .first = floor + 1,
                                   .last = first_offset - 1,
                                   .count = gap};
-        *self->count.gap_records += gap;
+        if (events_are_own(logd_events(stream_logd(self->stream)), self->stream)) {
+            *self->count.gap_records += gap;
+        }
         groups_tell_all(self, hosted, &told);
         groups_note(self, hosted,
                     &(struct event){.type = RAILGUN__EVENT__TYPE__GAP,

@@ -282,7 +282,7 @@ static void ids_shrink(struct ids *self)
             gone = 1;
         }
         self->shrunk += gone;
-        *self->pool->shrunk += gone;
+        *self->pool->shrunk += events_are_own(self->pool->logd->events, self->of.stream) ? gone : 0;
     }
     ids_tell_shrunk(self);
 }

@@ -303,6 +303,15 @@ static bool recovery_has_gap(const struct stream *stream)
     return false;
 }
 
+/* Has neither the database nor the journal the oldest entries? A follower whose disk is full may
+ * release them without a snapshot (trim_ahead). If it then loses its database, it is useless. */
+static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_index)
+{
+    return !stream->deleted && last_index > stream->applied_saved &&
+           (stream->extents.count == 0 ||
+            stream->extents.items[0].first_index > stream->applied_saved + 1);
+}
+
 /* Apply the journal's entries after stream->applied_index. `has_origins`: read batches, too. */
 static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_damaged)
 {
@@ -394,7 +403,9 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
         }
     }
     uint64_t known = stream->applied_index;
+    bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     error = recovery_replay(stream, is_member, &is_damaged);
+    is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);
     }

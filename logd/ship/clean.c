@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
+#include "logd/base/clocks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
@@ -295,7 +296,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
 {
     struct cleaner *self = ud;
     char young[CHUNK_OBJECT_NAME_BYTES];
-    uint64_t now_us = logd_now(self->logd).real_us;
+    uint64_t now_us = clocks_real_us(self->logd);
     uint64_t age_us = self->logd->options.clean_after_ms * 1000;
     if (outcome != BUS_OK || reply->status != 0) {
         self->step = IDLE;

@@ -195,6 +195,8 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
 uint64_t stream_stamp_us(struct stream *self);
 /* The current time, on the same scale as stream_stamp_us, without proposing anything. */
 uint64_t stream_now_us(const struct stream *self);
+/* Do the wall clocks of the stream's nodes differ so much that nothing may be removed by age? */
+bool stream_clocks_differ(const struct stream *self);
 /* The log's steady clock now. */
 uint64_t stream_steady_us(const struct stream *self);
 /* The stored time that was `age_us` before `ts_us`. */

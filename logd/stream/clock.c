@@ -2,15 +2,40 @@
  * and a clock for delays. They are the clocks of the first leader, and every later leader continues
  * them. So ages and delays stay right when another node leads. Each replica estimates how far the
  * log's clocks are ahead of its own. Entries from other nodes correct this estimate: when an entry
- * arrives, the log's clocks have reached at least the time in the entry. */
+ * arrives, the log's clocks have reached at least the time in the entry.
+ *
+ * The times that are stored with records follow the median of the wall clocks of the stream's
+ * nodes. They never go back, so one clock that is far ahead would otherwise spoil them for good. */
 #include "common/base/err.h"
 #include "common/store/steady.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/base/clocks.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 
 enum { OFF_TOLERATED_US = 1000000 };
+
+static struct clocks_view wall_clocks(const struct stream *self)
+{
+    struct logd *logd = self->logd;
+    struct raft_members members;
+    if (!clocks_any_differs(logd) || self->replica == NULL) {
+        return (struct clocks_view){.median_us = logd_now(logd).real_us};
+    }
+    (void) replica_members(self->replica, &members); /* they need not be committed */
+    if (members.count <= 1) {
+        return (struct clocks_view){.median_us = clocks_real_us(logd)};
+    }
+    /* of two clocks, believe the one that continues the log; in a new log, the lower one */
+    return clocks_of(logd, &members, self->ts_us != 0 ? stream_now_us(self) : 0);
+}
+
+/* How far this node's wall clock is ahead of the stream's. */
+static int64_t wall_error_us(const struct stream *self)
+{
+    return (int64_t) (logd_now(self->logd).real_us - wall_clocks(self).median_us);
+}
 
 uint64_t stream_steady_us(const struct stream *self)
 {
@@ -24,7 +49,8 @@ uint64_t stream_wait_ms(const struct stream *self)
 
 uint64_t stream_date_of_us(const struct stream *self, uint64_t wait_ms)
 {
-    return logd_date_of_us(self->logd, wait_ms - (uint64_t) (self->clock.wait_ahead_us / 1000));
+    return logd_date_of_us(self->logd, wait_ms - (uint64_t) (self->clock.wait_ahead_us / 1000)) -
+           (uint64_t) wall_error_us(self);
 }
 
 /* How far this node's clock for delays is ahead of its steady clock. */
@@ -135,6 +161,14 @@ void stream_lead_clock(struct stream *self)
     /* The distance between the log's two clocks has changed by this much since it was last logged.
      * It changes when all nodes that have a replica are switched off. */
     int64_t more_us = off_us(self) - clock->off_us;
+    /* Only the wall clock says how long this machine was off. If it is ahead, delays would end too
+     * early. */
+    int64_t error_us = wall_error_us(self);
+    if (more_us > 0 && error_us > 0) {
+        error_us = error_us < more_us ? error_us : more_us;
+        clock->wait_ahead_us -= error_us;
+        more_us -= error_us;
+    }
     clock->has_news = more_us > OFF_TOLERATED_US || more_us < -OFF_TOLERATED_US;
 }
 
@@ -156,7 +190,7 @@ uint64_t stream_stamp_us(struct stream *self)
     if (self->is_restoring) {
         return stream_now_us(self);
     }
-    uint64_t real_us = logd_now(self->logd).real_us;
+    uint64_t real_us = wall_clocks(self).median_us;
     uint64_t steady_us = stream_steady_us(self);
     if (!stream_is_open(
             self)) { /* a mark cannot be the log's first entry, but can be added later */
@@ -188,6 +222,11 @@ uint64_t stream_too_old(const struct stream *self, uint64_t age_us)
 {
     uint64_t steady_us = stream_steady_us(self);
     return steady_us > age_us ? timeline_stored(&self->timeline, steady_us - age_us) + 1 : 0;
+}
+
+bool stream_clocks_differ(const struct stream *self)
+{
+    return wall_clocks(self).differ;
 }
 
 uint64_t stream_before_us(const struct stream *self, uint64_t ts_us, uint64_t age_us)

@@ -17,6 +17,11 @@ bool stream_leads(const struct stream *self)
     return !self->follows;
 }
 
+bool stream_reports(const struct stream *self)
+{
+    return self->replica != NULL && (stream_leads(self) || replica_applies_own(self->replica));
+}
+
 int stream_leave_error(const struct stream *self)
 {
     bool has_others = self->replica != NULL && replica_is_member(self->replica);

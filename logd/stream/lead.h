@@ -14,6 +14,9 @@
 struct stream;
 
 bool stream_leads(const struct stream *self);
+/* Should this replica report what happens now, in events and counters? Each entry is reported by
+ * the replica that has proposed it, and everything else by the leader. */
+bool stream_reports(const struct stream *self);
 /* The error for new requests while this logd ends: NOT_LEADER if another replica can take them,
  * else GOING_AWAY. */
 int stream_leave_error(const struct stream *self);

@@ -8,6 +8,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
@@ -78,6 +79,10 @@ void purge_handle(struct logd *logd, struct bus_message *message, struct stream 
         trim.first_offset = purge_target(stream, &meta);
         trim.forget_ids = meta.forget_ids;
         refusal.error = trim_propose(stream, &trim, &index);
+    }
+    if (refusal.error == ERR_OUT_OF_RANGE) {
+        read_index_error(stream, message->ticket, &refusal);
+        return;
     }
     if (refusal.error != 0) {
         if (refusal.error == ERR_AGAIN) {

@@ -12,6 +12,7 @@
 #include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/pace.h"
 
 enum {
@@ -34,6 +35,8 @@ struct reader {
     /* the read begins at this time, and its offset is not known yet */
     uint64_t from_ts_us;
     bool is_from_time;
+    bool is_from_end;     /* its offset was counted from the end of the stream */
+    bool has_waited;      /* for new records */
     bool waits_for_store; /* for an older record: see pace_read and stream_read */
     struct wheel_timer timer;
 };
@@ -59,7 +62,7 @@ void readers_destroy(struct readers **self)
 
 static void read_answer_page(const struct reader *reader, const struct stream_page *page)
 {
-    const struct stream *stream = reader->stream;
+    struct stream *stream = reader->stream;
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
@@ -70,7 +73,16 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     pb_append_varint(meta, READ_OK__END_OFFSET, stream->next_offset);
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(&stream->id));
-    answer_ok(logd, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta), &page->batch);
+    /* Records never change. But a page that reaches the end also says that there are no more,
+     * unless the reader has waited for it: then a majority has just committed them. */
+    bool is_last = reader->offset + page->count >= stream->next_offset;
+    if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
+        read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
+                          &page->batch);
+    } else {
+        answer_ok(logd, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
+                  &page->batch);
+    }
 }
 
 static void answer_corrupt(const struct reader *reader, uint64_t last)
@@ -115,8 +127,10 @@ static bool read_answer(struct reader *reader)
     if (error == ERR_OUT_OF_RANGE) {
         answer.first_offset = stream->first_offset;
         answer.next_offset = stream->next_offset;
+        read_index_error(stream, reader->ticket, &answer);
+    } else {
+        answer_error(stream->logd, reader->ticket, &answer);
     }
-    answer_error(stream->logd, reader->ticket, &answer);
     return true;
 }
 
@@ -171,6 +185,7 @@ void readers_wake(struct stream *stream)
 
 void readers_refuse(struct stream *stream, int error)
 {
+    read_index_refuse(stream, error);
     LIST_FOREACH (&stream->readers, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
         answer_error(stream->logd, reader->ticket, &(struct answer_error){.error = error});
@@ -180,6 +195,7 @@ void readers_refuse(struct stream *stream, int error)
 
 void readers_forget(struct stream *stream)
 {
+    read_index_refuse(stream, 0);
     LIST_FOREACH (&stream->readers, node) {
         reader_free(LIST_ENTRY(node, struct reader, link));
     }
@@ -282,6 +298,7 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
     } else {
         refusal.error = read_find_start(stream, &meta, &reader.offset);
         reader.is_from_time = refusal.error == ERR_AGAIN;
+        reader.is_from_end = meta.at == RAILGUN__START__AT__AT_LAST_N;
         reader.from_ts_us = meta.ts_us;
         refusal.error = reader.is_from_time ? 0 : refusal.error;
     }
@@ -303,6 +320,7 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
         struct stream_page empty = {0};
         read_answer_page(&reader, &empty);
     } else {
+        reader.has_waited = true;
         readers_wait(self, &reader);
     }
 }

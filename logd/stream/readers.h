@@ -18,9 +18,9 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
 
 /* Records were committed: answer waiting reads. */
 void readers_wake(struct stream *stream);
-/* Answer all waiting reads of the stream with this error. */
+/* Answer all waiting reads of the stream with this error, and all that waits in read_index.h. */
 void readers_refuse(struct stream *stream, int error);
-/* Drop all waiting reads of the stream without an answer. */
+/* The same without an answer. */
 void readers_forget(struct stream *stream);
 
 #endif

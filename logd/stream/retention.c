@@ -146,7 +146,8 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
     }
     uint64_t cutoff_us = stream_too_old(stream, max_age_us);
     uint64_t cut;
-    if (stream_find_expired(stream, cutoff_us, &cut) != 0 || cut == first) {
+    if (stream_clocks_differ(stream) || stream_find_expired(stream, cutoff_us, &cut) != 0 ||
+        cut == first) {
         *ret_again_ms = RETENTION_AGAIN_MS;
         return first;
     }

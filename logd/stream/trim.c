@@ -96,6 +96,24 @@ void trim_chunks(struct stream *stream)
     }
 }
 
+bool trim_ahead(struct stream *stream, uint64_t first_offset)
+{
+    struct logd *logd = stream->logd;
+    struct extents *extents = &stream->extents;
+    uint64_t first = first_offset < stream->next_offset ? first_offset : stream->next_offset;
+    uint64_t bytes = trim_live_bytes(stream);
+    size_t count = extents->count;
+    tail_trim(logd->tail, &stream->tail, first);
+    cold_trim(logd->cold, stream->log_group, first);
+    chunks_trim(logd->chunks, &stream->id, first);
+    extents_keep(extents, 0);
+    extents->removed_below = first;
+    extents_trim(extents, first, stream->applied_index);
+    trim_extents(stream); /* keep later entries for other replicas again */
+    logd->look_for_unused_files = true;
+    return trim_live_bytes(stream) != bytes || extents->count != count;
+}
+
 uint64_t trim_stored_below(void *ud, const struct uuid *id)
 {
     const struct logd *logd = ud;
@@ -145,6 +163,9 @@ static void trim_tell(struct stream *stream, const struct trim *trim, uint64_t f
 {
     struct logd *logd = stream->logd;
     uint64_t removed = trim->first_offset - first;
+    if (!events_are_own(logd->events, stream)) {
+        return;
+    }
     *(trim->purge ? logd->count.purged : logd->count.trimmed) += removed;
     events_note(logd->events, stream,
                 &(struct event){.type = RAILGUN__EVENT__TYPE__TRIMMED,

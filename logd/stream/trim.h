@@ -30,6 +30,10 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry);
 /* Forget the places in the journal of records that were removed or are in chunks, unless something
  * else needs them. Call it also after chunks were added. */
 void trim_extents(struct stream *stream);
+/* The leader has removed the records below `first_offset`, and this follower cannot apply that yet.
+ * Give up their space, and that of the control entries between them: until the next snapshot, only
+ * the database has their result. Returns whether there was anything to give up. */
+bool trim_ahead(struct stream *stream, uint64_t first_offset);
 /* Delete the chunks that have only removed records. */
 void trim_chunks(struct stream *stream);
 /* The stream's records below this offset are in the object store, and not needed here. `ud` is the

@@ -12,6 +12,7 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/pace.h"
+#include "logd/stream/read_index.h"
 #include "tests/lib/test.h"
 
 struct fake fake;
@@ -75,6 +76,19 @@ struct events *logd_events(struct logd *self)
 {
     (void) self;
     return NULL;
+}
+
+bool events_are_own(const struct events *self, const struct stream *stream)
+{
+    (void) self;
+    (void) stream;
+    return true;
+}
+
+void read_index_answer(struct stream *stream, uint64_t ticket, uint16_t type, struct span meta,
+                       const struct slice *body)
+{
+    answer_ok(stream_logd(stream), ticket, type, meta, body);
 }
 
 void events_note(struct events *self, const struct stream *stream, const struct event *event)

@@ -1,0 +1,60 @@
+/* relief: see the header. Owns nothing. Must never change the stream's replicated state: that
+ * follows the log alone. The replica cannot lead before it has applied the purge, because that is
+ * committed. So nobody misses the records. */
+#include "logd/cluster/relief.h"
+
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/cluster/fetch.h"
+#include "logd/cluster/neighbours.h"
+#include "logd/stream/body.h"
+#include "logd/stream/trim.h"
+
+enum { ASKS_MAX = 256, TIMEOUT_MS = 1000 };
+
+static bool follows_with_records(const struct stream *stream)
+{
+    return stream->replica != NULL && !stream_leads(stream) && !stream->deleted &&
+           stream->first_offset < stream->next_offset && replica_leader(stream->replica).node != 0;
+}
+
+static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct logd *logd = ud;
+    if (outcome != BUS_OK || reply->status != 0 || logd->failed) {
+        return;
+    }
+    struct stream *stream =
+        hash_get(logd->stream_ids, pb_find_bytes(reply->meta, LOG_FETCH_OK__STREAM_ID));
+    uint64_t first = pb_find_varint(reply->meta, LOG_FETCH_OK__FIRST_OFFSET);
+    uint64_t next = pb_find_varint(reply->meta, LOG_FETCH_OK__NEXT_OFFSET);
+    if (stream != NULL && follows_with_records(stream) && journal_is_full(logd->journal) &&
+        first > stream->first_offset && next > stream->next_offset && trim_ahead(stream, first)) {
+        fetch_ask_snapshot(stream); /* it takes the place of the entries that are released */
+    }
+}
+
+void relief_look(struct logd *logd, size_t *cursor)
+{
+    struct buf meta = {0};
+    pb_append_varint(&meta, LOG_FETCH__AFTER, INT64_MAX); /* no entries */
+    for (unsigned asked = 0; asked < ASKS_MAX;) {
+        const struct stream *stream = hash64_next(logd->streams, cursor);
+        if (stream == NULL) {
+            *cursor = 0;
+            break;
+        }
+        if (follows_with_records(stream)) {
+            struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
+                                       .subject = stream->log_group,
+                                       .meta = buf_span(&meta)};
+            uint32_t leader = replica_leader(stream->replica).node;
+            /* after an error, a later call asks again */
+            (void) bus_request(neighbours_link(logd->neighbours, leader), &out, TIMEOUT_MS,
+                               on_answer, logd, NULL);
+            asked++;
+        }
+    }
+    buf_release(&meta);
+}

@@ -1,0 +1,77 @@
+/* resign: see the header. It does not know the disks of the others, so it asks one voter after the
+ * other. Changes wait while a transfer is tried, so the pauses grow if nobody accepts. */
+#include "raftd/resign.h"
+
+#include "common/base/mem.h"
+#include "common/replica/disk_watch.h"
+#include "common/replica/replica.h"
+#include "common/run/log.h"
+
+enum { PAUSE_MS = 1000, PAUSE_MAX_MS = 64000 };
+
+struct resign {
+    struct loop *loop;
+    struct replica *replica;
+    struct disk_watch disk;
+    bool is_slow;
+    unsigned tries; /* since the disk has its problem, and this node leads */
+    uint64_t pause_ms;
+    uint64_t next_ms;
+};
+
+struct resign *resign_new(struct loop *loop, struct replica *replica)
+{
+    struct resign *self = MEM_NEW(struct resign);
+    self->loop = loop;
+    self->replica = replica;
+    disk_watch_init(&self->disk, loop);
+    return self;
+}
+
+void resign_destroy(struct resign **self)
+{
+    if (*self != NULL) {
+        disk_watch_release(&(*self)->disk);
+        MEM_FREE(*self);
+    }
+}
+
+static void offer(struct resign *self)
+{
+    struct raft_members members;
+    (void) replica_members(self->replica, &members); /* they need not be committed */
+    for (unsigned i = 0; i < members.count; i++) {
+        unsigned at = self->tries++ % members.count;
+        if (at == 0 && self->tries > members.count && self->pause_ms < PAUSE_MAX_MS) {
+            self->pause_ms *= 2;
+        }
+        if (replica_transfer(self->replica, members.member[at].id) == 0) {
+            self->next_ms = loop_now_ms(self->loop) + self->pause_ms;
+            return;
+        }
+    }
+    self->next_ms = loop_now_ms(self->loop) + PAUSE_MS;
+}
+
+void resign_turn(struct resign *self)
+{
+    const struct journal *journal = replica_journal(self->replica);
+    bool is_slow = disk_watch_turn(&self->disk, journal);
+    bool has_problem = is_slow || journal_is_full(journal);
+    if (is_slow && !self->is_slow) {
+        log_warn("the disk is slow",
+                 "waited_ms=%d action=\"another node leads the catalogue, if there is one\"",
+                 DISK_SLOW_MS);
+    } else if (self->is_slow && !is_slow) {
+        log_info("the disk is no longer slow", "action=\"this node may lead again\"");
+    }
+    self->is_slow = is_slow;
+    replica_decline(self->replica, has_problem);
+    if (!has_problem || !replica_is_elected(self->replica)) {
+        self->tries = 0;
+        self->pause_ms = PAUSE_MS;
+        self->next_ms = 0;
+    } else if (loop_now_ms(self->loop) >= self->next_ms) {
+        offer(self); /* a leader's heartbeats cause the next turns */
+    }
+}

@@ -1,0 +1,20 @@
+/* resign: a raftd whose disk is slow or full lets another one lead the catalogue, and does not take
+ * the lead when it is offered. Otherwise all changes of the catalogue would wait for this disk.
+ * @thread loop */
+#ifndef RAFTD_RESIGN_H
+#define RAFTD_RESIGN_H
+
+#include <stdbool.h>
+
+struct loop;
+struct replica;
+struct resign;
+
+/* Borrows both. */
+struct resign *resign_new(struct loop *loop, struct replica *replica);
+void resign_destroy(struct resign **self); /* accepts NULL */
+
+/* Call it at the end of each turn, before the log is submitted. */
+void resign_turn(struct resign *self);
+
+#endif

@@ -1,0 +1,267 @@
+/* Streams with three replicas, of which some have a disk that is full or slow. */
+#include "tests/unit/logd/cluster_lib.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/cluster/fitness.h"
+#include "tests/lib/test.h"
+
+enum { FILE_BYTES = 1 << 20, BATCH = 100, RECORD_BYTES = 1000, BATCHES_PER_FILE = 11 };
+
+static atomic_bool is_full[TRIO]; /* no new file can be made; released ones can be used again */
+static atomic_bool is_frozen[TRIO];
+
+static int on_fallocate(void *ud, int fd, uint64_t position, uint64_t size)
+{
+    const struct trio_node *own = ud;
+    if (atomic_load(&is_full[own->node.number - 1])) {
+        errno = ENOSPC;
+        return -1;
+    }
+    return fallocate(fd, 0, (off_t) position, (off_t) size);
+}
+
+/* Only the journal's threads wait, because all nodes share the test's thread. */
+static int on_sync(void *ud, int fd)
+{
+    const struct trio_node *own = ud;
+    (void) fd;
+    while (atomic_load(&is_frozen[own->node.number - 1]) && gettid() != getpid()) {
+        (void) poll(NULL, 0, 10);
+    }
+    return 0;
+}
+
+struct disks {
+    struct trio trio;
+    unsigned leader; /* at the beginning */
+    unsigned asked;  /* the node that a wait is about */
+};
+
+static void disks_begin(struct disks *self)
+{
+    trio_init(&self->trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        struct trio_node *own = &self->trio.nodes[i];
+        own->ops.fallocate = on_fallocate;
+        own->ops.fdatasync = on_sync;
+        own->node.options.journal.file_bytes = FILE_BYTES;
+        own->node.options.release_ms = 20;
+    }
+    trio_open(&self->trio);
+    (void) trio_publish(&self->trio, 1, 1);
+    self->leader = trio_leader(&self->trio);
+}
+
+static void disks_end(struct disks *self)
+{
+    for (unsigned i = 0; i < TRIO; i++) {
+        atomic_store(&is_frozen[i], false);
+    }
+    trio_end(&self->trio);
+}
+
+static struct logd *logd_at(struct disks *self, unsigned number)
+{
+    return self->trio.nodes[number].node.logd;
+}
+
+static struct stream *stream_at(struct disks *self, unsigned number)
+{
+    return node_stream(&self->trio.nodes[number].node, TRIO_STREAM);
+}
+
+static void wait_for(struct disks *self, node_until_fn *is_true, unsigned number)
+{
+    self->asked = number;
+    trio_run_until(&self->trio, is_true, self);
+}
+
+static bool leads(void *ud)
+{
+    struct disks *self = ud;
+    return stream_leads(stream_at(self, self->asked));
+}
+
+static bool follows(void *ud)
+{
+    return !leads(ud);
+}
+
+static bool is_well(void *ud)
+{
+    struct disks *self = ud;
+    return fitness_problems(logd_at(self, self->asked)->fitness) == 0;
+}
+
+/* Do all nodes know whether the node rests, and which problems it has? */
+static bool is_known(void *ud)
+{
+    struct disks *self = ud;
+    const struct fitness *own = logd_at(self, self->asked)->fitness;
+    for (unsigned i = 0; i < TRIO; i++) {
+        const struct fitness *other = logd_at(self, i)->fitness;
+        if (i != self->asked &&
+            (fitness_problems_of(other, self->asked + 1) != fitness_problems(own) ||
+             fitness_rests_of(other, self->asked + 1) != fitness_rests(own))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_caught_up(void *ud)
+{
+    struct disks *self = ud;
+    const struct stream *leader = stream_at(self, self->leader);
+    const struct stream *own = stream_at(self, self->asked);
+    return own->first_offset == leader->first_offset && own->next_offset == leader->next_offset;
+}
+
+/* Ask the leader, and the next one if need be, as frontd does. Returns the status. */
+static int ask(struct disks *self, uint16_t type, struct span meta, const struct slice *body)
+{
+    for (;;) {
+        struct answer answer CLOSED_BY(answer_clear);
+        node_ask(&self->trio.nodes[trio_leader(&self->trio)].node, type, TRIO_STREAM, meta, body,
+                 &answer);
+        ck_assert_int_eq(answer.outcome, BUS_OK);
+        if (answer.status != ERR_NOT_LEADER) {
+            return answer.status;
+        }
+    }
+}
+
+static int publish(struct disks *self)
+{
+    uint64_t next = stream_at(self, trio_leader(&self->trio))->next_offset;
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", next, BATCH, RECORD_BYTES);
+    return ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, (struct span){0}, &batch);
+}
+
+static void publish_files(struct disks *self, unsigned files)
+{
+    for (unsigned i = 0; i < files * BATCHES_PER_FILE; i++) {
+        ck_assert_int_eq(publish(self), 0);
+    }
+}
+
+static void purge(struct disks *self, uint64_t keep)
+{
+    struct buf meta CLOSED_BY(buf_release) = {0};
+    pb_append_varint(&meta, PURGE__KEEP, keep);
+    ck_assert_int_eq(ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PURGE, buf_span(&meta), NULL), 0);
+}
+
+TEST_WITH(disks, a_leader_whose_disk_gets_full_hands_over_without_refusing_a_publish)
+{
+    atomic_store(&is_full[disks->leader], true);
+    publish_files(disks, 3);
+    ck_assert_uint_eq(fitness_problems(logd_at(disks, disks->leader)->fitness), FITNESS_FULL_DISK);
+    ck_assert_uint_ne(trio_leader(&disks->trio), disks->leader);
+}
+
+TEST_WITH(disks, a_leader_whose_sync_waits_hands_over_and_then_rests)
+{
+    unsigned slow = disks->leader;
+    struct answer answer CLOSED_BY(answer_clear);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 2, BATCH, RECORD_BYTES);
+    atomic_store(&is_frozen[slow], true);
+    node_send(&disks->trio.nodes[slow].node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, TRIO_STREAM,
+              (struct span){0}, &batch, &answer);
+    wait_for(disks, follows, slow);
+    ck_assert_uint_eq(fitness_problems(logd_at(disks, slow)->fitness), FITNESS_SLOW_DISK);
+    ck_assert_uint_eq(trio_publish(&disks->trio, 2 + BATCH, 1), 2 + BATCH);
+
+    atomic_store(&is_frozen[slow], false);
+    node_wait(&disks->trio.nodes[slow].node, &answer);
+    while (!is_well(disks)) {
+        ck_assert_int_eq(publish(disks), 0);
+        purge(disks, 1);
+    }
+    wait_for(disks, is_known, slow);
+    unsigned leader = trio_leader(&disks->trio);
+    ck_assert(fitness_rests_of(logd_at(disks, leader)->fitness, slow + 1));
+    fitness_set(logd_at(disks, leader)->fitness, FITNESS_OLD_CATALOG, true);
+    wait_for(disks, follows, leader);
+    ck_assert_uint_eq(trio_leader(&disks->trio), TRIO - slow - leader); /* the third one */
+}
+
+TEST_WITH(disks, a_stream_goes_only_to_a_node_with_a_lesser_problem)
+{
+    unsigned first = disks->leader;
+    unsigned second = (first + 1) % TRIO;
+    unsigned third = (first + 2) % TRIO;
+    uint64_t term = stream_at(disks, first)->term;
+    for (unsigned i = TRIO; i-- > 0;) { /* the leader is the last one */
+        fitness_set(logd_at(disks, (first + i) % TRIO)->fitness, FITNESS_OLD_CATALOG, true);
+        wait_for(disks, is_known, (first + i) % TRIO);
+    }
+    publish_files(disks, 1);
+    ck_assert_uint_eq(replica_term(stream_at(disks, second)->replica), term);
+    fitness_set(logd_at(disks, third)->fitness, FITNESS_OLD_CATALOG, false);
+    wait_for(disks, leads, third);
+}
+
+TEST_WITH(disks, a_stream_whose_majority_is_full_refuses_publishes_and_can_be_read_and_purged)
+{
+    int status;
+    publish_files(disks, 2);
+    atomic_store(&is_full[(disks->leader + 1) % TRIO], true);
+    publish_files(disks, 3); /* the first follower lags behind now */
+    atomic_store(&is_full[(disks->leader + 2) % TRIO], true);
+    while ((status = publish(disks)) == 0) {
+    }
+    ck_assert_int_eq(status, ERR_STORAGE_FULL);
+    ck_assert_int_eq(ask(disks, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, (struct span){0}, NULL), 0);
+    purge(disks, 0);
+    wait_for(disks, is_well, (disks->leader + 2) % TRIO);
+    while ((status = publish(disks)) == ERR_STORAGE_FULL) {
+    }
+    ck_assert_int_eq(status, 0);
+}
+
+/* Let a follower lag behind because it is full, and purge most records. Returns the follower. */
+static unsigned fill_and_purge(struct disks *self)
+{
+    unsigned full = (self->leader + 1) % TRIO;
+    publish_files(self, 3);
+    atomic_store(&is_full[full], true);
+    publish_files(self, 4);
+    self->asked = full;
+    ck_assert(!has_caught_up(self));
+    purge(self, BATCH * BATCHES_PER_FILE);
+    return full;
+}
+
+TEST_WITH(disks, a_purge_frees_a_full_follower_that_lags_behind)
+{
+    wait_for(disks, has_caught_up, fill_and_purge(disks));
+    trio_agree(&disks->trio);
+}
+
+static bool has_released(void *ud)
+{
+    struct disks *self = ud;
+    struct journal_stats stats;
+    journal_stats_read(logd_at(self, self->asked)->journal, &stats);
+    return stats.files_recycled != 0;
+}
+
+TEST_WITH(disks, a_follower_that_was_freed_without_a_snapshot_is_not_used_without_its_database)
+{
+    unsigned full = fill_and_purge(disks);
+    wait_for(disks, has_released, full);
+    trio_kill(&disks->trio, full, 0);
+    node_remove_db(&disks->trio.nodes[full].node);
+    atomic_store(&is_full[full], false);
+    trio_start(&disks->trio, full);
+    ck_assert(stream_at(disks, full)->is_damaged);
+}

@@ -1,0 +1,144 @@
+/* The wall clock of one of a stream's three nodes is wrong. */
+#include "tests/unit/logd/cluster_lib.h"
+
+#include "logd/base/clocks.h"
+#include "logd/cluster/fitness.h"
+#include "tests/lib/test.h"
+
+enum { FIRST = TRIO_STREAM % TRIO, HOURS_S = 5 * 3600, SECOND_US = 1000000 };
+
+struct skewed {
+    struct trio trio;
+    struct timesource times[TRIO];
+    int64_t ahead_s[TRIO];
+    unsigned asked; /* the node that a wait is about */
+    uint64_t next;
+};
+
+static uint64_t right_us(void)
+{
+    return timesource_real_us(timesource_system());
+}
+
+static uint64_t on_monotonic(void *ud)
+{
+    (void) ud;
+    return timesource_monotonic_us(timesource_system());
+}
+
+static uint64_t on_real(void *ud)
+{
+    return right_us() + (uint64_t) (*(const int64_t *) ud * SECOND_US);
+}
+
+/* The node that leads first starts with this clock. */
+static void skewed_open(struct skewed *self, int64_t ahead_s)
+{
+    trio_init(&self->trio);
+    self->next = 1;
+    for (unsigned i = 0; i < TRIO; i++) {
+        self->ahead_s[i] = i == FIRST ? ahead_s : 0;
+        self->times[i] = (struct timesource){on_monotonic, on_real, &self->ahead_s[i], NULL};
+        self->trio.nodes[i].node.options.time = &self->times[i];
+    }
+    trio_open(&self->trio);
+}
+
+static void skewed_end(struct skewed *self)
+{
+    trio_end(&self->trio);
+}
+
+static struct stream *leading(struct skewed *self)
+{
+    return node_stream(&self->trio.nodes[trio_leader(&self->trio)].node, TRIO_STREAM);
+}
+
+/* Does the node know how wrong its clock is? */
+static bool knows_error(void *ud)
+{
+    struct skewed *self = ud;
+    struct logd *logd = self->trio.nodes[self->asked].node.logd;
+    int64_t missed_s = clocks_error_s(logd) - self->ahead_s[self->asked];
+    return missed_s >= -1 && missed_s <= 1 &&
+           fitness_well_since_ms(logd->fitness, (self->asked + 1) % TRIO + 1) != 0 &&
+           fitness_well_since_ms(logd->fitness, (self->asked + 2) % TRIO + 1) != 0;
+}
+
+/* Publish a record, and check its time and the age of the first one. */
+static void check_times(struct skewed *self, uint64_t began_us)
+{
+    uint64_t before_us = right_us();
+    self->next = trio_publish(&self->trio, self->next, 1) + 1;
+    struct stream *stream = leading(self);
+    ck_assert_uint_ge(stream->last_ts_us, before_us - 5 * SECOND_US);
+    ck_assert_uint_le(stream->last_ts_us, right_us() + 5 * SECOND_US);
+    ck_assert_uint_le(stream_age_us(stream, stream_first_ts_us(stream)),
+                      right_us() - began_us + 5 * SECOND_US);
+}
+
+static bool follows(void *ud)
+{
+    struct skewed *self = ud;
+    return !stream_leads(node_stream(&self->trio.nodes[self->asked].node, TRIO_STREAM));
+}
+
+static void change_leader(struct skewed *self)
+{
+    self->asked = trio_leader(&self->trio);
+    fitness_set(self->trio.nodes[self->asked].node.logd->fitness, FITNESS_OLD_CATALOG, true);
+    trio_run_until(&self->trio, follows, self);
+}
+
+static void check_from_the_start(int64_t ahead_s)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    uint64_t began_us = right_us();
+    skewed_open(&skewed, ahead_s);
+    skewed.asked = trio_leader(&skewed.trio);
+    trio_run_until(&skewed.trio, knows_error, &skewed);
+    check_times(&skewed, began_us);
+    change_leader(&skewed);
+    check_times(&skewed, began_us);
+}
+
+TEST(a_leader_whose_clock_is_ahead_from_the_start_stores_the_right_times)
+{
+    check_from_the_start(HOURS_S);
+}
+
+TEST(a_leader_whose_clock_is_behind_from_the_start_stores_the_right_times)
+{
+    check_from_the_start(-HOURS_S);
+}
+
+static bool clocks_differ(void *ud)
+{
+    return stream_clocks_differ(leading(ud));
+}
+
+static bool clocks_agree(void *ud)
+{
+    return !clocks_differ(ud);
+}
+
+TEST(a_clock_that_is_set_wrong_changes_no_times_and_is_noticed_until_it_is_right_again)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    uint64_t began_us = right_us();
+    skewed_open(&skewed, 0);
+    unsigned wrong = skewed.asked = trio_leader(&skewed.trio);
+    trio_run_until(&skewed.trio, knows_error, &skewed);
+    check_times(&skewed, began_us);
+    ck_assert(clocks_agree(&skewed));
+    for (int64_t sign = 1; sign >= -1; sign -= 2) {
+        skewed.ahead_s[wrong] = sign * HOURS_S;
+        check_times(&skewed, began_us);
+        ck_assert(clocks_differ(&skewed));
+    }
+    change_leader(&skewed);
+    trio_run_until(&skewed.trio, clocks_differ, &skewed);
+    check_times(&skewed, began_us);
+    skewed.ahead_s[wrong] = 0;
+    trio_run_until(&skewed.trio, clocks_agree, &skewed);
+}
