@@ -13,6 +13,7 @@
 #include "adminctl/cmd_export.h"
 #include "adminctl/cmd_move.h"
 #include "adminctl/cmd_purge.h"
+#include "adminctl/cmd_repair.h"
 #include "adminctl/cmd_verify.h"
 #include "adminctl/configure.h"
 #include "adminctl/ctl.h"
@@ -200,6 +201,7 @@ int cmd_stream(struct ctl *ctl, int argc, char **argv)
         {"unlock", change_stream_unlock, "unlock fields"},
         {"move", stream_move, "choose the nodes that have its replicas"},
         {"verify", stream_verify, "compare the records on all nodes, and find damaged ones"},
+        {"repair", stream_repair, "continue after the majority of its replicas is lost"},
         {"purge", stream_purge, "remove records"},
         {"export", stream_export, "write the records to a file"},
         {"import", stream_import, "publish the records of a file"},

@@ -79,10 +79,11 @@ const struct manual_command *manual_command_find(const char *name)
 static const char *command_of_verb(const char *verb)
 {
     static const char *const found[][2] = {
-        {"sub", "es sub"},         {"ls", "stream ls"},          {"ensure", "stream ensure"},
-        {"info", "stream info"},   {"set", "stream set"},        {"delete", "stream delete"},
-        {"purge", "stream purge"}, {"pause", "group pause"},     {"resume", "group resume"},
-        {"seek", "group seek"},    {"pending", "group pending"}, {"verify", "stream verify"},
+        {"sub", "es sub"},           {"ls", "stream ls"},          {"ensure", "stream ensure"},
+        {"info", "stream info"},     {"set", "stream set"},        {"delete", "stream delete"},
+        {"purge", "stream purge"},   {"pause", "group pause"},     {"resume", "group resume"},
+        {"seek", "group seek"},      {"pending", "group pending"}, {"verify", "stream verify"},
+        {"repair", "stream repair"},
     };
     for (size_t i = 0; i < sizeof(found) / sizeof(found[0]); i++) {
         if (strcmp(found[i][0], verb) == 0) {

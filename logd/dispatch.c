@@ -25,6 +25,7 @@
 #include "logd/stream/info.h"
 #include "logd/catalog/parking.h"
 #include "logd/recovery/release.h"
+#include "logd/repair/reports.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
@@ -290,6 +291,12 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
             if (!read_index_counts(self, link, message)) {
                 info_answer_counts(self, message);
             }
+            return;
+        }
+        break;
+    case RAILGUN__BUS_TYPE__BUS_LOG_REPAIR:
+        if (message->is_request) {
+            reports_answer(self->reports, message);
             return;
         }
         break;

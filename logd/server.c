@@ -39,6 +39,8 @@
 #include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
 #include "logd/recovery/seal.h"
+#include "logd/repair/reports.h"
+#include "logd/repair/survivor.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
@@ -675,6 +677,8 @@ static struct logd *logd_new(const struct logd_options *options)
     self->fetcher = fetcher_new(self);
     self->repairer = repairer_new(self);
     self->regroup = regroup_new(self);
+    self->reports = reports_new(self);
+    self->survivors = survivors_new(self);
     self->removed = hash64_new();
     self->append = append_new(self);
     self->ids = ids_pool_new(self, options->ids_bytes);
@@ -759,6 +763,8 @@ void logd_close(struct logd **self)
     }
     catalog_client_destroy(&logd->catalog);
     parking_destroy(&logd->parking);
+    reports_destroy(&logd->reports);
+    survivors_destroy(&logd->survivors);
     release_destroy(&logd->release);
     sealer_destroy(&logd->sealer);
     rereader_destroy(&logd->rereader);

@@ -72,6 +72,9 @@ void handle_replicas(struct raftd *self, const struct bus_message *message);
 /* Choose the nodes of a stream's replicas. Returns 0, or an error with the reason in `detail`. */
 int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
                 struct buf *detail);
+/* A step of `stream repair`. Returns the same. */
+int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
+                  struct buf *detail);
 void handle_replicas_reply(struct raftd *self, uint64_t ticket,
                            const struct catalog_outcome *outcome);
 

@@ -252,6 +252,9 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
         case RAILGUN__CLUSTER__OP__UNDRAIN_NODE:
             error = handle_drain(self, request, message->ticket, &detail);
             break;
+        case RAILGUN__CLUSTER__OP__REPAIR_STREAM:
+            error = handle_repair(self, request, message->ticket, &detail);
+            break;
         case RAILGUN__CLUSTER__OP__MOVE_STREAM:
             error = handle_move(self, request, message->ticket, &detail);
             break;

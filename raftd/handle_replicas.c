@@ -15,7 +15,7 @@ void handle_replicas_reply(struct raftd *self, uint64_t ticket,
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS};
     if (outcome->error != 0) {
-        handle_refuse(self, ticket, outcome->error, NULL);
+        handle_refuse(self, ticket, outcome->error, outcome->detail);
         return;
     }
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
@@ -28,7 +28,7 @@ void handle_replicas(struct raftd *self, const struct bus_message *message)
     if (error == 0 && (request->n_adds != 0) + (request->n_members != 0) != 1) {
         error = ERR_BAD_REQUEST;
     }
-    if (error == 0 && request->n_nodes != 0) {
+    if (error == 0 && (request->n_nodes != 0 || request->repair != NULL)) {
         error = ERR_BAD_REQUEST; /* only raftd places replicas */
     }
     if (error != 0) {
@@ -56,6 +56,14 @@ static int check_stream(const struct catalog *catalog, const Railgun__Cluster *r
     if (stream == NULL || stream->deleted_us != 0) {
         buf_printf(detail, "the stream was deleted");
         return ERR_NOT_FOUND;
+    }
+    if (catalog_is_on_hold(catalog)) {
+        buf_printf(detail, "the cluster is on hold: first run `adminctl cluster resume`");
+        return ERR_READ_ONLY;
+    }
+    if (stream->placement != NULL && stream->placement->repair.is_pending) {
+        buf_printf(detail, "its repair is not done: run `adminctl stream repair` again");
+        return ERR_NO_QUORUM;
     }
     return 0;
 }

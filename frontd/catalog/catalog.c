@@ -172,6 +172,10 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         PB_TO(CATALOG_STREAM__VERSION, &view.version), PB_TO(CATALOG_STREAM__SPEC, &view.spec),
         PB_TO(CATALOG_STREAM__CREATED_US, &view.created_us),
         PB_TO(CATALOG_STREAM__DELETED_US, &view.deleted_us));
+    struct span repair = pb_find_bytes(message, CATALOG_STREAM__REPAIR);
+    if (repair.size != 0) { /* offsets are used again: for clients, it is another stream */
+        id = pb_find_bytes(repair, CATALOG_REPAIR__SENDER_ID);
+    }
     if (result != 0 || (id.data != NULL && uuid_from_bytes(id, &view.id) != 0) ||
         view.name.size == 0 || view.log_group == 0) {
         return ERR_PROTOCOL;

@@ -75,9 +75,10 @@ static void cluster_done(struct request *request, enum bus_outcome outcome,
 static bool is_for_operators(uint64_t op)
 {
     return op == RAILGUN__CLUSTER__OP__STATUS || op == RAILGUN__CLUSTER__OP__REMOVE_NODE ||
-           op == RAILGUN__CLUSTER__OP__MOVE_STREAM || op == RAILGUN__CLUSTER__OP__DRAIN_NODE ||
-           op == RAILGUN__CLUSTER__OP__UNDRAIN_NODE || op == RAILGUN__CLUSTER__OP__AUTHORITIES ||
-           op == RAILGUN__CLUSTER__OP__STORE || op == RAILGUN__CLUSTER__OP__CHECK_STORE;
+           op == RAILGUN__CLUSTER__OP__REPAIR_STREAM || op == RAILGUN__CLUSTER__OP__MOVE_STREAM ||
+           op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__UNDRAIN_NODE ||
+           op == RAILGUN__CLUSTER__OP__AUTHORITIES || op == RAILGUN__CLUSTER__OP__STORE ||
+           op == RAILGUN__CLUSTER__OP__CHECK_STORE;
 }
 
 static void log_change(const struct session *self, struct request *request, uint64_t op)
@@ -105,6 +106,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
                               "a token is not enough: run it on the machine of a node, as the "
                               "node's user or with sudo");
     }
+    if (repair_is_for_logd(view->body)) {
+        return repair_ask_logd(self, view);
+    }
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
@@ -113,7 +117,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    log_change(self, request, op);
+    if (!repair_only_asks(view->body)) {
+        log_change(self, request, op);
+    }
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, view->body);
     return 0;
 }

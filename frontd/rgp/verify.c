@@ -17,8 +17,7 @@ static void verify_done(struct request *request, enum bus_outcome outcome,
     session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_VERIFY_OK, false);
 }
 
-/* Returns the logd of this node; NULL if there is no session with it. */
-static struct upstream *find_logd(const struct frontd *frontd, uint32_t node)
+struct upstream *verify_find_logd(const struct frontd *frontd, uint64_t node)
 {
     size_t cursor = 0;
     struct upstream *logd = NULL;
@@ -43,7 +42,7 @@ static int verify_ask(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    struct upstream *logd = find_logd(frontd, verify->node);
+    struct upstream *logd = verify_find_logd(frontd, verify->node);
     if (logd == NULL) {
         return session_refuse(self, view, ERR_NO_QUORUM, "the node is down");
     }

@@ -67,7 +67,8 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
         *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
                                            .detail = "expect.next_offset: offsets begin with 1"};
     } else if (stream_is_other(stream, meta->stream_id)) {
-        *ret_error = (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = &stream->id};
+        *ret_error =
+            (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else if (!span_equal(meta->fence, buf_span(&stream->fence))) {
         *ret_error = (struct answer_error){
             .error = ERR_FENCED,

@@ -152,6 +152,8 @@ struct logd {
     struct repairer *repairer;
     bool has_damage; /* that other replicas may repair */
     struct regroup *regroup;
+    struct reports *reports;
+    struct survivors *survivors;
     struct hash64 *removed; /* see cluster/removed.h */
     bool has_removed;       /* this list has changed since it was written */
     bool must_restart;      /* a removed replica has to be replaced by a new one */

@@ -28,6 +28,7 @@
 #include "logd/cluster/place.h"
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
+#include "logd/repair/survivor.h"
 #include "logd/stream/body.h"
 
 enum { CATALOG_WATCH_TIMEOUT_MS = 10000, CATALOG_RETRY_MS = 500 };
@@ -319,6 +320,7 @@ struct catalog_stream {
     struct span path;
     struct span id;
     struct span spec;
+    struct span repair;  /* a CatalogRepair; empty: none */
     uint64_t deleted_us; /* 0: not deleted */
 };
 
@@ -336,6 +338,7 @@ static int catalog_read_stream(struct span bytes, uint8_t room[NAME_PATH_SIZE_MA
                         PB_TO(CATALOG_STREAM__LOG_GROUP, &ret_stream->log_group),
                         PB_TO(CATALOG_STREAM__VERSION, &ret_stream->version),
                         PB_TO(CATALOG_STREAM__SPEC, &ret_stream->spec),
+                        PB_TO(CATALOG_STREAM__REPAIR, &ret_stream->repair),
                         PB_TO(CATALOG_STREAM__DELETED_US, &ret_stream->deleted_us));
     ret_stream->path = name_path(namespace_, name, room);
     bool is_good =
@@ -350,6 +353,12 @@ static void config_pack(struct buf *out, const struct catalog_stream *stream, bo
     pb_append_bytes(out, ENTRY_CONFIG__NAME, stream->path);
     pb_append_varint(out, ENTRY_CONFIG__VERSION, stream->version);
     pb_append_bytes(out, ENTRY_CONFIG__SPEC, stream->spec);
+    if (stream->repair.size != 0) {
+        pb_append_bytes(out, ENTRY_CONFIG__SENDER_ID,
+                        pb_find_bytes(stream->repair, CATALOG_REPAIR__SENDER_ID));
+        pb_append_varint(out, ENTRY_CONFIG__REPAIRS,
+                         pb_find_varint(stream->repair, CATALOG_REPAIR__COUNT));
+    }
     if (deleted) {
         pb_append_varint(out, ENTRY_CONFIG__DELETED, 1);
     }
@@ -403,6 +412,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         return;
     }
     place_begin(stream, bytes, self->node);
+    survivors_take(logd->survivors, stream, bytes, self->node);
     struct buf packed = {0};
     config_pack(&packed, &told, false);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;

@@ -141,11 +141,14 @@ static void take_replica(struct placed *self, struct raft_members *list, struct 
 
 static void take_repair(struct placed_repair *self, struct span bytes)
 {
+    /* neither can fail: raftd has checked and packed it */
+    (void) uuid_from_bytes(pb_find_bytes(bytes, CATALOG_REPAIR__SENDER_ID), &self->sender_id);
     (void) PB_READ(bytes, PB_TO(CATALOG_REPAIR__INCARNATION, &self->incarnation),
+                   PB_TO(CATALOG_REPAIR__COUNT, &self->count),
                    PB_TO(CATALOG_REPAIR__TERM, &self->term),
                    PB_TO(CATALOG_REPAIR__PENDING, &self->is_pending),
                    PB_TO(CATALOG_REPAIR__FRESH, &self->is_fresh),
-                   PB_TO(CATALOG_REPAIR__WITH_STORE, &self->with_store)); /* raftd has packed it */
+                   PB_TO(CATALOG_REPAIR__WITH_STORE, &self->with_store));
 }
 
 void placed_read(struct span told, uint32_t node, const struct uuid *disk,

@@ -33,6 +33,8 @@ int place_open(struct stream *stream, struct raft_id id, const struct replica_fo
 /* As in CatalogRepair. */
 struct placed_repair {
     uint32_t incarnation; /* 0: the stream was never repaired */
+    struct uuid sender_id;
+    uint32_t count;
     uint64_t term;
     bool is_pending;
     bool is_fresh;

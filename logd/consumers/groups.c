@@ -324,6 +324,9 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
             group_state_release(&state);
             return ERR_BAD_FORMAT;
         }
+        /* The stream may have lost an earlier beginning of this group. */
+        state.epoch.epoch =
+            state.limits.is_exclusive * GROUP_EPOCH_REPAIR * stream_repairs(self->stream);
         memory_groups_yield(self, entry.name);
         hosted = groups_host(self, &state);
         if (self->drops_unsaved != NULL) {

@@ -12,6 +12,9 @@
 
 enum { GROUP_OWNER_SIZE_MAX = 255 };
 
+/* A repair of the stream raises epochs by this much: lost replicas may have used the next ones. */
+#define GROUP_EPOCH_REPAIR (UINT64_C(1) << 32)
+
 struct group_epoch {
     uint64_t epoch; /* 0: nobody has owned the group yet */
     struct buf owner;

@@ -711,6 +711,11 @@ void shipper_receive(struct shipper *self, const struct bus_message *message)
     }
 }
 
+struct store *shipper_store(const struct shipper *self)
+{
+    return self->store;
+}
+
 void shipper_on_up(struct shipper *self, const struct bus_link *link)
 {
     store_on_up(self->store, link);

@@ -30,6 +30,7 @@ void shipper_ship(struct shipper *self, struct stream *stream);
 /* Handle a message of tierd or raftd. */
 void shipper_receive(struct shipper *self, const struct bus_message *message);
 /* A session has begun or ended. */
+struct store *shipper_store(const struct shipper *self);
 void shipper_on_up(struct shipper *self, const struct bus_link *link);
 void shipper_on_down(struct shipper *self, const struct bus_link *link);
 

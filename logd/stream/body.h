@@ -51,6 +51,9 @@ struct stream {
     /* values from the last applied EntryConfig: */
     struct buf config; /* encoded; empty: none applied yet */
     struct uuid id;    /* nil: not known yet */
+    /* after a repair, offsets are used again, and clients know the stream by this ID; else nil */
+    struct uuid sender_id;
+    uint32_t repairs; /* how often it was repaired */
     uint64_t version;
     uint64_t record_bytes_max; /* 0: the daemon's limit */
     struct ids *ids;           /* NULL: no deduplication */

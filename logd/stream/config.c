@@ -15,6 +15,8 @@
 
 struct config_fields {
     struct uuid id;
+    struct uuid sender_id;
+    uint32_t repairs;
     uint64_t version;
     uint64_t record_bytes_max;
     struct retention_limits retention;
@@ -44,11 +46,15 @@ static int config_read(struct span packed, struct config_fields *ret_fields)
 {
     struct config_fields fields = {0};
     struct span id = {0};
+    struct span sender_id = {0};
     struct span spec = {0};
-    int error = PB_READ(
-        packed, PB_TO(ENTRY_CONFIG__STREAM_ID, &id), PB_TO(ENTRY_CONFIG__VERSION, &fields.version),
-        PB_TO(ENTRY_CONFIG__SPEC, &spec), PB_TO(ENTRY_CONFIG__DELETED, &fields.deleted));
+    int error =
+        PB_READ(packed, PB_TO(ENTRY_CONFIG__SENDER_ID, &sender_id),
+                PB_TO(ENTRY_CONFIG__REPAIRS, &fields.repairs), PB_TO(ENTRY_CONFIG__STREAM_ID, &id),
+                PB_TO(ENTRY_CONFIG__VERSION, &fields.version), PB_TO(ENTRY_CONFIG__SPEC, &spec),
+                PB_TO(ENTRY_CONFIG__DELETED, &fields.deleted));
     if (error != 0 || (id.data != NULL && uuid_from_bytes(id, &fields.id) != 0) ||
+        (sender_id.data != NULL && uuid_from_bytes(sender_id, &fields.sender_id) != 0) ||
         config_read_spec(spec, &fields) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -114,6 +120,19 @@ static struct ids *stream_make_ids(struct stream *self)
     return ids_new(self->logd->ids, &of);
 }
 
+/* The IDs of the stream's dead letters begin with its sender ID, so it is found by that, too. */
+static void stream_take_sender(struct stream *self, const struct uuid *sender_id)
+{
+    struct hash *streams = self->logd->stream_ids;
+    if (!uuid_is_nil(&self->sender_id)) {
+        (void) hash_remove(streams, uuid_span(&self->sender_id)); /* it is in the table */
+    }
+    self->sender_id = *sender_id;
+    if (!uuid_is_nil(sender_id)) {
+        (void) hash_put(streams, uuid_span(&self->sender_id), self); /* it is random */
+    }
+}
+
 static void stream_take_fields(struct stream *self, const struct config_fields *fields)
 {
     if (uuid_is_nil(&self->id) && !uuid_is_nil(&fields->id)) {
@@ -121,6 +140,8 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
         (void) hash_put(self->logd->stream_ids, uuid_span(&self->id),
                         self); /* cannot fail: the stream was not in the table */
     }
+    stream_take_sender(self, &fields->sender_id);
+    self->repairs = fields->repairs;
     self->version = fields->version;
     self->record_bytes_max = fields->record_bytes_max;
     self->is_restoring = fields->restoring;

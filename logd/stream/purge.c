@@ -52,7 +52,8 @@ static void purge_check(const struct stream *stream, const struct purge_meta *me
     if (stream->logd->draining) {
         ret_error->error = stream_leave_error(stream);
     } else if (stream_is_other(stream, meta->stream_id)) {
-        *ret_error = (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = &stream->id};
+        *ret_error =
+            (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else if (meta->before > stream->next_proposed) {
         *ret_error =
             (struct answer_error){.error = ERR_OUT_OF_RANGE,

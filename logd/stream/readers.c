@@ -72,7 +72,7 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     pb_append_varint(meta, READ_OK__FIRST_OFFSET, stream->first_offset);
     pb_append_varint(meta, READ_OK__END_OFFSET, stream->next_offset);
     stream_page_append_times(page, meta, READ_OK__TIMES);
-    pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(&stream->id));
+    pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
     /* Records never change. But a page that reaches the end also says that there are no more,
      * unless the reader has waited for it: then a majority has just committed them. */
     bool is_last = reader->offset + page->count >= stream->next_offset;
@@ -91,7 +91,7 @@ static void answer_corrupt(const struct reader *reader, uint64_t last)
                                   .range_first = reader->offset,
                                   .range_last = last,
                                   /* the client sends it with its next read */
-                                  .stream_id = &reader->stream->id};
+                                  .stream_id = stream_id(reader->stream)};
     answer_error(reader->stream->logd, reader->ticket, &answer);
 }
 
@@ -294,7 +294,8 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
     } else if (stream_is_gone(stream)) {
         refusal.error = ERR_STREAM_DELETED;
     } else if (stream_is_other(stream, meta.stream_id)) {
-        refusal = (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = &stream->id};
+        refusal =
+            (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else {
         refusal.error = read_find_start(stream, &meta, &reader.offset);
         reader.is_from_time = refusal.error == ERR_AGAIN;

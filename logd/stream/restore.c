@@ -60,10 +60,10 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     struct batch_limits limits = self->stream->logd->options.limits;
     struct batch_summary summary;
     uint32_t wrong = 0;
-    struct span stream_id = {0};
+    struct span id = {0};
     self->times = request;
     int error = PB_READ(request, PB_TO(RESTORE__BASE_OFFSET, &self->base),
-                        PB_TO(RESTORE__BATCH, &self->batch), PB_TO(RESTORE__STREAM_ID, &stream_id),
+                        PB_TO(RESTORE__BATCH, &self->batch), PB_TO(RESTORE__STREAM_ID, &id),
                         PB_TO(RESTORE__STORED, &self->stored));
     error = error == 0 ? next_mark(self) : error;
     if (error == 0 && self->batch.size != 0) {
@@ -73,8 +73,8 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
         ret_refusal->has_record = error != 0;
         ret_refusal->record = wrong;
     }
-    if (error == 0 && stream_is_other(self->stream, stream_id)) {
-        ret_refusal->stream_id = &self->stream->id;
+    if (error == 0 && stream_is_other(self->stream, id)) {
+        ret_refusal->stream_id = stream_id(self->stream);
         error = ERR_STREAM_CHANGED;
     }
     if (error == 0 && (self->base == 0 || self->base > INT64_MAX)) {

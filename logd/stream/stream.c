@@ -85,13 +85,18 @@ uint64_t stream_log_group(const struct stream *self)
 
 const struct uuid *stream_id(const struct stream *self)
 {
-    return &self->id;
+    return uuid_is_nil(&self->sender_id) ? &self->id : &self->sender_id;
+}
+
+uint32_t stream_repairs(const struct stream *self)
+{
+    return self->repairs;
 }
 
 bool stream_is_other(const struct stream *self, struct span id)
 {
     /* A new stream has no id before its first configuration. */
-    return id.size != 0 && !uuid_is_nil(&self->id) && !span_equal(id, uuid_span(&self->id));
+    return id.size != 0 && !uuid_is_nil(&self->id) && !span_equal(id, uuid_span(stream_id(self)));
 }
 
 struct logd *stream_logd(const struct stream *self)

@@ -43,6 +43,7 @@ static int trim_read(struct span payload, struct trim *ret_trim)
     int error = PB_READ(payload, PB_TO(ENTRY_TRIM__FIRST_OFFSET, &ret_trim->first_offset),
                         PB_TO(ENTRY_TRIM__FORGET_IDS, &ret_trim->forget_ids),
                         PB_TO(ENTRY_TRIM__PURGE, &ret_trim->purge),
+                        PB_TO(ENTRY_TRIM__SKIPS, &ret_trim->skips),
                         PB_TO(ENTRY_TRIM__LAST_ID, &ret_trim->last_id));
     ret_trim->has_last_id = ret_trim->last_id.data != NULL;
     bool is_good = error == 0 && ret_trim->first_offset != 0 && ret_trim->first_offset <= INT64_MAX;
@@ -207,7 +208,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
     uint64_t first = stream->first_offset;
     bool is_live = stream->replica != NULL;
     if (trim.first_offset > stream->next_offset) {
-        if (is_live && !(stream->is_restoring && stream->next_offset == 1)) {
+        if (is_live && !trim.skips && !(stream->is_restoring && stream->next_offset == 1)) {
             return ERR_BAD_FORMAT;
         }
         /* The journal has released the trimmed records, or they are not in the backup: continue

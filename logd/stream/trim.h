@@ -18,6 +18,7 @@ struct stream;
 struct trim {
     uint64_t first_offset;
     bool forget_ids;
+    bool skips; /* from a repair: the stream may end before first_offset */
     bool purge;
     bool has_last_id; /* set when the entry was read from the log */
     struct span last_id;

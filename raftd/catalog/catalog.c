@@ -275,7 +275,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         }
     }
     if (stream != NULL) {
-        ret_decision->stream_id = stream->id;
+        ret_decision->stream_id = *catalog_stream_sender(stream);
     }
 }
 

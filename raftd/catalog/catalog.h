@@ -150,6 +150,8 @@ struct catalog_outcome {
 };
 void catalog_outcome_release(struct catalog_outcome *self);
 
+/* May logds have this stream, although the catalogue lacks it, because it has lost changes? */
+bool catalog_has_lost_stream(const struct catalog *self, uint64_t log_group);
 /* The log group that the next stream gets. */
 uint64_t catalog_next_log_group(const struct catalog *self);
 /* Has this catalogue assigned these numbers? If not, its data are from an older copy. */

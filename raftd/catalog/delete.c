@@ -100,7 +100,7 @@ static unsigned catalog_find_deleted(const struct catalog *self, struct span key
     for (size_t cursor = 0; (object = hash64_next(self->streams_by_group, &cursor)) != NULL;) {
         struct catalog_stream *stream = (struct catalog_stream *) object;
         if (stream->deleted_us != 0 && span_equal(span_of(stream->key), key) &&
-            (id == NULL || uuid_equal(id, &stream->id))) {
+            (id == NULL || uuid_equal(id, catalog_stream_sender(stream)))) {
             *ret_stream = stream;
             count++;
         }
@@ -160,7 +160,8 @@ static uint64_t catalog_grace_end_us(const struct catalog_stream *stream, uint64
 static void catalog_delete_found(struct catalog *self, struct catalog_stream *stream, bool grace,
                                  const struct catalog_time *time, struct catalog_outcome *outcome)
 {
-    outcome->stream_id = stream->id;
+    /* The ID is needed to undelete the stream, or else to look for its objects in the store. */
+    outcome->stream_id = grace ? *catalog_stream_sender(stream) : stream->id;
     if (grace && catalog_grace_ms(stream) > 0) {
         catalog_mark_deleted(self, stream, time);
         outcome->due_us = catalog_grace_end_us(stream, stream->deleted_us);
@@ -178,7 +179,7 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
     bool now = what->has_now && what->now;
     struct catalog_stream *stream =
         catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
-    if (stream != NULL && (!has_id || uuid_equal(&id, &stream->id))) {
+    if (stream != NULL && (!has_id || uuid_equal(&id, catalog_stream_sender(stream)))) {
         bool grace = message->has_grace && message->grace && !now;
         catalog_delete_found(self, stream, grace, time, outcome);
         return;
@@ -254,15 +255,16 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
                                             &outcome->detail);
     buf_release(&key);
-    if (living != NULL && (has_id ? uuid_equal(&id, &living->id) : deleted == NULL)) {
+    if (living != NULL &&
+        (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL)) {
         outcome->error = 0; /* the stream exists: it was never deleted, or already undeleted */
-        outcome->stream_id = living->id;
+        outcome->stream_id = *catalog_stream_sender(living);
     } else if (living != NULL && deleted != NULL) {
         outcome->error = ERR_STREAM_CHANGED;
         outcome->detail = DELETE_IN_USE;
     } else if (outcome->error == 0) {
         INVARIANT(deleted != NULL); /* the stream was found above */
-        outcome->stream_id = deleted->id;
+        outcome->stream_id = *catalog_stream_sender(deleted);
         catalog_undelete_stream(self, deleted);
     }
     return 0;

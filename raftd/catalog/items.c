@@ -210,6 +210,7 @@ void catalog_placement_pack(const struct catalog_placement *self, struct buf *ou
         pb_append_varint(out, CATALOG_STREAM__REPORT, self->report);
         pb_append_varint(out, CATALOG_STREAM__INCARNATION, self->incarnation);
         pb_append_varint(out, CATALOG_STREAM__SETTLED, self->is_settled);
+        catalog_repair_pack(&self->repair, out);
     }
 }
 
@@ -225,6 +226,7 @@ int catalog_placement_from(const Railgun__CatalogStream *message,
                                           .incarnation = message->incarnation,
                                           .is_settled = message->settled};
     if (catalog_replicas_from(message->placement, message->n_placement, &placement.wanted) != 0 ||
+        catalog_repair_from(message->repair, &placement.repair) != 0 ||
         replicas_from(message->members, message->n_members, CATALOG_MEMBERS_MAX,
                       placement.members) != 0) {
         return ERR_BAD_FORMAT;

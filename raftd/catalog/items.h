@@ -28,6 +28,18 @@ struct catalog_replicas {
     unsigned count;
 };
 
+/* The last repair of a stream, as in CatalogRepair. */
+struct catalog_repair {
+    uint32_t incarnation; /* 0: there was none */
+    struct uuid sender_id;
+    uint64_t term;
+    uint32_t count;
+    uint32_t replicas;
+    bool is_pending;
+    bool is_fresh;
+    bool with_store;
+};
+
 /* The replicas of a stream, once they have changed. Until then, see catalog_stream.founders. */
 struct catalog_placement {
     struct catalog_replicas wanted;
@@ -36,6 +48,7 @@ struct catalog_placement {
     uint64_t report;      /* number of the newest report about the members */
     uint32_t incarnation; /* highest one given to a replica so far */
     bool is_settled;      /* the members are the wanted ones, and all vote */
+    struct catalog_repair repair;
 };
 
 struct catalog_stream {
@@ -108,6 +121,14 @@ void catalog_placement_pack(const struct catalog_placement *self, struct buf *ou
 /* Returns 0 or ERR_BAD_FORMAT. *ret_placement is owned, or NULL. */
 int catalog_placement_from(const Railgun__CatalogStream *message,
                            struct catalog_placement **ret_placement);
+
+/* The same for the last repair. `message` may be NULL. */
+void catalog_repair_pack(const struct catalog_repair *self, struct buf *out);
+int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_repair *ret_repair);
+/* The ID by which clients know the stream. It changes with each repair. */
+const struct uuid *catalog_stream_sender(const struct catalog_stream *self);
+/* How many replicas the stream gets if the cluster has enough nodes. */
+unsigned catalog_stream_replicas_due(const struct catalog_stream *self);
 
 /* Create an object with only key and name set. */
 struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name);

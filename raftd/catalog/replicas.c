@@ -11,7 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
-enum { FIRST_INCARNATION = 1 };
+enum { FIRST_INCARNATION = 1, RECOVERY_SHIFT = 16 };
 
 static const struct catalog_replica *find(const struct catalog_replica *replicas, size_t count,
                                           uint32_t node, uint32_t incarnation)
@@ -85,6 +85,9 @@ static int choose(const struct catalog *self, const uint32_t *nodes, size_t coun
                   struct catalog_placement *placement)
 {
     struct catalog_replicas wanted = {.count = (unsigned) count};
+    /* Changes that a recovery of the catalogue has lost may have given out the next ones. */
+    uint32_t skipped = self->mode.recoveries << RECOVERY_SHIFT;
+    placement->incarnation = placement->incarnation > skipped ? placement->incarnation : skipped;
     for (size_t i = 0; i < count; i++) {
         const struct cluster_node *node = cluster_table_find(self->nodes, nodes[i]);
         for (size_t other = 0; other < i; other++) {
@@ -116,6 +119,9 @@ static int place(const struct catalog *self, struct catalog_stream *stream, cons
     int error = 0;
     if (self->nodes == NULL || count > CATALOG_REPLICAS_MAX) {
         return ERR_BAD_CONFIG;
+    }
+    if (stream->placement != NULL && stream->placement->repair.is_pending) {
+        return ERR_NO_QUORUM; /* the other replicas stay until the chosen one leads */
     }
     if (stream->placement != NULL) {
         next = *stream->placement;
@@ -189,6 +195,10 @@ int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas 
                            struct catalog_outcome *outcome)
 {
     int parts = (message->n_nodes != 0) + (message->n_adds != 0) + (message->n_members != 0);
+    if (message->repair != NULL) {
+        catalog_apply_repair(self, message, outcome);
+        return 0;
+    }
     if (parts != 1) {
         return ERR_BAD_FORMAT;
     }
@@ -207,6 +217,7 @@ int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas 
     }
     if (outcome->error == 0 && message->n_nodes == 0) {
         stream->placement->report = message->report;
+        stream->placement->repair.is_pending = false; /* only the chosen replica has such a term */
     }
     if (outcome->error == 0) {
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});

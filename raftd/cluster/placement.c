@@ -78,7 +78,7 @@ size_t placement_renew(const struct cluster_table *nodes, const struct catalog_s
         stream->placement != NULL ? &stream->placement->wanted : &stream->founders;
     bool grows = now->count == 0;
     now = grows ? &GROWS : now;
-    size_t wanted = grows ? CATALOG_REPLICAS_MAX : now->count;
+    size_t wanted = catalog_stream_replicas_due(stream);
     struct catalog_replicas kept = {0};
     bool is_lost = false;
     for (unsigned i = 0; i < now->count; i++) {
@@ -93,7 +93,8 @@ size_t placement_renew(const struct cluster_table *nodes, const struct catalog_s
             is_lost = is_lost || !span_equal(uuid_span(&node->disk), uuid_span(disk));
         }
     }
-    bool has_records = kept.count != 0 && !(is_lost && now->count == 1);
+    bool is_pending = stream->placement != NULL && stream->placement->repair.is_pending;
+    bool has_records = kept.count != 0 && !(is_lost && now->count == 1) && !is_pending;
     if ((kept.count == wanted && !is_lost) || !has_records ||
         fill(nodes, is_up, ud, seed, wanted, &kept) < wanted) {
         return 0;

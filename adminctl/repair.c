@@ -1,0 +1,413 @@
+/* repair: see the header. Must never choose from reports that a replica may have outgrown since: it
+ * would give up records that were acknowledged meanwhile. */
+#include "adminctl/repair.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/wire/scan.h"
+
+#include "adminctl/ask.h"
+
+enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
+
+#define AGAIN "run the command again"
+
+/* The answers of all nodes about one stream. */
+struct round {
+    struct survivors survivors;
+    struct survivor *nodes;
+    Railgun__RepairOk **answers;
+};
+
+static uint64_t now_ms(void)
+{
+    return timesource_monotonic_ms(timesource_system());
+}
+
+static void fail(struct repair *self, int error, const char *detail, const char *remedy)
+{
+    self->exit_code =
+        ctl_fail_with(error, detail, remedy, "cannot repair stream '%s' in namespace '%s'",
+                      self->name, self->namespace_);
+    self->state = self->state == REPAIR_BEGUN ? REPAIR_BEGUN : REPAIR_REFUSED;
+}
+
+const Railgun__EntryConfig *repair_config(const struct census_stream *stream, size_t node_count)
+{
+    const Railgun__EntryConfig *newest = NULL;
+    for (size_t i = 0; i < node_count; i++) {
+        const Railgun__ReplicaReport *report = stream->nodes[i].report;
+        const Railgun__EntryConfig *config = report != NULL ? report->config : NULL;
+        if (config != NULL && config->name != NULL &&
+            (newest == NULL || config->version > newest->version)) {
+            newest = config;
+        }
+    }
+    return newest;
+}
+
+/* --- asking the replicas --- */
+
+static void round_release(struct round *self)
+{
+    for (size_t i = 0; i < self->survivors.count; i++) {
+        SCAN_FREE(&self->answers[i]);
+    }
+    mem_free((void *) self->answers);
+    mem_free(self->nodes);
+}
+
+static struct round round_ask(struct census *census, const struct census_stream *stream,
+                              Railgun__Repair__Step step)
+{
+    size_t count = census->node_count;
+    struct round self = {.nodes = MEM_NEW_ARRAY(count + 1, struct survivor),
+                         .answers = MEM_NEW_ARRAY(count + 1, Railgun__RepairOk *)};
+    self.survivors = (struct survivors){stream->stream, self.nodes, count, census->is_on_hold};
+    for (size_t i = 0; i < count; i++) {
+        struct survivor *node = &census->nodes[i];
+        uint64_t until_ms = now_ms() + BUSY_MS;
+        while (node->answers) {
+            self.answers[i] = census_ask_replica(census, step, node->node, stream->log_group);
+            node->answers = self.answers[i] != NULL; /* do not wait for it again for each stream */
+            if (!node->answers || step != RAILGUN__REPAIR__STEP__PAUSE ||
+                !self.answers[i]->replicas[0]->busy) {
+                break;
+            }
+            SCAN_FREE(&self.answers[i]);
+            if (now_ms() >= until_ms) {
+                break;
+            }
+            (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
+        }
+        const Railgun__RepairOk *answer = self.answers[i];
+        self.nodes[i] = (struct survivor){node->node, answer != NULL,
+                                          answer != NULL ? answer->replicas[0] : NULL};
+    }
+    return self;
+}
+
+static bool is_same_replica(const Railgun__RepairOk *before, const Railgun__RepairOk *now)
+{
+    if (before == NULL || now == NULL) {
+        return before == now;
+    }
+    const Railgun__ReplicaReport *a = before->replicas[0];
+    const Railgun__ReplicaReport *b = now->replicas[0];
+    return span_equal(span_make(before->disk.data, before->disk.len),
+                      span_make(now->disk.data, now->disk.len)) &&
+           a->incarnation == b->incarnation && a->last_term == b->last_term &&
+           a->last_index == b->last_index && (b->was_paused || !survivors_is_replica(b));
+}
+
+/* Have all replicas been paused since they gave these answers? This also renews their pauses. */
+static bool is_unchanged(struct census *census, const struct repair *self,
+                         const struct round *before)
+{
+    struct round now = round_ask(census, self->stream, RAILGUN__REPAIR__STEP__PAUSE);
+    bool is_same = true;
+    for (size_t i = 0; i < census->node_count; i++) {
+        is_same = is_same && is_same_replica(before->answers[i], now.answers[i]);
+    }
+    round_release(&now);
+    return is_same;
+}
+
+/* --- what is kept and lost --- */
+
+static void describe_replica(struct buf *out, const struct survivor *node)
+{
+    const Railgun__ReplicaReport *report = node->report;
+    buf_printf(out, "%snode %" PRIu32 ": ", out->size != 0 ? ", " : "", node->node);
+    if (report->state == RAILGUN__REPLICA_REPORT__STATE__DAMAGED) {
+        buf_append_text(out, "damaged");
+    } else if (report->next_offset > report->first_offset) {
+        buf_printf(out, "%" PRIu64 "-%" PRIu64, report->first_offset, report->next_offset - 1);
+    } else {
+        buf_append_text(out, "no records");
+    }
+    if (report->state == RAILGUN__REPLICA_REPORT__STATE__STOPPED) {
+        buf_append_text(out, " (old)");
+    }
+}
+
+static void describe(struct repair *self, const struct survivors *survivors,
+                     const struct survivors_choice *choice, const Railgun__StoreVerdict *store)
+{
+    Railgun__StoreVerdict__Kind kind = store != NULL ? store->kind : 0;
+    bool store_wins = kind == RAILGUN__STORE_VERDICT__KIND__AHEAD ||
+                      kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT;
+    bool has_log = choice->report != NULL && choice->report->last_index != 0;
+    self->node = choice->node;
+    self->incarnation = choice->incarnation;
+    self->source = store_wins ? "store" : has_log ? "replica" : "nothing";
+    self->first_offset = has_log ? choice->report->first_offset : 1;
+    self->next_offset = store_wins ? store->next_offset : has_log ? choice->report->next_offset : 1;
+    if (kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT ||
+        (kind != RAILGUN__STORE_VERDICT__KIND__NOTHING &&
+         store->first_offset > self->first_offset)) {
+        self->first_offset = store->first_offset;
+    }
+    for (size_t i = 0; i < survivors->count; i++) {
+        if (survivors_is_replica(survivors->nodes[i].report)) {
+            describe_replica(&self->replicas, &survivors->nodes[i]);
+        }
+    }
+}
+
+static void explain(struct repair *self, const struct survivors_choice *choice)
+{
+    char detail[160];
+    char remedy[240];
+    uint32_t node = choice->node;
+    int error = ERR_NO_QUORUM;
+    if (choice->verdict == SURVIVORS_SILENT) {
+        (void) snprintf(detail, sizeof(detail),
+                        "node %" PRIu32 " may have a replica, but its logd does not answer", node);
+        (void) snprintf(remedy, sizeof(remedy),
+                        "start it. If it is lost for good: adminctl node remove %" PRIu32
+                        " --accept-loss",
+                        node);
+    } else if (choice->verdict == SURVIVORS_DAMAGED) {
+        error = ERR_CORRUPT;
+        (void) snprintf(detail, sizeof(detail), "its last replica, on node %" PRIu32 ", is damaged",
+                        node);
+        (void) snprintf(remedy, sizeof(remedy),
+                        "copy that node's folder, if you want to save its records. Then add --from "
+                        "%" PRIu32 ": the stream keeps only what the object store has",
+                        node);
+    } else if (choice->verdict == SURVIVORS_NO_REPLICA) {
+        error = ERR_NOT_FOUND;
+        (void) snprintf(detail, sizeof(detail), "the node of --from has no usable replica of it");
+        (void) snprintf(remedy, sizeof(remedy), "leave out --from, or give --from %" PRIu32, node);
+    } else {
+        error = ERR_NOT_FOUND;
+        (void) snprintf(detail, sizeof(detail), "there is no such node, or no logd answers");
+        (void) snprintf(remedy, sizeof(remedy), "`adminctl cluster status` shows the nodes");
+    }
+    fail(self, error, detail, remedy);
+}
+
+/* --- the store and the catalogue --- */
+
+static ProtobufCBinaryData id_of(const struct repair *self, const struct census *census)
+{
+    const struct census_stream *stream = self->stream;
+    return stream->stream != NULL ? stream->stream->stream_id
+                                  : repair_config(stream, census->node_count)->stream_id;
+}
+
+/* Returns NULL after printing the error. */
+static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, uint32_t node)
+{
+    Railgun__Repair request = RAILGUN__REPAIR__INIT;
+    Railgun__RepairOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    request.step = RAILGUN__REPAIR__STEP__STORE;
+    request.node = node;
+    request.log_group = self->stream->log_group;
+    request.has_stream_id = 1;
+    request.stream_id = id_of(self, census);
+    int error = census_ask(census, &request, &answer, &refusal);
+    if (error != 0) {
+        fail(self, ERR_TIER_UNAVAILABLE,
+             refusal != NULL && refusal->detail != NULL ? refusal->detail
+                                                        : "the object store does not answer",
+             "the store may have records that the replicas lack: see `adminctl store check`. To "
+             "give them up, add --without-store");
+    }
+    SCAN_FREE(&refusal);
+    return answer;
+}
+
+/* The groups of a replica, of which the catalogue takes those that it has lost. Free both results.
+ * An entry that deletes a group comes after the others of that group. */
+static Railgun__CatalogGroup *list_groups(const Railgun__ReplicaReport *report,
+                                          Railgun__CatalogReplicas *message)
+{
+    size_t count = report != NULL ? report->n_groups : 0;
+    Railgun__CatalogGroup *groups = MEM_NEW_ARRAY(count + 1, Railgun__CatalogGroup);
+    message->groups = MEM_NEW_ARRAY(count + 1, Railgun__CatalogGroup *);
+    for (size_t i = 0; i < count; i++) {
+        const Railgun__EntryGroup *entry = report->groups[i];
+        bool is_newest = !entry->deleted;
+        for (size_t later = i + 1; later < count; later++) {
+            is_newest = is_newest && report->groups[later]->group_id != entry->group_id;
+        }
+        railgun__catalog_group__init(&groups[i]);
+        groups[i].has_group_id = 1;
+        groups[i].group_id = entry->group_id;
+        groups[i].name = entry->name;
+        groups[i].spec = entry->spec;
+        if (is_newest) {
+            message->groups[message->n_groups++] = &groups[i];
+        }
+    }
+    return groups;
+}
+
+static void send_choice(struct repair *self, struct census *census,
+                        Railgun__CatalogReplicas *message)
+{
+    Railgun__Repair request = RAILGUN__REPAIR__INIT;
+    Railgun__CatalogStream stream = RAILGUN__CATALOG_STREAM__INIT;
+    Railgun__RepairOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    const Railgun__CatalogStream *known = self->stream->stream;
+    message->has_log_group = message->has_report = message->has_known_incarnation = 1;
+    message->log_group = self->stream->log_group;
+    message->report = known != NULL ? known->report : 0;
+    message->known_incarnation = known != NULL ? known->incarnation : 0;
+    if (known == NULL) {
+        const Railgun__EntryConfig *config = repair_config(self->stream, census->node_count);
+        stream.namespace_ = self->namespace_;
+        stream.name = self->name;
+        stream.has_stream_id = stream.has_version = 1;
+        stream.stream_id = config->stream_id;
+        stream.version = config->version;
+        stream.spec = config->spec;
+        message->stream = &stream;
+    }
+    request.step = RAILGUN__REPAIR__STEP__CHOOSE;
+    request.choice = message;
+    int error = census_ask(census, &request, &answer, &refusal);
+    message->stream = NULL;
+    if (error == 0) {
+        self->state = REPAIR_BEGUN;
+    } else {
+        fail(self, error,
+             error == ERR_DIFFERS ? "its replicas have changed meanwhile"
+             : refusal != NULL    ? refusal->detail
+                                  : NULL,
+             error == ERR_UNSUPPORTED ? NULL : AGAIN);
+    }
+    SCAN_FREE(&answer);
+    SCAN_FREE(&refusal);
+}
+
+static void choose(struct repair *self, struct census *census,
+                   const struct survivors_choice *choice, ProtobufCBinaryData disk,
+                   const Railgun__StoreVerdict *store)
+{
+    Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
+    Railgun__CatalogReplica survivor = RAILGUN__CATALOG_REPLICA__INIT;
+    Railgun__CatalogRepair repair = RAILGUN__CATALOG_REPAIR__INIT;
+    struct uuid sender_id = uuid_random();
+    survivor.has_node = survivor.has_incarnation = survivor.has_disk = 1;
+    survivor.node = choice->node;
+    survivor.incarnation = choice->incarnation;
+    survivor.disk = disk;
+    repair.has_sender_id = repair.has_term = repair.has_count = 1;
+    repair.has_fresh = repair.has_with_store = 1;
+    repair.sender_id = (ProtobufCBinaryData){sizeof(sender_id.bytes), sender_id.bytes};
+    repair.term = choice->term;
+    repair.count = choice->count;
+    repair.with_store = store != NULL;
+    repair.fresh = choice->report == NULL ||
+                   (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
+    message.survivor = &survivor;
+    message.repair = &repair;
+    Railgun__CatalogGroup *groups = list_groups(choice->report, &message);
+    send_choice(self, census, &message);
+    mem_free((void *) message.groups);
+    mem_free(groups);
+}
+
+/* --- the steps --- */
+
+static void begin_with(struct repair *self, struct census *census,
+                       const struct repair_options *options, const struct round *round)
+{
+    struct survivors_choice choice = survivors_choose(&round->survivors, options->from);
+    if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+        return;
+    }
+    if (choice.verdict != SURVIVORS_CHOSEN) {
+        explain(self, &choice);
+        return;
+    }
+    Railgun__RepairOk *store = options->with_store ? ask_store(self, census, choice.node) : NULL;
+    if (options->with_store && store == NULL) {
+        return;
+    }
+    describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
+    if (!census->accepts_loss) {
+        self->state = REPAIR_PLANNED;
+    } else if (!is_unchanged(census, self, round)) {
+        fail(self, ERR_NO_QUORUM, "a logd has ended or started meanwhile", AGAIN);
+    } else {
+        choose(self, census, &choice, round->answers[choice.survivor - round->nodes]->disk,
+               store != NULL ? store->store : NULL);
+    }
+    SCAN_FREE(&store);
+}
+
+void repair_begin(struct repair *self, struct census *census, const struct repair_options *options)
+{
+    const struct census_stream *stream = self->stream;
+    struct survivors counted = {stream->stream, stream->nodes, census->node_count,
+                                census->is_on_hold};
+    struct survivors_choice choice = survivors_choose(&counted, options->from);
+    self->state = REPAIR_NOT_NEEDED;
+    if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+        return;
+    }
+    /* Ask again before anything is paused: the nodes have reported at different times. */
+    struct round round = round_ask(census, stream, RAILGUN__REPAIR__STEP__REPORT);
+    bool pauses = census->accepts_loss &&
+                  survivors_choose(&round.survivors, options->from).verdict == SURVIVORS_CHOSEN;
+    if (pauses) {
+        round_release(&round);
+        round = round_ask(census, stream, RAILGUN__REPAIR__STEP__PAUSE);
+    }
+    begin_with(self, census, options, &round);
+    round_release(&round);
+    /* After a timeout, the choice may have been made. Then the pauses end by themselves. */
+    if (pauses && self->state != REPAIR_BEGUN && self->exit_code != CTL_UNAVAILABLE) {
+        round = round_ask(census, stream, RAILGUN__REPAIR__STEP__RESUME);
+        round_release(&round);
+    }
+}
+
+/* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. */
+static bool has_finished(struct repair *self, struct census *census, uint32_t node)
+{
+    Railgun__RepairOk *answer =
+        census_ask_replica(census, RAILGUN__REPAIR__STEP__RESUME, node, self->stream->log_group);
+    const Railgun__ReplicaReport *report = answer != NULL ? answer->replicas[0] : NULL;
+    bool is_done = report != NULL;
+    if (is_done && node == self->node) {
+        /* It may have handed over already, if the stream has grown meanwhile. */
+        is_done = report->incarnation == self->incarnation &&
+                  (report->state == RAILGUN__REPLICA_REPORT__STATE__LEADS || report->n_voters > 1);
+    }
+    SCAN_FREE(&answer);
+    return is_done;
+}
+
+void repair_finish(struct repair *self, struct census *census)
+{
+    char detail[120];
+    for (size_t i = 0; i < census->node_count; i++) {
+        const struct survivor *node = &self->stream->nodes[i];
+        uint64_t until_ms = now_ms() + (census->nodes[i].answers ? FINISH_MS : 0);
+        bool takes_part = node->node == self->node || survivors_is_replica(node->report);
+        while (takes_part && !has_finished(self, census, node->node)) {
+            if (now_ms() >= until_ms) {
+                census->nodes[i].answers = false; /* do not wait as long for each stream */
+                (void) snprintf(detail, sizeof(detail),
+                                "the repair has begun, but node %" PRIu32 " has not done its part",
+                                node->node);
+                fail(self, ERR_TIMEOUT, detail, "see the log of its logd, then " AGAIN);
+                return;
+            }
+            (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
+        }
+    }
+    self->state = REPAIR_DONE;
+}

@@ -1,0 +1,51 @@
+/* repair: the repair of one stream whose majority is lost. Its replicas pause and report, the object
+ * store is compared with the best one, and one command of the catalogue makes the choice. Until that
+ * command, nothing is changed; after it, the logds do the rest by themselves. */
+#ifndef ADMINCTL_REPAIR_H
+#define ADMINCTL_REPAIR_H
+
+#include "common/base/buf.h"
+#include "common/base/name.h"
+
+#include "adminctl/census.h"
+
+struct repair_options {
+    uint32_t from; /* the node that the operator chose; 0: none */
+    bool with_store;
+};
+
+enum repair_state {
+    REPAIR_NOT_NEEDED,
+    REPAIR_PLANNED, /* nothing was changed, because the loss is not accepted */
+    REPAIR_BEGUN,
+    REPAIR_DONE,
+    REPAIR_REFUSED,
+};
+
+struct repair {
+    /* set by the caller: */
+    const struct census_stream *stream;
+    char namespace_[NAME_SIZE_MAX + 1];
+    char name[NAME_SIZE_MAX + 1];
+
+    enum repair_state state;
+    int exit_code; /* not 0 if an error was printed */
+    /* the rest is valid unless the repair is not needed or refused */
+    uint32_t node;
+    uint32_t incarnation;
+    const char *source; /* of its newest records: "replica", "store" or "nothing" */
+    uint64_t first_offset;
+    uint64_t next_offset;
+    struct buf replicas; /* what each node has, for people */
+};
+
+/* Decide, and if the loss is accepted, begin. */
+void repair_begin(struct repair *self, struct census *census, const struct repair_options *options);
+/* Wait until the stream has a leader, and all its other replicas have stopped. Call census_refresh
+ * first. */
+void repair_finish(struct repair *self, struct census *census);
+
+/* The newest configuration that a replica has of the stream; NULL: none. */
+const Railgun__EntryConfig *repair_config(const struct census_stream *stream, size_t node_count);
+
+#endif

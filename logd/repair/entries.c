@@ -1,0 +1,230 @@
+/* entries: see the header. Changes nothing in the stream. Must never put a group beyond the stream's
+ * end. */
+#include "logd/repair/entries.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/chunk/writer.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/kinds.h"
+#include "logd/base/range.h"
+#include "logd/consumers/groups.h"
+#include "logd/group/epoch.h"
+#include "logd/group/limits.h"
+#include "logd/stream/body.h"
+
+/* Returns the payload of a new entry; valid until the next call. */
+static struct buf *add(struct repair_entries *self, uint8_t kind, uint64_t ts_us)
+{
+    self->items = mem_resize(self->items, self->count + 1, sizeof(*self->items));
+    self->items[self->count] = (struct repair_entry){.kind = kind, .ts_us = ts_us};
+    return &self->items[self->count++].payload;
+}
+
+void repair_entries_release(struct repair_entries *self)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        buf_release(&self->items[i].payload);
+    }
+    mem_free(self->items);
+    *self = (struct repair_entries){0};
+}
+
+static void add_config(struct repair_entries *self, const struct stream *stream,
+                       const struct placed_repair *repair)
+{
+    struct buf *out = add(self, LOG_KIND_CONFIG, 0);
+    /* The catalogue's configuration is not wanted if it is older than the stream's. */
+    buf_append(out, buf_span(stream->wanted.size != 0 ? &stream->wanted : &stream->config));
+    if (!span_equal(pb_find_bytes(buf_span(out), ENTRY_CONFIG__SENDER_ID),
+                    uuid_span(&repair->sender_id))) {
+        pb_append_bytes(out, ENTRY_CONFIG__SENDER_ID, uuid_span(&repair->sender_id));
+        pb_append_varint(out, ENTRY_CONFIG__REPAIRS, repair->count);
+    }
+}
+
+/* --- records --- */
+
+/* Records that the replica lacks are read from the object. *ts_us: the time of the last one. */
+static int add_piece(struct repair_entries *self, const struct stream *stream,
+                     const struct stored_stream *stored, const struct stored_piece *piece,
+                     uint64_t *ts_us)
+{
+    struct chunk_object object = piece->object;
+    struct buf head = {0};
+    int error = 0;
+    if (piece->end > stream->next_offset) {
+        *ts_us = object.last_ts_us > *ts_us ? object.last_ts_us : *ts_us;
+        object.last_ts_us = *ts_us;
+        if (piece->is_missing && object.first < stream->next_offset) {
+            object.first = stream->next_offset; /* do not hide records that are here */
+        }
+        error = chunk_guess_head(&object, &stored->id, piece->end, &head);
+    }
+    struct shipped_upload upload = {.from = piece->from > stream->shipped.end ? piece->from
+                                                                              : stream->shipped.end,
+                                    .end = piece->end,
+                                    .mark = object.mark,
+                                    .stream = &object.stream,
+                                    .head = buf_span(&head)};
+    shipped_put_entry(&upload, add(self, LOG_KIND_SHIPPED, head.size != 0 ? *ts_us : 0));
+    buf_release(&head);
+    return error;
+}
+
+static int add_records(struct repair_entries *self, const struct stream *stream,
+                       const struct stored_stream *stored, uint64_t *ts_us)
+{
+    int error = 0;
+    if (stored->first_offset > stream->first_offset) {
+        struct buf *out = add(self, LOG_KIND_TRIM, 0);
+        pb_append_varint(out, ENTRY_TRIM__FIRST_OFFSET, stored->first_offset);
+        pb_append_varint(out, ENTRY_TRIM__SKIPS, 1);
+    }
+    struct shipped_upload key = {.from = stream->shipped.end,
+                                 .end = stream->shipped.end,
+                                 .key_id = &stored->shipped.key_id,
+                                 .key = stored->shipped.key};
+    shipped_put_entry(&key, add(self, LOG_KIND_SHIPPED, 0));
+    for (size_t i = 0; i < stored->count && error == 0; i++) {
+        if (stored->pieces[i].end > stream->shipped.end) {
+            error = add_piece(self, stream, stored, &stored->pieces[i], ts_us);
+        }
+    }
+    return error;
+}
+
+/* --- groups --- */
+
+struct grouping {
+    struct repair_entries *entries;
+    struct span head;   /* a StateContent; empty: none */
+    bool is_newer;      /* its positions count */
+    uint64_t last;      /* the stream's last offset */
+    struct ranges *own; /* the IDs of the replica's groups */
+};
+
+/* All messages up to the result are settled. Those that were about to become dead letters are
+ * delivered again. */
+static uint64_t position_of(const struct grouping *self, struct span state)
+{
+    uint64_t floor = pb_find_varint(state, GROUP_STATE__FLOOR);
+    struct pb_field field;
+    while (pb_next(&state, &field) == 1) {
+        uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
+                             ? pb_find_varint(field.bytes, DEAD__FIRST)
+                             : 0;
+        floor = first != 0 && first <= floor ? first - 1 : floor;
+    }
+    return floor < self->last ? floor : self->last;
+}
+
+/* Read the next GroupState of the head that has a position. */
+static bool next_group(struct span *rest, struct span *ret_state)
+{
+    struct pb_field field;
+    while (pb_next(rest, &field) == 1) {
+        uint64_t floor = UINT64_MAX;
+        if (field.number == STATE_CONTENT__GROUPS && field.type == PB_BYTES &&
+            PB_READ(field.bytes, PB_TO(GROUP_STATE__FLOOR, &floor)) == 0 && floor != UINT64_MAX) {
+            *ret_state = field.bytes;
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t epoch_of(struct span state)
+{
+    return pb_find_varint(pb_find_bytes(state, GROUP_STATE__EPOCH), EPOCH__EPOCH);
+}
+
+/* Let a group continue. `own` and `stored` are its GroupStates; one may be empty. */
+static void add_group(const struct grouping *self, uint64_t id, struct span own, struct span stored)
+{
+    struct group_limits limits;
+    struct span state = own.size != 0 ? own : stored;
+    uint64_t floor = pb_find_varint(own, GROUP_STATE__FLOOR);
+    uint64_t epoch = epoch_of(own) > epoch_of(stored) ? epoch_of(own) : epoch_of(stored);
+    struct buf *out = add(self->entries, LOG_KIND_ACKS, 0);
+    size_t group = pb_begin(out, ENTRY_ACKS__GROUPS);
+    pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, id);
+    if (self->is_newer && own.size != 0 && position_of(self, stored) > floor) {
+        range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, floor + 1, position_of(self, stored));
+    }
+    if (epoch != 0 || (group_limits_read(pb_find_bytes(state, GROUP_STATE__SPEC), &limits) == 0 &&
+                       limits.is_exclusive)) {
+        group_epoch_append(out, ENTRY_ACKS__OF_GROUP__EPOCH, epoch + GROUP_EPOCH_REPAIR,
+                           (struct span){0});
+    }
+    if (self->is_newer && stored.size != 0) {
+        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED,
+                         pb_find_varint(stored, GROUP_STATE__PAUSED));
+    }
+    pb_end(out, group);
+}
+
+static int on_group(void *ud, uint64_t group_id, bool dropped, struct span state)
+{
+    (void) dropped;
+    const struct grouping *self = ud;
+    struct span rest = self->head;
+    struct span stored = {0};
+    struct span next;
+    while (next_group(&rest, &next)) {
+        stored = pb_find_varint(next, GROUP_STATE__GROUP_ID) == group_id ? next : stored;
+    }
+    ranges_set(self->own, group_id, group_id, 0);
+    add_group(self, group_id, state, stored);
+    return 0;
+}
+
+static void add_groups(struct grouping *self, const struct stream *stream)
+{
+    struct span rest = self->head;
+    struct span state;
+    struct range range;
+    self->own = ranges_new();
+    (void) groups_visit(stream->groups, on_group, self); /* on_group never fails */
+    while (self->is_newer && next_group(&rest, &state)) {
+        uint64_t id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
+        if (id == 0 || ranges_find(self->own, id, &range)) {
+            continue;
+        }
+        struct buf *out = add(self->entries, LOG_KIND_GROUP, 0);
+        pb_append_varint(out, ENTRY_GROUP__GROUP_ID, id);
+        pb_append_bytes(out, ENTRY_GROUP__NAME, pb_find_bytes(state, GROUP_STATE__NAME));
+        pb_append_varint(out, ENTRY_GROUP__FLOOR, position_of(self, state));
+        pb_append_bytes(out, ENTRY_GROUP__SPEC, pb_find_bytes(state, GROUP_STATE__SPEC));
+        add_group(self, id, (struct span){0}, state);
+    }
+    ranges_destroy(&self->own);
+}
+
+/* --- all --- */
+
+int repair_entries_make(struct repair_entries *self, struct stream *stream,
+                        const struct placed *placed, const struct stored_stream *stored,
+                        bool is_newer)
+{
+    struct grouping grouping = {self, {0}, is_newer, stream->next_offset - 1, NULL};
+    uint64_t ts_us = stream->ts_us;
+    int error = 0;
+    add_config(self, stream, &placed->repair);
+    if (stored != NULL) {
+        error = add_records(self, stream, stored, &ts_us);
+        grouping.head = buf_span(&stored->state);
+        grouping.last =
+            stored->next_offset > stream->next_offset ? stored->next_offset - 1 : grouping.last;
+    }
+    add_groups(&grouping, stream);
+    /* The last entry has the present time. Otherwise the stream's clock would continue from that of
+     * the last object. */
+    uint64_t now_us = stream_now_us(stream);
+    struct buf *out = add(self, REPLICA_KIND_MEMBERS, now_us > ts_us ? now_us : ts_us);
+    struct raft_members members = {0};
+    (void) raft_members_put(&members, placed->own, RAFT_VOTER, 1); /* the list was empty */
+    buf_advance(out, raft_members_encode(&members, buf_reserve(out, RAFT_MEMBERS_BYTES_MAX)));
+    return error;
+}

@@ -1,0 +1,411 @@
+/* reports: see the header. Owns the pauses, and the questions that wait for the object store. */
+#include "logd/repair/reports.h"
+
+#include <stdlib.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/replica/stop.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "common/wire/scan.h"
+#include "logd/base/answer.h"
+#include "logd/base/kinds.h"
+#include "logd/cluster/place.h"
+#include "logd/cluster/removed.h"
+#include "logd/consumers/groups.h"
+#include "logd/recovery/database.h"
+#include "logd/repair/stored.h"
+#include "logd/stream/body.h"
+
+enum {
+    PAGE_MAX = 256,
+    GROUPS_MAX = 1000, /* of a stream */
+    PAUSE_MS = 60000,
+    QUESTIONS_MAX = 16,
+    LOOK_MS = 10,
+    IDLE_MS = 1000,
+};
+
+struct pause {
+    struct list link; /* in the order in which they end */
+    uint64_t log_group;
+    uint64_t until_ms;
+};
+
+struct question {
+    uint64_t ticket;
+    uint64_t log_group;
+    struct stored_stream *stored; /* NULL: this slot is free */
+};
+
+struct reports {
+    struct logd *logd;
+    struct list pauses;
+    struct list stored;
+    struct question questions[QUESTIONS_MAX];
+    struct wheel_timer timer;
+};
+
+/* Returns NULL if the stream has nothing on this disk that counts. */
+static struct stream *find(const struct logd *logd, uint64_t log_group)
+{
+    struct stream *stream = streams_find(logd, log_group);
+    return stream != NULL && place_incarnation(stream) != 0 && !stream->deleted &&
+                   !stream->deleting && !stream->is_removed
+               ? stream
+               : NULL;
+}
+
+static void answer(struct logd *logd, uint64_t ticket, struct buf *ok)
+{
+    struct buf meta = {0};
+    pb_append_bytes(ok, REPAIR_OK__DISK, uuid_span(&logd->disk));
+    pb_append_bytes(&meta, CLUSTER_OK__REPAIR, buf_span(ok));
+    answer_ok(logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, buf_span(&meta), NULL);
+    buf_release(&meta);
+    buf_release(ok);
+}
+
+/* --- one replica --- */
+
+static Railgun__ReplicaReport__State state_of(const struct stream *stream)
+{
+    if (stream->replica == NULL) {
+        return RAILGUN__REPLICA_REPORT__STATE__DAMAGED;
+    }
+    if (stream->is_stopped || (!replica_is_member(stream->replica) && !stream_leads(stream))) {
+        return RAILGUN__REPLICA_REPORT__STATE__STOPPED;
+    }
+    if (stream_leads(stream)) {
+        return RAILGUN__REPLICA_REPORT__STATE__LEADS;
+    }
+    return replica_end(stream->replica).is_suspect ? RAILGUN__REPLICA_REPORT__STATE__SUSPECT
+                                                   : RAILGUN__REPLICA_REPORT__STATE__VOTES;
+}
+
+static void put_voters(struct buf *out, uint32_t field, const struct raft_members *members,
+                       unsigned role)
+{
+    for (unsigned i = 0; i < members->count; i++) {
+        if ((members->member[i].set & role) != 0) {
+            size_t voter = pb_begin(out, field);
+            pb_append_varint(out, CATALOG_REPLICA__NODE, members->member[i].id.node);
+            pb_append_varint(out, CATALOG_REPLICA__INCARNATION, members->member[i].id.incarnation);
+            pb_end(out, voter);
+        }
+    }
+}
+
+/* A replica may not know yet that its first entries are committed. */
+static struct span config_of(const struct stream *stream)
+{
+    struct journal_entry entry;
+    for (uint64_t index = stream->applied_index + 1;
+         stream->config.size == 0 && stream->replica != NULL &&
+         replica_entry(stream->replica, index, &entry);
+         index++) {
+        if (entry.kind == LOG_KIND_CONFIG) {
+            return entry.payload.bytes;
+        }
+    }
+    return buf_span(&stream->config);
+}
+
+static void put_log(struct buf *out, const struct stream *stream)
+{
+    struct replica_end end = replica_end(stream->replica);
+    struct raft_members members;
+    (void) replica_members(stream->replica, &members); /* the newest ones count in any case */
+    pb_append_varint(out, REPLICA_REPORT__TERM, replica_term(stream->replica));
+    pb_append_varint(out, REPLICA_REPORT__LAST_TERM, end.term);
+    pb_append_varint(out, REPLICA_REPORT__LAST_INDEX,
+                     end.index > stream->applied_index ? end.index : stream->applied_index);
+    pb_append_varint(out, REPLICA_REPORT__BUSY, end.is_busy);
+    pb_append_varint(out, REPLICA_REPORT__ALONE, !replica_is_member(stream->replica));
+    put_voters(out, REPLICA_REPORT__VOTERS, &members, RAFT_VOTER);
+    put_voters(out, REPLICA_REPORT__OLD_VOTERS, &members, RAFT_OLD);
+}
+
+struct listing {
+    struct buf *out;
+    unsigned count;
+};
+
+static int put_group(void *ud, uint64_t group_id, bool dropped, struct span state)
+{
+    (void) dropped;
+    struct listing *self = ud;
+    size_t group = pb_begin(self->out, REPLICA_REPORT__GROUPS);
+    pb_append_varint(self->out, ENTRY_GROUP__GROUP_ID, group_id);
+    pb_append_bytes(self->out, ENTRY_GROUP__NAME, pb_find_bytes(state, GROUP_STATE__NAME));
+    pb_append_bytes(self->out, ENTRY_GROUP__SPEC, pb_find_bytes(state, GROUP_STATE__SPEC));
+    pb_end(self->out, group);
+    return ++self->count == GROUPS_MAX;
+}
+
+static void put_groups(struct buf *out, const struct stream *stream)
+{
+    struct listing listing = {out, 0};
+    struct journal_entry entry;
+    int is_full = groups_visit(stream->groups, put_group, &listing);
+    for (uint64_t index = stream->applied_index + 1;
+         !is_full && stream->replica != NULL && replica_entry(stream->replica, index, &entry);
+         index++) {
+        if (entry.kind == LOG_KIND_GROUP) {
+            pb_append_bytes(out, REPLICA_REPORT__GROUPS, entry.payload.bytes);
+            is_full = ++listing.count == GROUPS_MAX;
+        }
+    }
+}
+
+/* Append the fields of a ReplicaReport. */
+static void put_report(struct buf *out, const struct logd *logd, uint64_t log_group)
+{
+    const struct stream *stream = find(logd, log_group);
+    uint32_t incarnation = stream != NULL ? place_incarnation(stream) : 0;
+    uint32_t removed = removed_upto(logd, log_group);
+    uint32_t stopped = removed_stopped_upto(logd, log_group);
+    uint32_t highest = removed > stopped ? removed : stopped;
+    pb_append_varint(out, REPLICA_REPORT__LOG_GROUP, log_group);
+    pb_append_varint(out, REPLICA_REPORT__HIGHEST_INCARNATION,
+                     highest > incarnation ? highest : incarnation);
+    if (stream == NULL) {
+        return;
+    }
+    pb_append_varint(out, REPLICA_REPORT__STATE, state_of(stream));
+    pb_append_varint(out, REPLICA_REPORT__INCARNATION, incarnation);
+    pb_append_varint(out, REPLICA_REPORT__FIRST_OFFSET, stream->first_offset);
+    pb_append_varint(out, REPLICA_REPORT__NEXT_OFFSET, stored_own_end(stream));
+    if (config_of(stream).size != 0) {
+        pb_append_bytes(out, REPLICA_REPORT__CONFIG, config_of(stream));
+    }
+    if (stream->replica != NULL) {
+        put_log(out, stream);
+    }
+}
+
+/* --- all replicas --- */
+
+static int compare_numbers(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *) a;
+    uint64_t right = *(const uint64_t *) b;
+    return (left > right) - (left < right);
+}
+
+static void put_page(struct buf *out, const struct logd *logd, uint64_t after)
+{
+    uint64_t *numbers = MEM_NEW_ARRAY(hash64_count(logd->streams) + 1, uint64_t);
+    size_t count = 0;
+    const struct stream *stream;
+    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+        if (stream->log_group > after && find(logd, stream->log_group) != NULL) {
+            numbers[count++] = stream->log_group;
+        }
+    }
+    qsort(numbers, count, sizeof(*numbers), compare_numbers);
+    for (size_t i = 0; i < count && i < PAGE_MAX; i++) {
+        size_t report = pb_begin(out, REPAIR_OK__REPLICAS);
+        put_report(out, logd, numbers[i]);
+        pb_end(out, report);
+    }
+    pb_append_varint(out, REPAIR_OK__MORE, count > PAGE_MAX);
+    mem_free(numbers);
+}
+
+/* --- pauses --- */
+
+static void set_paused(const struct reports *self, uint64_t log_group, bool is_paused)
+{
+    const struct stream *stream = streams_find(self->logd, log_group);
+    if (stream != NULL && stream->replica != NULL) {
+        replica_pause(stream->replica, is_paused);
+    }
+}
+
+static void pause_end(const struct reports *self, struct pause *pause)
+{
+    set_paused(self, pause->log_group, false);
+    list_remove(&pause->link);
+    mem_free(pause);
+}
+
+/* Returns false if the stream was not paused. */
+static bool resume(struct reports *self, uint64_t log_group)
+{
+    LIST_FOREACH (&self->pauses, node) {
+        struct pause *pause = LIST_ENTRY(node, struct pause, link);
+        if (pause->log_group == log_group) {
+            pause_end(self, pause);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns whether the stream was paused already. */
+static bool pause_begin(struct reports *self, uint64_t log_group)
+{
+    bool was_paused = resume(self, log_group);
+    if (find(self->logd, log_group) == NULL) {
+        return false;
+    }
+    struct pause *pause = MEM_NEW(struct pause);
+    pause->log_group = log_group;
+    pause->until_ms = loop_now_ms(self->logd->loop) + PAUSE_MS;
+    list_init(&pause->link);
+    list_push_back(&self->pauses, &pause->link);
+    set_paused(self, log_group, true);
+    return was_paused;
+}
+
+/* --- the object store --- */
+
+static int ask_store(struct reports *self, const Railgun__Repair *request, uint64_t ticket)
+{
+    const struct stream *stream = find(self->logd, request->log_group);
+    struct uuid id;
+    if (uuid_from_bytes(span_make(request->stream_id.data, request->stream_id.len), &id) != 0) {
+        return ERR_BAD_REQUEST;
+    }
+    for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
+        if (self->questions[i].stored == NULL) {
+            uint64_t from = stream != NULL && stream->replica != NULL ? stream->shipped.end : 0;
+            self->questions[i] = (struct question){
+                ticket, request->log_group, stored_read(self->logd, &self->stored, &id, from)};
+            return 0;
+        }
+    }
+    return ERR_OVERLOADED;
+}
+
+static void answer_store(struct logd *logd, const struct question *question)
+{
+    const struct stored_stream *stored = question->stored;
+    struct buf ok = {0};
+    if (stored->error != 0) {
+        const char *detail =
+            stored->error == ERR_TIER_UNAVAILABLE
+                ? "the object store does not answer"
+                : "the stream's state in the object store is damaged, or needs another master key";
+        answer_error(logd, question->ticket,
+                     &(struct answer_error){.error = ERR_TIER_UNAVAILABLE, .detail = detail});
+        return;
+    }
+    size_t verdict = pb_begin(&ok, REPAIR_OK__STORE);
+    pb_append_varint(&ok, STORE_VERDICT__KIND,
+                     stored_compare(stored, find(logd, question->log_group)));
+    pb_append_varint(&ok, STORE_VERDICT__FIRST_OFFSET, stored->first_offset);
+    pb_append_varint(&ok, STORE_VERDICT__NEXT_OFFSET, stored->next_offset);
+    pb_end(&ok, verdict);
+    answer(logd, question->ticket, &ok);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct reports *self = ud;
+    bool is_asking = false;
+    for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
+        struct question *question = &self->questions[i];
+        if (question->stored != NULL && question->stored->error != ERR_AGAIN) {
+            answer_store(self->logd, question);
+            stored_drop(&question->stored);
+        }
+        is_asking = is_asking || question->stored != NULL;
+    }
+    LIST_FOREACH (&self->pauses, node) {
+        struct pause *pause = LIST_ENTRY(node, struct pause, link);
+        if (pause->until_ms > loop_now_ms(self->logd->loop)) {
+            break;
+        }
+        pause_end(self, pause);
+    }
+    if (is_asking || !list_is_empty(&self->pauses)) {
+        loop_timer_start(self->logd->loop, timer, is_asking ? LOOK_MS : IDLE_MS);
+    }
+}
+
+/* --- requests --- */
+
+static void put_one(struct reports *self, const Railgun__Repair *request, struct buf *out)
+{
+    const struct stream *stream = find(self->logd, request->log_group);
+    size_t report = pb_begin(out, REPAIR_OK__REPLICAS);
+    if (request->step == RAILGUN__REPAIR__STEP__PAUSE) {
+        pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, pause_begin(self, request->log_group));
+    } else if (request->step == RAILGUN__REPAIR__STEP__RESUME) {
+        pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, resume(self, request->log_group));
+    }
+    put_report(out, self->logd, request->log_group);
+    if (stream != NULL) {
+        put_groups(out, stream);
+    }
+    pb_end(out, report);
+}
+
+static int run(struct reports *self, const Railgun__Repair *request, uint64_t ticket)
+{
+    struct buf ok = {0};
+    switch ((int) request->step) {
+    case RAILGUN__REPAIR__STEP__STORE:
+        return ask_store(self, request, ticket);
+    case RAILGUN__REPAIR__STEP__REPORT_ALL:
+        put_page(&ok, self->logd, request->after);
+        break;
+    case RAILGUN__REPAIR__STEP__REPORT:
+    case RAILGUN__REPAIR__STEP__PAUSE:
+    case RAILGUN__REPAIR__STEP__RESUME:
+        put_one(self, request, &ok);
+        break;
+    default:
+        return ERR_BAD_REQUEST;
+    }
+    answer(self->logd, ticket, &ok);
+    return 0;
+}
+
+void reports_answer(struct reports *self, const struct bus_message *message)
+{
+    struct logd *logd = self->logd;
+    Railgun__Repair *request = NULL;
+    struct answer_error refusal = {.error = SCAN_UNPACK(message->meta, railgun__repair, &request)};
+    if (refusal.error != 0) {
+        refusal.error = ERR_BAD_REQUEST;
+    } else if (!logd_has_read_catalog(logd) || state_revision(logd->state) < request->revision) {
+        /* Replicas that it has not opened yet would count as lost. */
+        refusal.error = ERR_NO_QUORUM;
+        refusal.detail = "logd does not have the newest catalogue yet";
+    } else {
+        refusal.error = run(self, request, message->ticket);
+    }
+    if (refusal.error != 0) {
+        answer_error(logd, message->ticket, &refusal);
+    }
+    SCAN_FREE(&request);
+    loop_timer_start(logd->loop, &self->timer, LOOK_MS);
+}
+
+struct reports *reports_new(struct logd *logd)
+{
+    struct reports *self = MEM_NEW(struct reports);
+    self->logd = logd;
+    list_init(&self->pauses);
+    list_init(&self->stored);
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void reports_destroy(struct reports **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    LIST_FOREACH (&(*self)->pauses, node) {
+        pause_end(*self, LIST_ENTRY(node, struct pause, link));
+    }
+    stored_destroy_all(&(*self)->stored);
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    MEM_FREE(*self);
+}

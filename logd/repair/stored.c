@@ -1,0 +1,338 @@
+/* stored: see the header. Owns one request to the store at a time. Only reads there. */
+#include "logd/repair/stored.h"
+
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/chunk/stream_head.h"
+#include "common/replica/stop.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/ship/ship.h"
+#include "logd/ship/store.h"
+#include "logd/stream/body.h"
+
+enum { LIST_MAX = 1000 };
+
+static void stored_free(struct stored_stream *self)
+{
+    list_remove(&self->link);
+    buf_release(&self->state);
+    shipped_release(&self->shipped);
+    mem_free(self->pieces);
+    mem_free(self);
+}
+
+/* Returns false if reading has ended with this answer. */
+static bool goes_on(struct stored_stream *self, enum bus_outcome outcome,
+                    const struct bus_message *reply)
+{
+    if (self->is_dropped) {
+        stored_free(self);
+        return false;
+    }
+    self->error = outcome == BUS_OK && reply->status == 0 ? ERR_AGAIN : ERR_TIER_UNAVAILABLE;
+    return self->error == ERR_AGAIN;
+}
+
+/* Ask for the names after the last one, in its folder. */
+static void list(struct stored_stream *self, const struct uuid *id, bus_done_fn *done)
+{
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    chunk_object_folder(id, folder);
+    folder[0] = self->after[0];
+    if (store_list(shipper_store(self->logd->shipper), folder, self->after, LIST_MAX, done, self) !=
+        0) {
+        self->error = ERR_TIER_UNAVAILABLE;
+    }
+}
+
+/* Read the next name of a list into `after`. */
+static bool next_name(struct stored_stream *self, struct span *rest)
+{
+    struct pb_field field;
+    while (pb_next(rest, &field) == 1) {
+        if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES &&
+            str_copy(self->after, sizeof(self->after),
+                     pb_find_bytes(field.bytes, TIER_OBJECT__NAME)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- objects --- */
+
+/* The mark of the next record. The last one may have objects that are newer than the head. Returns
+ * NULL if the head has no marks. *ret_end: where the next mark begins. */
+static const struct shipped_mark *next_mark(const struct stored_stream *self, uint64_t *ret_end)
+{
+    const struct shipped *shipped = &self->shipped;
+    size_t i = shipped->count;
+    while (i > 1 && shipped->marks[i - 1].from > self->offset) {
+        i--;
+    }
+    *ret_end = i < shipped->count ? shipped->marks[i].from : UINT64_MAX;
+    return i != 0 ? &shipped->marks[i - 1] : NULL;
+}
+
+static void add_piece(struct stored_stream *self, const struct chunk_object *object, uint64_t end,
+                      bool is_missing)
+{
+    self->pieces = mem_resize(self->pieces, self->count + 1, sizeof(*self->pieces));
+    self->pieces[self->count++] = (struct stored_piece){*object, self->offset, end, is_missing};
+    self->offset = end;
+    self->next_offset = end > self->next_offset ? end : self->next_offset;
+}
+
+/* The records up to `end` have no object. Their offsets are not used again. */
+static void add_missing(struct stored_stream *self, const struct shipped_mark *mark, uint64_t end)
+{
+    struct chunk_object object = {.stream = mark->stream,
+                                  .first = self->offset,
+                                  .last = end - 1,
+                                  .mark = mark->mark != 0 ? mark->mark : 1};
+    if (self->offset < end) {
+        add_piece(self, &object, end, true);
+    }
+}
+
+static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_message *reply);
+
+static void begin_mark(struct stored_stream *self)
+{
+    uint64_t end;
+    const struct shipped_mark *mark = next_mark(self, &end);
+    if (mark == NULL) {
+        self->error = 0;
+        return;
+    }
+    chunk_object_before(&mark->stream, self->offset, self->after);
+    list(self, &mark->stream, on_objects);
+}
+
+static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    if (!goes_on(self, outcome, reply)) {
+        return;
+    }
+    uint64_t end;
+    const struct shipped_mark *mark = next_mark(self, &end);
+    uint64_t certain = end != UINT64_MAX ? end : self->shipped.end;
+    end = uuid_equal(&mark->stream, &self->id) ? end : certain; /* the other stream went on */
+    struct span rest = reply->meta;
+    struct chunk_object object;
+    while (self->offset < end && next_name(self, &rest)) {
+        if (chunk_object_parse(span_of(self->after), &object) != 0 || object.mark != mark->mark ||
+            object.last < self->offset) {
+            continue;
+        }
+        add_missing(self, mark, object.first < certain ? object.first : certain);
+        if (object.first <= self->offset && self->offset < end) {
+            add_piece(self, &object, object.last < end ? object.last + 1 : end, false);
+        }
+    }
+    if (self->offset < end && pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0) {
+        list(self, &mark->stream, on_objects);
+        return;
+    }
+    add_missing(self, mark, certain);
+    if (mark == &self->shipped.marks[self->shipped.count - 1]) {
+        self->error = 0;
+    } else {
+        begin_mark(self);
+    }
+}
+
+/* --- the head --- */
+
+static struct span head_state(const struct stored_stream *self)
+{
+    return pb_find_bytes(buf_span(&self->state), STATE_CONTENT__STREAM);
+}
+
+static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    if (!goes_on(self, outcome, reply)) {
+        return;
+    }
+    struct span masters = store_master_keys(shipper_store(self->logd->shipper));
+    int error = stream_head_read(masters, reply->body.bytes, &self->state);
+    if (error == 0) {
+        error =
+            shipped_read(&self->shipped, pb_find_bytes(head_state(self), STREAM_STATE__SHIPPED));
+    }
+    if (error != 0) {
+        self->error = error;
+        return;
+    }
+    uint64_t first = pb_find_varint(head_state(self), STREAM_STATE__FIRST_OFFSET);
+    self->first_offset = first != 0 ? first : 1;
+    self->next_offset = self->shipped.end > first ? self->shipped.end : self->first_offset;
+    self->offset = self->offset > first ? self->offset : self->first_offset;
+    begin_mark(self);
+}
+
+static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    if (!goes_on(self, outcome, reply)) {
+        return;
+    }
+    struct span rest = reply->meta;
+    while (next_name(self, &rest)) { /* the last one is the newest */
+    }
+    if (pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0) {
+        list(self, &self->id, on_heads);
+    } else if (self->after[strlen(self->after) - 1] == '/') {
+        self->error = 0; /* only the folder: there is no head */
+    } else if (store_get(shipper_store(self->logd->shipper), self->after, 0, 0, on_head, self) !=
+               0) {
+        self->error = ERR_TIER_UNAVAILABLE;
+    }
+}
+
+struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
+                                  uint64_t from)
+{
+    struct stored_stream *self = MEM_NEW(struct stored_stream);
+    self->error = ERR_AGAIN;
+    self->logd = logd;
+    self->id = *id;
+    self->offset = from;
+    list_init(&self->link);
+    list_push_back(all, &self->link);
+    chunk_object_folder(id, self->after);
+    self->after[0] = 'h';
+    list(self, id, on_heads);
+    return self;
+}
+
+void stored_drop(struct stored_stream **self)
+{
+    if (*self != NULL && (*self)->error == ERR_AGAIN) {
+        (*self)->is_dropped = true; /* freed when its request ends */
+    } else if (*self != NULL) {
+        stored_free(*self);
+    }
+    *self = NULL;
+}
+
+void stored_destroy_all(struct list *all)
+{
+    LIST_FOREACH (all, node) {
+        stored_free(LIST_ENTRY(node, struct stored_stream, link));
+    }
+}
+
+/* --- comparing --- */
+
+/* Find the batch with this offset among the entries that are not applied; UINT64_MAX: the last
+ * batch. Returns false if there is none. */
+static bool find_batch(const struct stream *stream, uint64_t offset,
+                       struct journal_entry *ret_entry)
+{
+    uint64_t last = stream->replica != NULL ? replica_end(stream->replica).index : 0;
+    for (uint64_t index = last; index > stream->applied_index; index--) {
+        if (replica_entry(stream->replica, index, ret_entry) && ret_entry->count != 0 &&
+            ret_entry->base <= offset) {
+            return offset == UINT64_MAX || offset - ret_entry->base < ret_entry->count;
+        }
+    }
+    return false;
+}
+
+uint64_t stored_own_end(const struct stream *stream)
+{
+    struct journal_entry entry;
+    return find_batch(stream, UINT64_MAX, &entry) ? entry.base + entry.count : stream->next_offset;
+}
+
+/* The time of a record in the replica; 0: it cannot be read here. */
+static uint64_t own_time_us(struct stream *stream, uint64_t offset)
+{
+    struct journal_entry entry;
+    struct cold_run run;
+    uint64_t last;
+    if (offset >= stream->next_offset) {
+        return find_batch(stream, offset, &entry) ? entry.ts_us : 0;
+    }
+    if (offset < stream->first_offset || stream_is_corrupt(stream, offset, &last) ||
+        stream_read_run(stream, offset, &run) != 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < run.count; i++) {
+        if (offset >= run.items[i].base && offset - run.items[i].base < run.items[i].count) {
+            return run.items[i].ts_us;
+        }
+    }
+    return 0;
+}
+
+/* A name tells the time of the object's last record, in microseconds. Another record at that offset
+ * has another time. Compares the last object that ends below `end`. */
+static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
+{
+    for (size_t i = self->count; i-- > 0;) {
+        const struct stored_piece *piece = &self->pieces[i];
+        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
+            uint64_t ts_us = own_time_us(stream, piece->object.last);
+            return ts_us != 0 && ts_us != piece->object.last_ts_us;
+        }
+    }
+    return false;
+}
+
+/* Do the two name other objects for the last record that both count as uploaded? */
+static bool has_other_mark(const struct stored_stream *self, const struct stream *stream)
+{
+    const struct shipped *own = &stream->shipped;
+    uint64_t end = own->end < self->shipped.end ? own->end : self->shipped.end;
+    if (end <= self->first_offset || end <= stream->first_offset) {
+        return false;
+    }
+    const struct shipped_mark *ours = shipped_find(own, end - 1);
+    const struct shipped_mark *theirs = shipped_find(&self->shipped, end - 1);
+    return ours != NULL && theirs != NULL && ours->mark != theirs->mark;
+}
+
+/* The time of the newest record that the store knows of. */
+static uint64_t newest_us(const struct stored_stream *self)
+{
+    uint64_t ts_us = 0;
+    /* after an error, the objects decide */
+    (void) PB_READ(head_state(self), PB_TO(STREAM_STATE__LAST_TS_US, &ts_us));
+    uint64_t last_us = self->count != 0 ? self->pieces[self->count - 1].object.last_ts_us : 0;
+    return ts_us > last_us ? ts_us : last_us;
+}
+
+Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream)
+{
+    struct span config = pb_find_bytes(head_state(self), STREAM_STATE__CONFIG);
+    if (self->state.size == 0) {
+        return RAILGUN__STORE_VERDICT__KIND__NOTHING;
+    }
+    if (stream == NULL || stream->replica == NULL) {
+        return RAILGUN__STORE_VERDICT__KIND__AHEAD;
+    }
+    bool has_other_key = !uuid_is_nil(&stream->shipped.key_id) &&
+                         !uuid_equal(&stream->shipped.key_id, &self->shipped.key_id);
+    /* An earlier repair has given up what an older head has more, if the stream got records since. */
+    bool is_outdated = pb_find_varint(config, ENTRY_CONFIG__REPAIRS) < stream->repairs &&
+                       stream->last_ts_us > newest_us(self);
+    if (is_outdated || (has_other_key && self->shipped.count == 0)) {
+        return RAILGUN__STORE_VERDICT__KIND__NOTHING;
+    }
+    if (has_other_key || has_other_mark(self, stream) ||
+        has_other_record(self, stream, stream->next_offset)) {
+        return RAILGUN__STORE_VERDICT__KIND__DIFFERENT;
+    }
+    bool has_all = self->next_offset <= stream->next_offset ||
+                   (self->next_offset <= stored_own_end(stream) &&
+                    !has_other_record(self, stream, self->next_offset));
+    return has_all ? RAILGUN__STORE_VERDICT__KIND__CONTAINED : RAILGUN__STORE_VERDICT__KIND__AHEAD;
+}

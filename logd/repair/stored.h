@@ -1,0 +1,55 @@
+/* stored: what the object store has of a stream that is being repaired, and how that fits a replica.
+ * The store has only committed records, so where the two differ, the store is right. @thread loop */
+#ifndef LOGD_REPAIR_STORED_H
+#define LOGD_REPAIR_STORED_H
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/chunk/object.h"
+#include "common/wire/repair.pb-c.h"
+#include "logd/chunk/shipped.h"
+
+struct logd;
+struct stream;
+
+/* Consecutive records that were uploaded. */
+struct stored_piece {
+    struct chunk_object object; /* may begin earlier and end later */
+    uint64_t from;
+    uint64_t end;
+    bool is_missing; /* the store has no such object */
+};
+
+struct stored_stream {
+    int error; /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; or why a head is useless */
+    struct buf state; /* the StateContent of the newest head; empty: there is none */
+    struct shipped shipped;
+    uint64_t first_offset;
+    uint64_t next_offset;
+    struct stored_piece *pieces; /* without gaps, up to next_offset */
+    size_t count;
+
+    /* private: */
+    struct list link;
+    struct logd *logd;
+    bool is_dropped;
+    struct uuid id;
+    uint64_t offset; /* of the next piece */
+    char after[CHUNK_OBJECT_NAME_BYTES];
+};
+
+/* Begin to read the stream's newest head, and to list the objects with its records from this offset
+ * on. The result is kept in `all` until stored_drop. */
+struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
+                                  uint64_t from);
+void stored_drop(struct stored_stream **self); /* accepts NULL */
+/* Free what is left. Call it when the bus is closed. */
+void stored_destroy_all(struct list *all);
+
+/* Compare with a replica, also with its entries that may not be committed. `stream` may be NULL. */
+Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream);
+
+/* The offset after a replica's last record, if all its entries count. */
+uint64_t stored_own_end(const struct stream *stream);
+
+#endif

@@ -1,0 +1,319 @@
+/* survivor: see the header. Owns the repairs that are under way on this node. Must never let a
+ * replica lead whose repair was replaced by a later one, or whose disk has turned out to be old. */
+#include "logd/repair/survivor.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/replica/stop.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/cluster/removed.h"
+#include "logd/repair/entries.h"
+#include "logd/stream/body.h"
+
+enum { STEP_MS = 5, RETRY_MS = 1000, READING_MAX = 4 };
+
+enum stage {
+    WAITING,  /* to ask the store */
+    READING,  /* the store */
+    SEALING,  /* the replica's own entries */
+    WRITING,  /* the new entries */
+    RENAMING, /* until its new hard state is on the disk */
+};
+
+struct survivor {
+    struct list link;
+    struct stream *stream;
+    struct placed placed;
+    struct uuid id;   /* of the stream: an empty replica does not know it yet */
+    struct uuid disk; /* the one that was chosen */
+    enum stage stage;
+    uint64_t next_ms;
+    bool has_warned;
+    struct stored_stream *stored; /* NULL: the store adds nothing */
+    bool is_behind;               /* the store has records that the replica lacks */
+    bool has_newer_head;
+    struct repair_entries entries;
+    size_t written;
+};
+
+struct survivors {
+    struct logd *logd;
+    struct list all;
+    struct list stored;
+    struct wheel_timer timer;
+};
+
+static void survivor_free(struct survivor *self)
+{
+    list_remove(&self->link);
+    stored_drop(&self->stored);
+    repair_entries_release(&self->entries);
+    mem_free(self);
+}
+
+/* --- the stages. Each returns 0 when it is done, or ERR_AGAIN, or why it has to begin again --- */
+
+static int read_store(struct survivor *self)
+{
+    struct stream *stream = self->stream;
+    struct replica_end end = replica_end(stream->replica);
+    if (self->stored == NULL) {
+        return 0;
+    }
+    if (self->stored->error != 0 || end.is_busy) {
+        return self->stored->error != 0 ? self->stored->error : ERR_AGAIN;
+    }
+    Railgun__StoreVerdict__Kind verdict = stored_compare(self->stored, stream);
+    if (verdict == RAILGUN__STORE_VERDICT__KIND__DIFFERENT) {
+        return ERR_DIFFERS; /* the store has changed since this replica was chosen */
+    }
+    struct span state = pb_find_bytes(buf_span(&self->stored->state), STATE_CONTENT__STREAM);
+    self->is_behind = verdict == RAILGUN__STORE_VERDICT__KIND__AHEAD;
+    self->has_newer_head =
+        self->is_behind || pb_find_varint(state, STREAM_STATE__APPLIED_INDEX) > end.index;
+    if (verdict == RAILGUN__STORE_VERDICT__KIND__NOTHING) {
+        self->has_newer_head = false;
+        stored_drop(&self->stored);
+    }
+    return 0;
+}
+
+static int seal(struct survivor *self)
+{
+    struct stream *stream = self->stream;
+    uint64_t last = replica_end(stream->replica).index;
+    uint64_t upto = self->is_behind || last < stream->applied_index ? stream->applied_index : last;
+    int error = replica_seal(stream->replica, upto, self->placed.repair.term, self->placed.own);
+    if (error == 0 && stream->groups != NULL) { /* else one of the entries has deleted the stream */
+        self->written = 0;
+        error = repair_entries_make(&self->entries, stream, &self->placed, self->stored,
+                                    self->has_newer_head);
+    }
+    return error;
+}
+
+static int write_entry(const struct survivor *self, const struct repair_entry *own)
+{
+    const struct stream *stream = self->stream;
+    struct payload *copy = payload_copy(buf_span(&own->payload));
+    if (copy == NULL) {
+        return ERR_AGAIN;
+    }
+    struct journal_entry entry = {
+        .type = JOURNAL_ENTRY,
+        .kind = own->kind,
+        .group = stream->log_group,
+        .term = self->placed.repair.term,
+        .index = replica_copy_begin(stream->replica, stream->applied_index) + 1,
+        .ts_us = own->ts_us,
+        .payload = {copy, payload_span(copy)}};
+    int error = replica_copy(stream->replica, &entry);
+    payload_unref(&copy);
+    return error == ERR_STORAGE_FULL ? ERR_AGAIN : error;
+}
+
+static int write_entries(struct survivor *self)
+{
+    struct replica *replica = self->stream->replica;
+    int error = self->written == 0 && replica_end(replica).is_busy ? ERR_AGAIN : 0;
+    while (error == 0 && self->written < self->entries.count) {
+        error = write_entry(self, &self->entries.items[self->written]);
+        self->written += error == 0;
+    }
+    error = error == 0 ? replica_rename(replica, self->placed.own) : error;
+    self->stream->is_stopped = error != 0;
+    return error;
+}
+
+static int note_incarnation(const struct survivor *self)
+{
+    struct stream *stream = self->stream;
+    if (!replica_leads(stream->replica)) {
+        return ERR_AGAIN;
+    }
+    /* Not earlier: a database that is ahead of the journal looks like damage. */
+    stream->incarnation = self->placed.own.incarnation;
+    stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    log_warn("a stream was repaired",
+             "log_group=%" PRIu64 " incarnation=%" PRIu32 " next_offset=%" PRIu64
+             " action=\"it continues with this replica\"",
+             stream->log_group, stream->incarnation, stream->next_offset);
+    return 0;
+}
+
+static int run_stage(struct survivors *all, struct survivor *self, unsigned reading)
+{
+    switch (self->stage) {
+    case WAITING:
+        if (self->placed.repair.with_store && reading >= READING_MAX) {
+            return ERR_AGAIN;
+        }
+        if (self->placed.repair.with_store) {
+            self->stored =
+                stored_read(all->logd, &all->stored, &self->id, self->stream->shipped.end);
+        }
+        return 0;
+    case READING:
+        return read_store(self);
+    case SEALING:
+        return seal(self);
+    case WRITING:
+        return write_entries(self);
+    case RENAMING:
+        return note_incarnation(self);
+    }
+    return 0;
+}
+
+/* --- steps --- */
+
+/* Forget what was read and made. Returns false while entries are still being written. */
+static bool reset(struct survivor *self)
+{
+    struct replica *replica = self->stream->replica;
+    if (self->stage == WRITING && replica != NULL && replica_copy_end(replica, true) != 0) {
+        return false;
+    }
+    stored_drop(&self->stored);
+    repair_entries_release(&self->entries);
+    self->is_behind = false;
+    self->has_newer_head = false;
+    self->stage = WAITING;
+    return true;
+}
+
+static bool is_void(const struct survivor *self)
+{
+    const struct stream *stream = self->stream;
+    return !self->placed.repair.is_pending || stream->replica == NULL || stream->is_removed ||
+           stream->deleted || stream->deleting || !uuid_equal(&self->disk, &stream->logd->disk) ||
+           removed_stopped_upto(stream->logd, stream->log_group) >= self->placed.own.incarnation;
+}
+
+/* Returns false if there is nothing more to do. */
+static bool step(struct survivors *all, struct survivor *self, unsigned reading)
+{
+    uint64_t now_ms = loop_now_ms(all->logd->loop);
+    if (self->stage == RENAMING ? self->stream->replica == NULL || self->stream->is_stopped
+                                : is_void(self)) {
+        return !reset(self);
+    }
+    if (now_ms < self->next_ms) {
+        return true;
+    }
+    int error = run_stage(all, self, reading);
+    if (error == 0 && self->stage == RENAMING) {
+        return false;
+    }
+    if (error == 0) {
+        self->stage++;
+    } else if (error != ERR_AGAIN && reset(self)) {
+        self->next_ms = now_ms + RETRY_MS;
+        if (!self->has_warned) {
+            log_error("a stream cannot be repaired now",
+                      "log_group=%" PRIu64 " error=%s action=\"tried again\" remedy=\"check the "
+                      "object store and the disk, then run `adminctl stream repair` again\"",
+                      self->stream->log_group, err_name(error));
+        }
+        self->has_warned = true;
+    }
+    return true;
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct survivors *self = ud;
+    unsigned reading = 0;
+    if (self->logd->failed || self->logd->draining) {
+        return;
+    }
+    LIST_FOREACH (&self->all, node) {
+        reading += LIST_ENTRY(node, struct survivor, link)->stage == READING;
+    }
+    LIST_FOREACH (&self->all, node) {
+        struct survivor *survivor = LIST_ENTRY(node, struct survivor, link);
+        bool was_waiting = survivor->stage == WAITING;
+        if (!step(self, survivor, reading)) {
+            survivor_free(survivor);
+        } else {
+            reading += was_waiting && survivor->stage == READING;
+        }
+    }
+    if (!list_is_empty(&self->all)) {
+        loop_timer_start(self->logd->loop, timer, STEP_MS);
+    }
+}
+
+/* Has the replica its new incarnation, and a configuration? A fresh one has only the first. */
+static bool is_done(const struct stream *stream, const struct placed *placed)
+{
+    struct raft_members members;
+    if (place_incarnation(stream) < placed->own.incarnation) {
+        return false;
+    }
+    (void) replica_members(stream->replica, &members); /* they need not be committed */
+    return raft_members_find(&members, placed->own) != NULL;
+}
+
+void survivors_take(struct survivors *self, struct stream *stream, struct span told, uint32_t node)
+{
+    struct placed placed;
+    if (pb_find_bytes(told, CATALOG_STREAM__REPAIR).size == 0) {
+        return;
+    }
+    placed_read(told, node, &self->logd->disk, &placed);
+    bool is_known = false;
+    LIST_FOREACH (&self->all, link) {
+        struct survivor *other = LIST_ENTRY(link, struct survivor, link);
+        if (other->stream == stream &&
+            other->placed.repair.incarnation == placed.repair.incarnation) {
+            is_known = true;
+        } else if (other->stream == stream) {
+            other->placed.repair.is_pending = false; /* it ends at its next step */
+        }
+    }
+    if (is_known || !placed.repair.is_pending ||
+        placed.own.incarnation != placed.repair.incarnation || stream->replica == NULL ||
+        is_done(stream, &placed)) {
+        return;
+    }
+    struct survivor *survivor = MEM_NEW(struct survivor);
+    survivor->stream = stream;
+    survivor->placed = placed;
+    survivor->disk = self->logd->disk;
+    /* the caller has checked the ID */
+    (void) uuid_from_bytes(pb_find_bytes(told, CATALOG_STREAM__STREAM_ID), &survivor->id);
+    list_init(&survivor->link);
+    list_push_back(&self->all, &survivor->link);
+    stream->is_stopped = true;
+    replica_stop(stream->replica);
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->logd->loop, &self->timer, 0);
+    }
+}
+
+struct survivors *survivors_new(struct logd *logd)
+{
+    struct survivors *self = MEM_NEW(struct survivors);
+    self->logd = logd;
+    list_init(&self->all);
+    list_init(&self->stored);
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void survivors_destroy(struct survivors **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    LIST_FOREACH (&(*self)->all, node) {
+        survivor_free(LIST_ENTRY(node, struct survivor, link));
+    }
+    stored_destroy_all(&(*self)->stored);
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    MEM_FREE(*self);
+}

@@ -1,0 +1,21 @@
+/* survivor: the replica with which a repaired stream continues. It stays stopped until its log has
+ * all that the repair adds (entries.h). Then it becomes the only member, under a new incarnation. So
+ * no client ever sees half a repair, and after a crash it simply begins again. @thread loop */
+#ifndef LOGD_REPAIR_SURVIVOR_H
+#define LOGD_REPAIR_SURVIVOR_H
+
+#include <stdint.h>
+
+#include "common/base/span.h"
+
+struct logd;
+struct stream;
+struct survivors;
+
+struct survivors *survivors_new(struct logd *logd);
+void survivors_destroy(struct survivors **self); /* accepts NULL */
+
+/* Take what the catalogue says about a stream with a replica here. Call it after place_begin. */
+void survivors_take(struct survivors *self, struct stream *stream, struct span told, uint32_t node);
+
+#endif

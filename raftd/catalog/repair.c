@@ -1,0 +1,200 @@
+/* catalog_repair: lets a stream whose majority is lost continue with one replica, and enters streams
+ * and groups again that a recovery of the catalogue has lost. Must never give out an incarnation
+ * twice, nor accept a choice that was made before the stream's replicas last changed. */
+#include "raftd/catalog/private.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+/* --- as a message --- */
+
+void catalog_repair_pack(const struct catalog_repair *self, struct buf *out)
+{
+    if (self->incarnation == 0) {
+        return;
+    }
+    size_t repair = pb_begin(out, CATALOG_STREAM__REPAIR);
+    pb_append_bytes(out, CATALOG_REPAIR__SENDER_ID, uuid_span(&self->sender_id));
+    pb_append_varint(out, CATALOG_REPAIR__INCARNATION, self->incarnation);
+    pb_append_varint(out, CATALOG_REPAIR__TERM, self->term);
+    pb_append_varint(out, CATALOG_REPAIR__COUNT, self->count);
+    pb_append_varint(out, CATALOG_REPAIR__REPLICAS, self->replicas);
+    pb_append_varint(out, CATALOG_REPAIR__PENDING, self->is_pending);
+    pb_append_varint(out, CATALOG_REPAIR__FRESH, self->is_fresh);
+    pb_append_varint(out, CATALOG_REPAIR__WITH_STORE, self->with_store);
+    pb_end(out, repair);
+}
+
+int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_repair *ret_repair)
+{
+    *ret_repair = (struct catalog_repair){0};
+    if (message == NULL) {
+        return 0;
+    }
+    *ret_repair = (struct catalog_repair){.incarnation = message->incarnation,
+                                          .term = message->term,
+                                          .count = message->count,
+                                          .replicas = message->replicas,
+                                          .is_pending = message->pending,
+                                          .is_fresh = message->fresh,
+                                          .with_store = message->with_store};
+    return uuid_from_bytes(span_make(message->sender_id.data, message->sender_id.len),
+                           &ret_repair->sender_id) == 0
+               ? 0
+               : ERR_BAD_FORMAT;
+}
+
+const struct uuid *catalog_stream_sender(const struct catalog_stream *self)
+{
+    return self->placement != NULL && self->placement->repair.incarnation != 0
+               ? &self->placement->repair.sender_id
+               : &self->id;
+}
+
+unsigned catalog_stream_replicas_due(const struct catalog_stream *self)
+{
+    const struct catalog_placement *placement = self->placement;
+    if (placement == NULL) {
+        return self->founders.count != 0 ? self->founders.count : CATALOG_REPLICAS_MAX;
+    }
+    return placement->wanted.count > placement->repair.replicas ? placement->wanted.count
+                                                                : placement->repair.replicas;
+}
+
+/* --- what the catalogue has lost --- */
+
+bool catalog_has_lost_stream(const struct catalog *self, uint64_t log_group)
+{
+    return hash64_get(self->streams_by_group, log_group) == NULL &&
+           (cluster_skipped_has(&self->mode.log_groups, log_group) ||
+            (log_group >= CATALOG_LOG_GROUP_FIRST && log_group <= self->lost.log_group));
+}
+
+static bool has_lost_group(const struct catalog *self, uint64_t group_id)
+{
+    return hash64_get(self->groups_by_id, group_id) == NULL &&
+           (cluster_skipped_has(&self->mode.group_ids, group_id) ||
+            (group_id >= CATALOG_GROUP_ID_FIRST && group_id <= self->lost.group_id));
+}
+
+/* Returns the new stream, which is not in the tables yet; or NULL with the reason in `outcome`. */
+static struct catalog_stream *make_stream(const struct catalog *self, uint64_t log_group,
+                                          const Railgun__CatalogStream *message,
+                                          struct catalog_outcome *outcome)
+{
+    struct uuid id;
+    struct spec spec;
+    if (message == NULL || !catalog_has_lost_stream(self, log_group)) {
+        outcome->error = ERR_NOT_FOUND;
+        outcome->detail = "the stream was deleted";
+        return NULL;
+    }
+    if (message->namespace_ == NULL || message->name == NULL || message->spec == NULL ||
+        ensure_name_problem(message->namespace_) != NULL ||
+        ensure_name_problem(message->name) != NULL ||
+        uuid_from_bytes(span_make(message->stream_id.data, message->stream_id.len), &id) != 0) {
+        outcome->error = ERR_BAD_REQUEST;
+        return NULL;
+    }
+    if (catalog_stream_of(self, span_of(message->namespace_), span_of(message->name)) != NULL) {
+        outcome->error = ERR_STREAM_CHANGED;
+        outcome->detail = "another stream has its name";
+        return NULL;
+    }
+    struct catalog_stream *stream =
+        catalog_stream_new(span_of(message->namespace_), span_of(message->name));
+    stream->id = id;
+    stream->log_group = log_group;
+    stream->version = message->version;
+    stream->created_us = message->created_us;
+    spec_from_stream(message->spec, &spec);
+    catalog_restore_spec(&stream->spec, &spec);
+    return stream;
+}
+
+static void enter_group(struct catalog *self, struct catalog_stream *stream,
+                        const Railgun__CatalogGroup *message)
+{
+    struct spec spec;
+    if (!has_lost_group(self, message->group_id) || stream->deleted_us != 0 ||
+        message->name == NULL || message->spec == NULL ||
+        ensure_name_problem(message->name) != NULL ||
+        catalog_group_of(self, stream, span_of(message->name)) != NULL) {
+        return;
+    }
+    struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
+    group->id = message->group_id;
+    group->version = 1;
+    group->created_us = message->created_us;
+    spec_from_group(message->spec, &spec);
+    catalog_restore_spec(&group->spec, &spec);
+    catalog_add_group(self, group);
+    cluster_skipped_remove(&self->mode.group_ids, group->id);
+    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
+}
+
+/* --- the command --- */
+
+/* Returns 0, or why the choice is refused. */
+static int check_choice(const struct catalog *self, const struct catalog_stream *stream,
+                        const Railgun__CatalogReplicas *message,
+                        const struct catalog_replica *survivor, const struct catalog_repair *repair)
+{
+    struct catalog_placement now = {.incarnation = 0};
+    now = stream != NULL && stream->placement != NULL ? *stream->placement : now;
+    bool has_node = self->nodes != NULL ? cluster_table_find(self->nodes, survivor->node) != NULL
+                                        : survivor->node == self->node;
+    if (now.report != message->report || now.incarnation != message->known_incarnation ||
+        !has_node) {
+        return ERR_DIFFERS;
+    }
+    bool is_new = survivor->incarnation > now.incarnation && survivor->incarnation > 1 &&
+                  survivor->incarnation <= INT32_MAX && repair->term > now.report >> 32 &&
+                  repair->term <= INT32_MAX && repair->count > now.repair.count;
+    return is_new && !uuid_is_nil(&repair->sender_id) ? 0 : ERR_BAD_REQUEST;
+}
+
+void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *message,
+                          struct catalog_outcome *outcome)
+{
+    struct catalog_placement next = {.member_count = 1};
+    struct catalog_stream *known =
+        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    if (message->survivor == NULL || catalog_repair_from(message->repair, &next.repair) != 0 ||
+        catalog_replicas_from(&message->survivor, 1, &next.wanted) != 0) {
+        outcome->error = ERR_BAD_REQUEST;
+        return;
+    }
+    outcome->error = check_choice(self, known, message, &next.wanted.items[0], &next.repair);
+    struct catalog_stream *stream =
+        known == NULL && outcome->error == 0
+            ? make_stream(self, message->log_group, message->stream, outcome)
+            : known;
+    if (outcome->error != 0) {
+        return;
+    }
+    next.members[0] = next.wanted.items[0];
+    next.incarnation = next.members[0].incarnation;
+    next.report = next.repair.term << 32; /* reports of lost leaders are old now */
+    next.repair.incarnation = next.incarnation;
+    next.repair.replicas = catalog_stream_replicas_due(stream);
+    next.repair.is_pending = true;
+    if (stream->placement == NULL) {
+        stream->placement = MEM_NEW(struct catalog_placement);
+    }
+    *stream->placement = next;
+    if (known == NULL) {
+        catalog_add_stream(self, stream);
+        cluster_skipped_remove(&self->mode.log_groups, stream->log_group);
+    }
+    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
+    size_t groups = stream->group_count;
+    for (size_t i = 0; i < message->n_groups; i++) {
+        enter_group(self, stream, message->groups[i]);
+    }
+    if (known == NULL || stream->group_count != groups) {
+        catalog_tell_mode(self);
+    }
+}
