@@ -1,12 +1,14 @@
 /* cluster, node: the nodes of a cluster, and the tokens with which others join it. */
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
@@ -14,10 +16,11 @@
 #include "adminctl/cmd_recover.h"
 #include "adminctl/ctl.h"
 #include "adminctl/drain.h"
+#include "adminctl/health.h"
 #include "adminctl/options.h"
 #include "adminctl/verbs.h"
 
-enum { STATUS_OK = 0, STATUS_DEGRADED = 3, STATUS_NO_QUORUM = 5 }; /* exit codes */
+enum { WAIT_AGAIN_MS = 250 };
 
 static int cluster_ask(struct ctl *ctl, const Railgun__Cluster *request, const char *what,
                        Railgun__ClusterOk **ret_answer)
@@ -60,58 +63,77 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         } else {
             output_unknown(out, "joined");
         }
+        if (node->version != NULL) {
+            output_text(out, "version", span_of(node->version));
+        } else {
+            output_unknown(out, "version");
+        }
         output_end(out);
     }
     output_end(out);
 }
 
-static int read_state(const Railgun__ClusterOk *answer)
+/* Ask until the cluster is ok, or the time is over. Returns NULL in the second case, and if the node
+ * refuses this user. Other errors do not end the wait, because the node may be starting. */
+static Railgun__ClusterOk *wait_for_ok(struct ctl *ctl, uint64_t timeout_ms)
 {
-    int state = STATUS_OK;
-    for (size_t i = 0; i < answer->n_nodes; i++) {
-        const char *text = answer->nodes[i]->state;
-        if (text == NULL || !span_is(span_of(text), "up")) {
-            state = STATUS_DEGRADED;
+    uint64_t begin_ms = timesource_monotonic_ms(timesource_system());
+    Railgun__ClusterOk *answer = NULL;
+    ctl->is_quiet = true;
+    while (timesource_monotonic_ms(timesource_system()) - begin_ms < timeout_ms) {
+        int result = health_ask_once(ctl, "get the state of the cluster", &answer);
+        if (result == CTL_DENIED || result == CTL_USAGE ||
+            (result == 0 && health_exit_code(answer) == HEALTH_EXIT_OK)) {
+            break;
         }
+        SCAN_FREE(&answer);
+        (void) poll(NULL, 0, WAIT_AGAIN_MS);
     }
-    return answer->no_quorum ? STATUS_NO_QUORUM : state;
-}
-
-static int ask_nodes(struct ctl *ctl, const char *purpose, Railgun__ClusterOk **ret_answer)
-{
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STATUS;
-    return cluster_ask(ctl, &request, purpose, ret_answer);
+    ctl->is_quiet = false;
+    return answer;
 }
 
 static int cluster_status(struct ctl *ctl, int argc, char **argv)
 {
+    static const char what[] = "get the state of the cluster";
+    bool waits = false;
+    uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
+    const struct option_spec specs[] = {
+        {"wait", 0, OPTION_FLAG, &waits, NULL, "wait until the state is ok"},
+        {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
+         "with --wait: for at most this time (default 10m)"},
+    };
     const struct command_help help = {
-        "adminctl cluster status",
-        "Show the nodes of the cluster. Exit code 0: all are up; 3: some are down (\"degraded\"); "
-        "5: too few are reachable from here to change the catalogue (\"no quorum\")."};
+        "adminctl cluster status [--wait [--timeout TIME]]",
+        "Show whether the cluster works, its nodes, and what is wrong, with remedies. Exit code 0: "
+        "\"ok\"; 3: \"degraded\", it works, but something is down, drained or catching up; 5: \"no "
+        "quorum\", a stream cannot be used, or the catalogue cannot be changed from here."};
     struct options_result args;
     int exit_code = 0;
-    Railgun__ClusterOk *answer = NULL;
-    if (options_parse(&help, NULL, 0, argc, argv, 0, 0, &args, &exit_code) < 0) {
+    if (options_parse(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args, &exit_code) <
+        0) {
         return exit_code;
     }
-    int result = ask_nodes(ctl, "get the state of the cluster", &answer);
+    Railgun__ClusterOk *answer = waits ? wait_for_ok(ctl, timeout_ms) : NULL;
+    int result = answer != NULL ? 0
+                 : waits        ? health_ask_once(ctl, what, &answer)
+                                : health_ask(ctl, what, &answer);
     if (result != 0) {
         return result;
     }
-    int state = read_state(answer);
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
-    output_text(out, "state",
-                span_of(state == STATUS_OK         ? "ok"
-                        : state == STATUS_DEGRADED ? "degraded"
-                                                   : "no quorum"));
+    output_text(out, "state", span_of(health_word(answer)));
+    if (answer->has_level || answer->health == NULL) {
+        output_number(out, "level", answer->has_level ? answer->level : CLUSTER_LEVEL_OLDEST);
+    } else {
+        output_unknown(out, "level");
+    }
     put_nodes(out, "nodes", answer);
-    output_end(out);
+    result = health_finish(ctl, &out, answer);
+    result = result != 0 ? result : health_exit_code(answer);
     SCAN_FREE(&answer);
-    return output_finish(&out) < 0 ? CTL_FAILED : state;
+    return result;
 }
 
 static int node_ls(struct ctl *ctl, int argc, char **argv)
@@ -123,7 +145,7 @@ static int node_ls(struct ctl *ctl, int argc, char **argv)
     if (options_parse(&help, NULL, 0, argc, argv, 0, 0, &args, &exit_code) < 0) {
         return exit_code;
     }
-    int result = ask_nodes(ctl, "list the nodes", &answer);
+    int result = health_ask_once(ctl, "list the nodes", &answer);
     if (result != 0) {
         return result;
     }
@@ -131,66 +153,6 @@ static int node_ls(struct ctl *ctl, int argc, char **argv)
     put_nodes(out, NULL, answer);
     SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
-}
-
-/* After a node was removed: if two are left, say what that means for the streams. */
-static void tell_two(struct ctl *ctl)
-{
-    Railgun__ClusterOk *answer = NULL;
-    ctl->is_quiet = true; /* the node was removed, even if this request fails */
-    if (ask_nodes(ctl, NULL, &answer) == 0 && answer->n_nodes == 2) {
-        ctl_note("two nodes are left: streams with replicas on both cannot be used while either is "
-                 "down. Let a third node join: `adminctl cluster token` prints a token for it");
-    }
-    ctl->is_quiet = false;
-    SCAN_FREE(&answer);
-}
-
-static int node_remove(struct ctl *ctl, int argc, char **argv)
-{
-    const struct command_help help = {
-        "adminctl node remove NODE [--yes NODE]",
-        "Remove a node from the cluster, by its number. Its key is refused from now on. To come "
-        "back it joins with a new folder, as a new node. --yes refuses another number than NODE."};
-    const char *confirm = NULL;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "NODE", "repeat the number, to avoid a mistake"},
-    };
-    struct options_result args;
-    int exit_code = 0;
-    uint64_t number = 0;
-    char what[64];
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
-    if (options_parse(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args, &exit_code) <
-        0) {
-        return exit_code;
-    }
-    if (confirm != NULL && strcmp(confirm, args.arguments[0]) != 0) {
-        return ctl_usage("node remove: --yes is not the same number as %s", args.arguments[0]);
-    }
-    if (str_to_u64(span_of(args.arguments[0]), &number) < 0 || number < 1 || number > UINT32_MAX) {
-        return ctl_usage("node remove: give the number of a node (`adminctl node ls`), not '%s'",
-                         args.arguments[0]);
-    }
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__REMOVE_NODE;
-    request.has_node = 1;
-    request.node = (uint32_t) number;
-    (void) snprintf(what, sizeof(what), "remove node %" PRIu64, number);
-    int result = cluster_ask(ctl, &request, what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    SCAN_FREE(&answer);
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
-    output_number(out, "node", number);
-    output_text(out, "result", span_of("removed"));
-    output_end(out);
-    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
-    tell_two(ctl);
-    return result;
 }
 
 /* --- tokens --- */
@@ -323,7 +285,7 @@ static int cluster_token(struct ctl *ctl, int argc, char **argv)
 int cmd_cluster(struct ctl *ctl, int argc, char **argv)
 {
     static const struct verb verbs[] = {
-        {"status", cluster_status, "show the nodes, and whether all are up"},
+        {"status", cluster_status, "show whether the cluster works, and why not"},
         {"token", cluster_token, "print a token with which other machines join"},
         {"upgrade", cluster_upgrade, "raise the level, when all nodes have this version"},
         {"recover", cluster_recover, "continue after the catalogue has lost its majority"},
@@ -338,7 +300,7 @@ int cmd_node(struct ctl *ctl, int argc, char **argv)
         {"ls", node_ls, "list the nodes of the cluster"},
         {"drain", drain_node, "let other nodes lead, before a stop"},
         {"undrain", undrain_node, "let a drained node lead again"},
-        {"remove", node_remove, "remove a node from the cluster"},
+        {"remove", remove_node, "remove a node from the cluster"},
     };
     return VERBS_RUN("node", verbs, ctl, argc, argv);
 }

@@ -13,6 +13,7 @@
 #include "adminctl/child.h"
 #include "adminctl/ctl.h"
 #include "adminctl/doctor.h"
+#include "adminctl/health.h"
 #include "adminctl/node.h"
 #include "adminctl/node_conf.h"
 #include "adminctl/options.h"
@@ -87,15 +88,83 @@ static bool is_running(const struct place *place, const char *name)
     return false;
 }
 
-/* Ask frontd which daemons are not ready. */
-static void check_states(struct doctor *doctor, struct ctl *ctl, const struct place *place)
+/* --- the cluster --- */
+
+static bool has_finding(const struct doctor *doctor, const char *check)
+{
+    for (unsigned i = 0; i < doctor->count; i++) {
+        if (strcmp(doctor->findings[i].check, check) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Has a check of this node found the same, in more detail? */
+static bool is_found(const struct doctor *doctor, const Railgun__HealthReason *reason, uint64_t own)
+{
+    const char *kind = reason->kind != NULL ? reason->kind : "";
+    return reason->node == own &&
+           ((strncmp(kind, "daemon_", strlen("daemon_")) == 0 && has_finding(doctor, "daemon")) ||
+            (strcmp(kind, "records_damaged") == 0 && has_finding(doctor, "records")) ||
+            (strcmp(kind, "removed") == 0 && has_finding(doctor, "cluster")));
+}
+
+/* The findings borrow their remedies from `status`. */
+static void check_health(struct doctor *doctor, const Railgun__ClusterOk *status, uint64_t own)
+{
+    if (status->health == NULL && health_exit_code(status) != HEALTH_EXIT_OK) {
+        doctor_add(doctor, "cluster", "adminctl cluster status", "%s", health_word(status));
+    }
+    for (size_t i = 0; status->health != NULL && i < status->health->n_reasons; i++) {
+        const Railgun__HealthReason *reason = status->health->reasons[i];
+        struct buf problem = {0};
+        health_put_problem(reason, &problem);
+        if (!is_found(doctor, reason, own)) {
+            doctor_add(doctor, "cluster", reason->remedy != NULL ? reason->remedy : "", "%s: %s",
+                       reason->state != NULL ? reason->state : "", buf_text(&problem));
+        }
+        buf_release(&problem);
+    }
+}
+
+/* This may be intended, so it is only a note. */
+static void note_closed_nodes(const Railgun__ClusterOk *status)
+{
+    struct buf closed = {0};
+    bool has_open = false;
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const char *client = status->nodes[i]->client;
+        if (client == NULL) {
+            continue;
+        }
+        if (strncmp(client, "127.", strlen("127.")) == 0 ||
+            strncmp(client, "[::1]:", strlen("[::1]:")) == 0) {
+            buf_printf(&closed, "%snode %u", closed.size != 0 ? ", " : "", status->nodes[i]->node);
+        } else {
+            has_open = true;
+        }
+    }
+    if (has_open && closed.size != 0) {
+        ctl_note("warning: other nodes are open to clients, but these listen only on loopback: %s. "
+                 "Clients on other machines cannot fail over to them: set listen.address in their "
+                 "frontd.conf",
+                 buf_text(&closed));
+    }
+    buf_release(&closed);
+}
+
+/* Ask frontd which daemons are not ready, and for the state of the cluster. */
+static void check_states(struct doctor *doctor, struct ctl *ctl, const struct place *place,
+                         Railgun__ClusterOk **ret_status)
 {
     Railgun__DescribeOk *answer = NULL;
     const char *dir = ctl->dir;
     ctl->is_quiet = true;
     ctl->dir = place->dir[0] != '\0' ? place->dir : NULL;
     int result = ask_describe(ctl, NULL, NULL, NULL, &answer);
-    uint32_t refusing = result == 0 ? removed_by(ctl) : 0;
+    bool has_status = result == 0 && health_ask(ctl, NULL, ret_status) == 0;
+    uint32_t refusing = removed_by(*ret_status);
     ctl->is_quiet = false;
     ctl->dir = dir;
     if (result != 0) {
@@ -125,13 +194,22 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
                    "check the disk; `adminctl stream verify --all` names the records",
                    "%llu records are damaged, and no other copy exists", (unsigned long long) lost);
     }
-    SCAN_FREE(&answer);
     if (refusing != 0) {
         doctor_add(doctor, "cluster", REMOVED_REMEDY,
                    "node %u refuses this node, which was removed from the cluster",
                    (unsigned) refusing);
     }
+    if (has_status) {
+        check_health(doctor, *ret_status, answer->node->node);
+        note_closed_nodes(*ret_status);
+    } else if (doctor->count == 0) {
+        doctor_add(doctor, "cluster", "adminctl cluster status",
+                   "the state of the cluster cannot be read");
+    }
+    SCAN_FREE(&answer);
 }
+
+/* --- the machine --- */
 
 static void check_port(struct doctor *doctor, const struct place *place)
 {
@@ -208,12 +286,14 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl doctor",
         "Show what is wrong on this machine, and what to do: limits, clock, disks, permissions, "
-        "port, daemons. It needs no running node. Exit code 0 if nothing is wrong, else 1.\n"
+        "port, daemons, and the health of its cluster. It needs no running node. Exit code 0 if "
+        "nothing is wrong, else 1.\n"
         "`adminctl -d DIR doctor` checks the node in DIR. Without -d it is the one in the folder "
         "'run', or the installed services."};
     struct options_result args;
     struct place place = {0};
     struct doctor doctor = {0};
+    Railgun__ClusterOk *status = NULL;
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -238,10 +318,11 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
         check_restarted(&doctor, &place);
     }
     if (place.is_running[NODE_DAEMONS - 1]) { /* frontd */
-        check_states(&doctor, ctl, &place);
+        check_states(&doctor, ctl, &place, &status);
     }
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
     result = print(ctl, &doctor);
     doctor_release(&doctor);
+    SCAN_FREE(&status);
     return result == 0 ? exit_code : CTL_FAILED;
 }

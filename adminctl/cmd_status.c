@@ -1,4 +1,4 @@
-/* status: the daemons of a node, as frontd sees them. */
+/* status: the daemons of a node, as frontd sees them, and the health of its cluster. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +9,7 @@
 
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/health.h"
 #include "adminctl/options.h"
 #include "adminctl/removed.h"
 
@@ -95,13 +96,15 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     const struct option_spec specs[] = {
         {"counters", 'c', OPTION_FLAG, &counters, NULL, "show all counters, too"},
     };
-    const struct command_help help = {"adminctl status [--counters]",
-                                      "Show the daemons of the node: state, pid, uptime, memory. "
-                                      "`lost_records` are damaged, and no other copy exists. "
-                                      "`records_checked` says when all records on this disk were "
-                                      "last read completely. "
-                                      "Exit code 5 if one of them is down or waits for other "
-                                      "nodes, or if the node was removed from its cluster."};
+    const struct command_help help = {
+        "adminctl status [--counters]",
+        "Show the daemons of the node: state, pid, uptime, memory. "
+        "`health` is the state of the cluster, as in `cluster status`. "
+        "`lost_records` are damaged, and no other copy exists. "
+        "`records_checked` says when all records on this disk were "
+        "last read completely. "
+        "Exit code 5 if a daemon is down or waits for other "
+        "nodes, or if the node was removed from its cluster."};
     struct options_result args;
     char text[UUID_TEXT_SIZE] = "";
     struct uuid cluster;
@@ -114,6 +117,10 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
+    Railgun__ClusterOk *cluster_state = NULL;
+    ctl->is_quiet = true;
+    (void) health_ask(ctl, NULL, &cluster_state); /* without an answer, the health is unknown */
+    ctl->is_quiet = false;
     const Railgun__NodeInfo *node = answer->node;
     if (uuid_from_bytes(span_make(node->cluster.data, node->cluster.len), &cluster) == 0) {
         uuid_format(&cluster, text);
@@ -131,6 +138,11 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     output_number(out, "connections", node->connections);
     output_number(out, "revision", node->revision);
     put_damage(out, node);
+    if (cluster_state != NULL) {
+        output_text(out, "health", span_of(health_word(cluster_state)));
+    } else {
+        output_unknown(out, "health");
+    }
     output_list(out, "daemons");
     bool all_up = true;
     for (size_t i = 0; i < node->n_daemons; i++) {
@@ -143,12 +155,13 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     if (counters && ctl->format == OUTPUT_TABLE) {
         put_counters(out, node);
     }
-    output_end(out);
+    result = health_finish(ctl, &out, cluster_state);
+    uint32_t refusing = all_up ? removed_by(cluster_state) : 0;
     SCAN_FREE(&answer);
-    if (output_finish(&out) < 0) {
-        return CTL_FAILED;
+    SCAN_FREE(&cluster_state);
+    if (result != 0) {
+        return result;
     }
-    uint32_t refusing = all_up ? removed_by(ctl) : 0;
     if (refusing != 0) {
         ctl_note("node %u refuses this node, which was removed from the cluster; " REMOVED_REMEDY,
                  (unsigned) refusing);

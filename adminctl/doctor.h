@@ -13,7 +13,7 @@ enum { DOCTOR_FINDINGS_MAX = 100 };
 struct doctor {
     struct doctor_finding {
         const char *check;  /* literal: "limit", "clock", "disk", "permission", "port", "daemon" */
-        const char *remedy; /* literal */
+        const char *remedy; /* borrowed */
         struct buf problem;
     } findings[DOCTOR_FINDINGS_MAX];
     unsigned count;

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -14,10 +15,58 @@
 
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/health.h"
 #include "adminctl/message.h"
 #include "adminctl/options.h"
 
-enum { LOOK_MS = 100 };
+enum {
+    LOOK_MS = 100,
+    QUIET_MS = 1000, /* a shorter wait is not mentioned */
+    NOTE_MS = 10000,
+};
+
+static uint64_t now_ms(void)
+{
+    return timesource_monotonic_ms(timesource_system());
+}
+
+/* Send a request that drains or removes a node, again and again while the cluster says to wait.
+ * `remedy` is printed if the node is needed. Returns errors like ask. */
+static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_ms,
+                     const char *what, const char *remedy, Railgun__ClusterOk **ret_answer)
+{
+    uint64_t note_ms = now_ms() + QUIET_MS;
+    int result = ctl_connect(ctl);
+    request->has_can_wait = request->can_wait = 1;
+    while (result == 0) {
+        Railgun__Error *refusal = NULL;
+        int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
+                                (ProtobufCMessage **) (void *) ret_answer, &refusal);
+        if (error == ERR_NO_QUORUM && refusal != NULL && refusal->detail != NULL &&
+            strstr(refusal->detail, "would have no majority, because") != NULL) {
+            result = ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
+            SCAN_FREE(&refusal);
+            return result;
+        }
+        if (error != 0) {
+            return ask_explain(ctl, error, refusal, what);
+        }
+        const char *waiting = (*ret_answer)->waiting;
+        if (waiting == NULL) {
+            return 0;
+        }
+        if (message_is_stopped() || now_ms() >= until_ms) {
+            result = ctl_refuse(ERR_TIMEOUT, "cannot %s yet: %s. Run the command again to go on",
+                                what, waiting);
+        } else if (now_ms() >= note_ms) {
+            ctl_note("waiting to %s: %s", what, waiting);
+            note_ms = now_ms() + NOTE_MS;
+        }
+        SCAN_FREE(ret_answer);
+        (void) poll(NULL, 0, LOOK_MS);
+    }
+    return result;
+}
 
 static int node_parse(const char *text, uint64_t *ret_node)
 {
@@ -48,13 +97,10 @@ struct rest {
 /* Returns false if the state cannot be read now. */
 static bool rest_read(struct ctl *ctl, uint64_t node, struct rest *ret_rest)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     Railgun__ClusterOk *answer = NULL;
     unsigned voters = 0;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STATUS;
     ctl->is_quiet = true;
-    int result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, NULL, &answer);
+    int result = health_ask_once(ctl, NULL, &answer);
     ctl->is_quiet = false;
     if (result != 0) {
         return false;
@@ -91,13 +137,12 @@ static int fail_to_wait(uint64_t node, const struct rest *rest)
 }
 
 /* Wait until the node leads nothing, or the user interrupts this. Returns an exit code. */
-static int wait_for(struct ctl *ctl, uint64_t node, uint64_t timeout_ms)
+static int wait_for(struct ctl *ctl, uint64_t node, uint64_t until_ms)
 {
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + timeout_ms;
     struct rest rest = {0};
     bool is_known;
     while (!(is_known = rest_read(ctl, node, &rest)) || rest.streams != 0 || rest.is_catalog) {
-        if (message_is_stopped() || timesource_monotonic_ms(timesource_system()) >= until_ms) {
+        if (message_is_stopped() || now_ms() >= until_ms) {
             return fail_to_wait(node, is_known ? &rest : NULL);
         }
         (void) poll(NULL, 0, LOOK_MS);
@@ -128,38 +173,52 @@ static void put_unavailable(struct output *out, uint64_t node, const Railgun__Cl
     buf_release(&names);
 }
 
-static int change(struct ctl *ctl, uint64_t node, bool drains, bool until_start,
-                  Railgun__ClusterOk **ret_answer)
+static Railgun__Cluster request_about(Railgun__Cluster__Op op, uint64_t node)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    char what[64];
     request.has_op = 1;
-    request.op = drains ? RAILGUN__CLUSTER__OP__DRAIN_NODE : RAILGUN__CLUSTER__OP__UNDRAIN_NODE;
+    request.op = op;
     request.has_node = 1;
     request.node = (uint32_t) node;
-    request.has_until_start = until_start;
-    request.until_start = until_start;
-    (void) snprintf(what, sizeof(what), "%s node %" PRIu64, drains ? "drain" : "undrain", node);
-    return ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, ret_answer);
+    return request;
+}
+
+static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool is_forced,
+                        uint64_t until_ms, Railgun__ClusterOk **ret_answer)
+{
+    Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__DRAIN_NODE, node);
+    char what[64];
+    request.has_until_start = request.until_start = until_start;
+    request.has_force = request.force = is_forced;
+    (void) snprintf(what, sizeof(what), "drain node %" PRIu64, node);
+    return ask_until(ctl, &request, until_ms, what,
+                     "start or undrain the other node, and wait for it: adminctl cluster status "
+                     "--wait. To accept the outage, add --force",
+                     ret_answer);
 }
 
 int drain_node(struct ctl *ctl, int argc, char **argv)
 {
     bool is_local = false;
+    bool is_forced = false;
     uint64_t timeout_ms = 60000;
     const struct option_spec specs[] = {
         {"local", 0, OPTION_FLAG, &is_local, NULL,
          "the node to which this command connects, until that has started again"},
+        {"force", 0, OPTION_FLAG, &is_forced, NULL,
+         "also if streams or the catalogue would have no majority without the node"},
         {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
-         "how long to wait until the node leads nothing (default 60s)"},
+         "how long to wait for replicas, and until the node leads nothing (default 60s)"},
     };
     const struct command_help help = {
-        "adminctl node drain NODE|--local [--timeout TIME]",
+        "adminctl node drain NODE|--local [--force] [--timeout TIME]",
         "Prepare a node for a stop: other nodes take over the streams that it leads, so that "
         "nobody notices the stop. It leads nothing until `adminctl node undrain NODE`, also after "
         "a restart.\nWith --local that ends when the node has started again: use this before an "
-        "automatic restart.\nThe command returns when the node leads nothing, and names the "
-        "streams that cannot be used while it is down."};
+        "automatic restart.\nThe command waits for replicas that are catching up. It is refused if "
+        "a stream or the catalogue would have no majority without this node and the other drained "
+        "ones. It returns when the node leads nothing, and names the streams that cannot be used "
+        "while it is down."};
     struct options_result args;
     int exit_code = 0;
     uint64_t node = 0;
@@ -173,11 +232,12 @@ int drain_node(struct ctl *ctl, int argc, char **argv)
     }
     int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
     message_catch_stop(); /* from now on the node may be drained: never end without saying it */
-    result = result != 0 ? result : change(ctl, node, true, is_local, &answer);
+    uint64_t until_ms = now_ms() + timeout_ms;
+    result = result != 0 ? result : ask_to_drain(ctl, node, is_local, is_forced, until_ms, &answer);
     if (result != 0) {
         return result;
     }
-    result = wait_for(ctl, node, timeout_ms);
+    result = wait_for(ctl, node, until_ms);
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
     output_number(out, "node", node);
@@ -210,7 +270,11 @@ int undrain_node(struct ctl *ctl, int argc, char **argv)
         return ctl_usage("node undrain: give the number of a node, or --local");
     }
     int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
-    result = result != 0 ? result : change(ctl, node, false, false, &answer);
+    Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__UNDRAIN_NODE, node);
+    char what[64];
+    (void) snprintf(what, sizeof(what), "undrain node %" PRIu64, node);
+    result =
+        result != 0 ? result : ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
     if (result != 0) {
         return result;
     }
@@ -221,4 +285,76 @@ int undrain_node(struct ctl *ctl, int argc, char **argv)
     output_text(out, "result", span_of("undrained"));
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+}
+
+/* After a node was removed: if two are left, say what that means for the streams. */
+static void tell_two(struct ctl *ctl)
+{
+    Railgun__ClusterOk *answer = NULL;
+    ctl->is_quiet = true; /* the node was removed, even if this request fails */
+    if (health_ask_once(ctl, NULL, &answer) == 0 && answer->n_nodes == 2) {
+        ctl_note("two nodes are left: streams with replicas on both cannot be used while either is "
+                 "down. Let a third node join: `adminctl cluster token` prints a token for it");
+    }
+    ctl->is_quiet = false;
+    SCAN_FREE(&answer);
+}
+
+static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint64_t timeout_ms)
+{
+    Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__REMOVE_NODE, node);
+    Railgun__ClusterOk *answer = NULL;
+    char what[64];
+    request.has_accept_loss = request.accept_loss = accepts_loss;
+    (void) snprintf(what, sizeof(what), "remove node %" PRIu64, node);
+    message_catch_stop(); /* the node may get drained: never end without saying it */
+    int result = ask_until(ctl, &request, now_ms() + timeout_ms, what,
+                           "start or undrain the other node, or remove that one first. If both are "
+                           "lost for good, add --accept-loss, then: adminctl stream repair --all",
+                           &answer);
+    SCAN_FREE(&answer);
+    return result;
+}
+
+int remove_node(struct ctl *ctl, int argc, char **argv)
+{
+    const struct command_help help = {
+        "adminctl node remove NODE [--yes NODE] [--accept-loss] [--timeout TIME]",
+        "Remove a node from the cluster, by its number. Its key is refused from now on. To come "
+        "back it joins with a new folder, as a new node. --yes refuses another number than NODE.\n"
+        "If the node runs, it is drained, and its replicas move to other nodes first; the command "
+        "waits for that. It is refused if a stream would lose its records or its majority."};
+    const char *confirm = NULL;
+    bool accepts_loss = false;
+    uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
+    const struct option_spec specs[] = {
+        {"yes", 'y', OPTION_TEXT, &confirm, "NODE", "repeat the number, to avoid a mistake"},
+        {"accept-loss", 0, OPTION_FLAG, &accepts_loss, NULL,
+         "at once, also if streams lose their records or their majority"},
+        {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
+         "how long to wait for replicas (default 10m)"},
+    };
+    struct options_result args;
+    int exit_code = 0;
+    uint64_t node = 0;
+    if (options_parse(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args, &exit_code) <
+        0) {
+        return exit_code;
+    }
+    if (confirm != NULL && strcmp(confirm, args.arguments[0]) != 0) {
+        return ctl_usage("node remove: --yes is not the same number as %s", args.arguments[0]);
+    }
+    int result = node_parse(args.arguments[0], &node);
+    result = result != 0 ? result : ask_to_remove(ctl, node, accepts_loss, timeout_ms);
+    if (result != 0) {
+        return result;
+    }
+    struct output *out = output_new(ctl->format);
+    output_object(out, NULL);
+    output_number(out, "node", node);
+    output_text(out, "result", span_of("removed"));
+    output_end(out);
+    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    tell_two(ctl);
+    return result;
 }

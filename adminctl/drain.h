@@ -1,4 +1,4 @@
-/* drain: adminctl node drain and undrain. */
+/* drain: adminctl node drain, undrain and remove. */
 #ifndef ADMINCTL_DRAIN_H
 #define ADMINCTL_DRAIN_H
 
@@ -7,5 +7,6 @@ struct ctl;
 /* Commands, as for verbs.h. */
 int drain_node(struct ctl *ctl, int argc, char **argv);
 int undrain_node(struct ctl *ctl, int argc, char **argv);
+int remove_node(struct ctl *ctl, int argc, char **argv);
 
 #endif

@@ -10,8 +10,8 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
-#include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/health.h"
 
 enum { WAIT_MS = 3000, LOOK_MS = 100 };
 
@@ -31,39 +31,42 @@ static bool is_operator(struct ctl *ctl)
 }
 
 /* Returns the number of a node that refuses this one, or 0. *ret_is_alone: this node reaches no
- * other one. It is false if this client may not ask. A removed node may be missing in its own list.
- */
-static uint32_t look(struct ctl *ctl, bool *ret_is_alone)
+ * other one. A removed node may be missing in its own list. */
+static uint32_t find_refusing(const Railgun__ClusterOk *answer, bool *ret_is_alone)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
     uint32_t node = 0;
     unsigned up = 0;
+    for (size_t i = 0; i < answer->n_nodes; i++) {
+        const char *state = answer->nodes[i]->state != NULL ? answer->nodes[i]->state : "";
+        up += strcmp(state, "up") == 0;
+        node = strcmp(state, "refuses this node") == 0 ? answer->nodes[i]->node : node;
+    }
+    *ret_is_alone = up <= 1;
+    return node;
+}
+
+/* Like find_refusing. *ret_is_alone is false if this client may not ask. */
+static uint32_t look(struct ctl *ctl, bool *ret_is_alone)
+{
+    Railgun__ClusterOk *answer = NULL;
+    uint32_t node = 0;
     bool was_quiet = ctl->is_quiet;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STATUS;
     ctl->is_quiet = true;
     *ret_is_alone = false;
-    if (is_operator(ctl) &&
-        ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, NULL, &answer) == 0) {
-        for (size_t i = 0; i < answer->n_nodes; i++) {
-            const char *state = answer->nodes[i]->state != NULL ? answer->nodes[i]->state : "";
-            up += strcmp(state, "up") == 0;
-            node = strcmp(state, "refuses this node") == 0 ? answer->nodes[i]->node : node;
-        }
-        *ret_is_alone = up <= 1;
+    if (is_operator(ctl) && health_ask_once(ctl, NULL, &answer) == 0) {
+        node = find_refusing(answer, ret_is_alone);
         SCAN_FREE(&answer);
     }
     ctl->is_quiet = was_quiet;
     return node;
 }
 
-uint32_t removed_by(struct ctl *ctl)
+uint32_t removed_by(const Railgun__ClusterOk *status)
 {
     /* A node that has just joined is refused by nodes that have not heard of it yet. But then it
      * reaches some other node. Only a removed node reaches none. */
-    bool is_alone;
-    uint32_t node = look(ctl, &is_alone);
+    bool is_alone = false;
+    uint32_t node = status != NULL ? find_refusing(status, &is_alone) : 0;
     return is_alone ? node : 0;
 }
 

@@ -10,6 +10,7 @@
 #include "common/daemon/daemon.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
+#include "logd/report.h"
 
 struct logd_conf {
     struct daemon_conf daemon;
@@ -177,6 +178,7 @@ static int logd_start(struct daemon_context *context, void **ret_self)
         return error;
     }
     *ret_self = logd;
+    report_add_gauges(options.metrics, logd);
     if (daemon_http(context) != NULL) {
         http_handle(daemon_http(context), "/metrics/detailed", detailed_handle, logd);
     }
@@ -209,6 +211,7 @@ int main(int argc, char **argv)
         .start = logd_start,
         .drain = logd_on_drain,
         .stop = logd_stop,
+        .report = report_write,
         .handlers =
             {
                 .on_up = logd_on_up,

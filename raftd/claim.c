@@ -315,6 +315,11 @@ void claim_give(struct claim *self, const struct bus_link *link, const struct bu
     claim_drop_old_keys(self);
 }
 
+bool claim_has_problem(const struct claim *self)
+{
+    return self->is_warned;
+}
+
 bool claim_accepts(const struct claim *self, struct span owner)
 {
     char text[OWNER_TEXT];

@@ -30,6 +30,9 @@ void claim_look(struct claim *self);
 /* Append the nodes that still need the older master keys, for people: "node 2, node 3". */
 void claim_old_keys_for(const struct claim *self, struct buf *out);
 
+/* Does the status of raftd say that the store must not be changed? */
+bool claim_has_problem(const struct claim *self);
+
 /* Forget the older master keys if nobody needs them any more. */
 void claim_drop_old_keys(struct claim *self);
 

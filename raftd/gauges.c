@@ -1,7 +1,14 @@
 /* gauges: see the header. */
 #include "raftd/gauges.h"
 
+#include <inttypes.h>
+
+#include "common/http/prometheus.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "raftd/health/reasons.h"
 #include "raftd/raftd.h"
+#include "raftd/survey.h"
 
 static uint64_t read_revision(void *ud)
 {
@@ -33,6 +40,51 @@ static uint64_t read_watchers(void *ud)
     return watch_count(raftd_watch(ud));
 }
 
+static struct span verdict_of(const struct raftd *raftd)
+{
+    return raftd_survey(raftd) != NULL ? survey_verdict(raftd_survey(raftd)) : (struct span){0};
+}
+
+static uint64_t read_health(void *ud)
+{
+    struct span state =
+        pb_find_bytes(pb_find_bytes(verdict_of(ud), VERDICT__HEALTH), HEALTH__STATE);
+    return span_is(state, health_state_name(HEALTH_OK))          ? HEALTH_OK
+           : span_is(state, health_state_name(HEALTH_NO_QUORUM)) ? HEALTH_NO_QUORUM
+                                                                 : HEALTH_DEGRADED;
+}
+
+static uint64_t read_leads(void *ud)
+{
+    return raftd_leads(ud);
+}
+
+#define READ_VERDICT(name, field)                                                                  \
+    static uint64_t read_##name(void *ud)                                                          \
+    {                                                                                              \
+        return pb_find_varint(verdict_of(ud), field);                                              \
+    }
+READ_VERDICT(nodes, VERDICT__NODES)
+READ_VERDICT(nodes_up, VERDICT__NODES_UP)
+READ_VERDICT(leaderless, VERDICT__LEADERLESS)
+READ_VERDICT(incomplete, VERDICT__INCOMPLETE)
+
+void gauges_put_health(void *ud, struct buf *out)
+{
+    static const char name[] = "railgun_health_reason";
+    prometheus_begin(out, name, metrics_help(name), "gauge");
+    for (enum reason_kind kind = 0; kind < REASON_KINDS; kind++) {
+        struct span rest = pb_find_bytes(verdict_of(ud), VERDICT__HEALTH);
+        struct pb_field field;
+        uint64_t count = 0;
+        while (pb_next(&rest, &field) == 1) {
+            count += field.number == HEALTH__REASONS &&
+                     span_is(pb_find_bytes(field.bytes, HEALTH_REASON__KIND), reason_name(kind));
+        }
+        buf_printf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reason_name(kind), count);
+    }
+}
+
 void gauges_add(struct metrics *metrics, struct raftd *raftd)
 {
     metrics_gauge(metrics, "railgun_catalog_revision", read_revision, raftd);
@@ -41,4 +93,10 @@ void gauges_add(struct metrics *metrics, struct raftd *raftd)
     metrics_gauge(metrics, "railgun_catalog_groups", read_groups, raftd);
     metrics_gauge(metrics, "railgun_catalog_exchanges", read_exchanges, raftd);
     metrics_gauge(metrics, "railgun_catalog_watchers", read_watchers, raftd);
+    metrics_gauge(metrics, "railgun_catalog_leader", read_leads, raftd);
+    metrics_gauge(metrics, "railgun_health", read_health, raftd);
+    metrics_gauge(metrics, "railgun_nodes", read_nodes, raftd);
+    metrics_gauge(metrics, "railgun_nodes_up", read_nodes_up, raftd);
+    metrics_gauge(metrics, "railgun_streams_without_leader", read_leaderless, raftd);
+    metrics_gauge(metrics, "railgun_streams_lacking_replicas", read_incomplete, raftd);
 }

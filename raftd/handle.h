@@ -40,17 +40,21 @@ void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog
 void handle_register(struct raftd *self, const struct bus_message *message);
 void handle_register_reply(struct raftd *self, uint64_t ticket, int error);
 
-/* Does this request only ask for the state? */
-bool handle_cluster_is_status(const struct bus_message *message);
+/* Handle a BUS_CATALOG_CLUSTER that is not simply passed to the leader. Returns false for others. */
+bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
+                         const struct bus_message *message);
+void handle_status(struct raftd *self, const struct bus_message *message);
 void handle_cluster(struct raftd *self, const struct bus_message *message);
 void handle_cluster_reply(struct raftd *self, uint64_t ticket,
                           const struct catalog_outcome *outcome);
 
 /* Returns 0, or ERR_NOT_FOUND with the reason in `detail`. */
 int handle_find_node(const struct raftd *self, uint32_t number, struct buf *detail);
-/* A BUS_CATALOG_CLUSTER that drains or undrains a node. Returns an error if it was not answered. */
-int handle_drain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                 struct buf *detail);
+/* A BUS_CATALOG_CLUSTER that drains or removes a node. */
+void handle_stop_node(struct raftd *self, const struct bus_message *message);
+/* Returns an error if the request was not answered. */
+int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
+                   struct buf *detail);
 /* Append the streams that nobody can use while this node is down, as fields of a ClusterOk. */
 void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out);
 

@@ -1,5 +1,5 @@
 /* handle_cluster: BUS_CATALOG_CLUSTER: the nodes of the cluster and its join tokens. The leader
- * answers; if there is none, this node answers status requests with what it knows. */
+ * answers. See also handle_status.c and handle_drain.c. */
 #include "raftd/handle.h"
 
 #include <inttypes.h>
@@ -7,17 +7,13 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "raftd/cluster/hosts.h"
-#include "raftd/cluster/leader.h"
 #include "raftd/joining.h"
 #include "raftd/level.h"
 #include "raftd/membership.h"
-#include "raftd/quorum.h"
 #include "raftd/raftd.h"
 
 static const uint64_t TTL_MS_DEFAULT = UINT64_C(24) * 3600 * 1000;
@@ -28,75 +24,6 @@ static void cluster_answer(struct raftd *self, uint64_t ticket, struct span meta
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, .meta = meta};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
-}
-
-/* --- status --- */
-
-static bool node_is_connected(struct raftd *self, uint32_t node)
-{
-    const struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(raftd_bus(self), &cursor)) != NULL;) {
-        if (bus_link_node(link) == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void put_node(const struct raftd *self, struct buf *out, const struct cluster_node *node,
-                     const char *state)
-{
-    struct buf info = {0};
-    pb_append_varint(&info, CLUSTER_NODE_INFO__NODE, node->node);
-    pb_append_bytes(&info, CLUSTER_NODE_INFO__NAME, span_of(node->name));
-    pb_append_bytes(&info, CLUSTER_NODE_INFO__STATE, span_of(state));
-    if (node->port != 0) {
-        pb_append_bytes(&info, CLUSTER_NODE_INFO__HOST, span_of(node->host));
-        pb_append_varint(&info, CLUSTER_NODE_INFO__CLUSTER_PORT, node->port);
-        pb_append_fixed64(&info, CLUSTER_NODE_INFO__JOINED_US, node->joined_us);
-    }
-    if (raftd_votes(self, node->node)) {
-        pb_append_varint(&info, CLUSTER_NODE_INFO__VOTES, 1);
-    }
-    if (raftd_leads(self) && node->node == catalog_node(raftd_catalog(self))) {
-        pb_append_varint(&info, CLUSTER_NODE_INFO__LEADS_CATALOG, 1);
-    }
-    if (node->drained != 0) {
-        pb_append_varint(&info, CLUSTER_NODE_INFO__DRAINED, 1);
-    }
-    pb_append_bytes(out, CLUSTER_OK__NODES, buf_span(&info));
-    buf_release(&info);
-}
-
-static void status_answer(struct raftd *self, uint64_t ticket)
-{
-    const struct catalog *catalog = raftd_catalog(self);
-    const struct cluster_table *table = catalog_nodes(catalog);
-    bool is_cut_off = !raftd_leads(self);
-    struct buf meta = {0};
-    for (uint32_t number = 1; table != NULL && number < table->next_node; number++) {
-        const struct cluster_node *node = cluster_table_find(table, number);
-        if (node != NULL) {
-            bool is_up = number == catalog_node(catalog) || node_is_connected(self, number);
-            bool is_unknown = !is_up && is_cut_off;
-            bool is_refusing = membership_is_refused_by(raftd_membership(self), number);
-            put_node(self, &meta, node,
-                     is_up         ? "up"
-                     : is_refusing ? "refuses this node"
-                     : is_unknown  ? "unknown"
-                                   : "down");
-        }
-    }
-    if (table == NULL) {
-        struct cluster_node alone = {.node = (uint32_t) catalog_node(catalog)};
-        hosts_name(alone.name);
-        put_node(self, &meta, &alone, "up");
-    }
-    if (is_cut_off) {
-        pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
-    }
-    cluster_answer(self, ticket, buf_span(&meta));
-    buf_release(&meta);
 }
 
 /* --- tokens --- */
@@ -150,8 +77,8 @@ int handle_find_node(const struct raftd *self, uint32_t number, struct buf *deta
     return ERR_NOT_FOUND;
 }
 
-static int change_propose(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                          struct buf *detail)
+static int revoke_token(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
+                        struct buf *detail)
 {
     if (catalog_nodes(raftd_catalog(self)) == NULL) {
         buf_append_text(detail, NOT_THERE);
@@ -159,40 +86,12 @@ static int change_propose(struct raftd *self, const Railgun__Cluster *request, u
     }
     Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    if (request->op == RAILGUN__CLUSTER__OP__REVOKE) {
-        change.has_revoke_token = 1;
-        change.revoke_token = request->token_id;
-    } else {
-        change.has_remove_node = 1;
-        change.remove_node = request->node;
-    }
+    change.has_revoke_token = 1;
+    change.revoke_token = request->token_id;
     command.cluster = &change;
     /* if raftd_propose fails, it has answered with the error */
     (void) raftd_propose(self, &command, ticket, span_of("cluster"));
     return 0;
-}
-
-static int remove_node(struct raftd *self, const struct bus_message *message,
-                       const Railgun__Cluster *request, struct buf *detail)
-{
-    if (handle_find_node(self, request->node, detail) != 0) {
-        return ERR_NOT_FOUND;
-    }
-    if (catalog_needs_node(raftd_catalog(self), request->node, detail)) {
-        return ERR_UNSUPPORTED;
-    }
-    if (!quorum_can_spare(raftd_quorum(self), request->node)) {
-        buf_printf(detail, "the others would have no majority: start the nodes that are down, or "
-                           "remove those first");
-        return ERR_NO_QUORUM;
-    }
-    if (request->node == catalog_node(raftd_catalog(self)) &&
-        quorum_hand_over(raftd_quorum(self))) {
-        leader_set(raftd_leader(self), 0, false);
-        leader_pass(raftd_leader(self), message); /* the next leader removes this node */
-        return 0;
-    }
-    return change_propose(self, request, message->ticket, detail);
 }
 
 void handle_cluster_reply(struct raftd *self, uint64_t ticket,
@@ -219,11 +118,6 @@ void handle_cluster_reply(struct raftd *self, uint64_t ticket,
     buf_release(&token);
 }
 
-bool handle_cluster_is_status(const struct bus_message *message)
-{
-    return pb_find_varint(message->meta, CLUSTER__OP) == RAILGUN__CLUSTER__OP__STATUS;
-}
-
 void handle_cluster(struct raftd *self, const struct bus_message *message)
 {
     Railgun__Cluster *request = NULL;
@@ -232,7 +126,7 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
     if (error == 0) {
         switch ((int) request->op) {
         case RAILGUN__CLUSTER__OP__STATUS:
-            status_answer(self, message->ticket);
+            handle_status(self, message);
             break;
         case RAILGUN__CLUSTER__OP__TOKENS:
             tokens_answer(self, message->ticket);
@@ -246,11 +140,11 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
             error = invite(self, request, message->ticket, &detail);
             break;
         case RAILGUN__CLUSTER__OP__REMOVE_NODE:
-            error = remove_node(self, message, request, &detail);
-            break;
         case RAILGUN__CLUSTER__OP__DRAIN_NODE:
+            handle_stop_node(self, message);
+            break;
         case RAILGUN__CLUSTER__OP__UNDRAIN_NODE:
-            error = handle_drain(self, request, message->ticket, &detail);
+            error = handle_undrain(self, request, message->ticket, &detail);
             break;
         case RAILGUN__CLUSTER__OP__REPAIR_STREAM:
             error = handle_repair(self, request, message->ticket, &detail);
@@ -273,7 +167,7 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
             level_handle(self, request, message->ticket);
             break;
         case RAILGUN__CLUSTER__OP__REVOKE:
-            error = change_propose(self, request, message->ticket, &detail);
+            error = revoke_token(self, request, message->ticket, &detail);
             break;
         default:
             error = ERR_BAD_REQUEST;

@@ -40,6 +40,7 @@
 #include "raftd/recovery.h"
 #include "raftd/resign.h"
 #include "raftd/settings.h"
+#include "raftd/survey.h"
 
 enum {
     RAFTD_STORE_PENDING_MAX = 1024,
@@ -64,6 +65,7 @@ struct raftd {
     struct resign *resign;
     struct authorities *authorities;
     struct claim *claim;
+    struct survey *survey;
     struct secret secret;
     struct forming *forming;          /* this node still looks for its cluster; nothing else runs */
     struct cluster_identity identity; /* valid if has_identity */
@@ -122,6 +124,16 @@ struct generation *raftd_generation(const struct raftd *self)
 struct claim *raftd_claim(const struct raftd *self)
 {
     return self->claim;
+}
+
+struct survey *raftd_survey(const struct raftd *self)
+{
+    return self->survey;
+}
+
+const struct replica *raftd_replica(const struct raftd *self)
+{
+    return catalog_log_replica(self->parts.log);
 }
 
 struct leader *raftd_leader(const struct raftd *self)
@@ -279,6 +291,7 @@ static void raftd_on_change(void *ud, const struct catalog_change *change)
         membership_nodes_changed(self->membership);
         quorum_look(self->quorum);
         placer_look(self->placer);
+        survey_look(self->survey);
     }
 }
 
@@ -394,6 +407,7 @@ static void raftd_on_lead(void *ud)
     log_info("this node leads the catalogue", "revision=%" PRIu64,
              catalog_revision(self->parts.catalog));
     leader_set(self->leader, 0, true);
+    survey_look(self->survey);
     reaper_look(self->reaper);
     placer_look(self->placer);
 }
@@ -403,6 +417,7 @@ static void raftd_on_follow(void *ud, uint32_t leader)
     struct raftd *self = (struct raftd *) ud;
     log_info("the leader of the catalogue has changed", "node=%" PRIu32, leader);
     leader_set(self->leader, leader, false);
+    survey_look(self->survey);
     joining_end(self->joining);
 }
 
@@ -531,11 +546,13 @@ static void raftd_on_up(void *ud, struct bus_link *link)
     }
     authorities_on_up(((struct raftd *) ud)->authorities, link);
     claim_on_up(((struct raftd *) ud)->claim, link);
+    survey_on_up(((struct raftd *) ud)->survey, link);
 }
 
 static void raftd_on_down(void *ud, struct bus_link *link)
 {
     watch_remove(((struct raftd *) ud)->watch, link);
+    survey_on_down(((struct raftd *) ud)->survey);
 }
 
 static void raftd_on_refused(void *ud, struct bus_peer *peer, int error)
@@ -585,15 +602,7 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
         recover_on_step(self, message);
         return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER:
-        if (recover_answer_here(self, message)) {
-            return true;
-        }
-        if (!raftd_leads(self) && leader_link(self->leader) == NULL &&
-            handle_cluster_is_status(message)) {
-            handle_cluster(self, message); /* answered with what this node knows */
-            return true;
-        }
-        return false;
+        return recover_answer_here(self, message) || handle_cluster_here(self, link, message);
     default:
         return false;
     }
@@ -609,7 +618,8 @@ static void raftd_lead_request(void *ud, struct bus_message *message)
 static void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct raftd *self = (struct raftd *) ud;
-    if (generation_on_message(self->generation, link, message)) {
+    if (generation_on_message(self->generation, link, message) ||
+        survey_on_message(self->survey, link, message)) {
         return;
     }
     if (!message->is_request) {
@@ -641,6 +651,7 @@ static void raftd_stop(void *ud)
     raftd_save(self);
     loop_fd_remove(&self->log_fd);
     wheel_cancel(loop_wheel(daemon_loop(self->context)), &self->commit_timer);
+    survey_destroy(&self->survey);
     quorum_destroy(&self->quorum);
     generation_close(&self->generation);
     resign_destroy(&self->resign);
@@ -804,6 +815,7 @@ static int raftd_open(struct raftd *self)
     if (error != 0) {
         return error;
     }
+    self->survey = survey_new(self, self->context);
     gauges_add(daemon_metrics(self->context), self);
     self->ensures = metrics_counter(daemon_metrics(self->context), "railgun_catalog_ensures_total");
     self->commands =
@@ -910,6 +922,8 @@ static const struct daemon_program raftd_program = {
     .start = raftd_start,
     .drain = raftd_drain,
     .stop = raftd_stop,
+    .report = reporter_write_own,
+    .put_metrics = gauges_put_health,
     .handlers = {.on_up = raftd_on_up,
                  .on_down = raftd_on_down,
                  .on_message = raftd_on_message,

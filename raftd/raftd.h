@@ -20,7 +20,9 @@ struct joining;
 struct leader;
 struct membership;
 struct quorum;
+struct replica;
 struct steady;
+struct survey;
 
 struct bus *raftd_bus(struct raftd *self);
 const struct catalog *raftd_catalog(const struct raftd *self);
@@ -58,6 +60,8 @@ struct quorum *raftd_quorum(const struct raftd *self);
 struct authorities *raftd_authorities(const struct raftd *self);
 struct generation *raftd_generation(const struct raftd *self);
 struct claim *raftd_claim(const struct raftd *self);
+struct survey *raftd_survey(const struct raftd *self);
+const struct replica *raftd_replica(const struct raftd *self); /* of the catalogue's log */
 
 /* The clock for durations. raftd_propose writes its time into each command. */
 struct steady *raftd_steady(struct raftd *self);

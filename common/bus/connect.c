@@ -299,6 +299,12 @@ struct bus_link *bus_peer_link(const struct bus_peer *peer)
     return peer->link != NULL && !peer->link->dying ? peer->link : NULL;
 }
 
+const struct bus_peer *bus_peer_next(const struct bus *self, const struct bus_peer *after)
+{
+    struct list *next = after != NULL ? after->node.next : self->peers.next;
+    return next != &self->peers ? LIST_ENTRY(next, struct bus_peer, node) : NULL;
+}
+
 const char *bus_peer_name(const struct bus_peer *peer)
 {
     return peer->name;

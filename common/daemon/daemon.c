@@ -22,6 +22,7 @@
 #include "common/daemon/args.h"
 #include "common/daemon/core.h"
 #include "common/daemon/monitor.h"
+#include "common/daemon/report.h"
 #include "common/daemon/status.h"
 #include "common/daemon/waiting.h"
 #include "common/run/address.h"
@@ -29,6 +30,7 @@
 #include "common/run/log.h"
 #include "common/run/threads.h"
 #include "common/daemon/sd.h"
+#include "common/wire/bus.pb-c.h"
 
 /*   STARTING --ready--> READY
  *   READY --not ready--> STARTING
@@ -431,11 +433,47 @@ static void daemon_answer_status(struct daemon_context *self, const struct bus_m
     buf_release(&meta);
 }
 
+void daemon_report(struct daemon_context *context, struct span ask, struct buf *out)
+{
+    struct daemon_status status;
+    daemon_read_status(context, &status);
+    daemon_report_write(&status, context->bus, out);
+    if (context->program->report != NULL) {
+        context->program->report(context->self, ask, out);
+    }
+}
+
+static void daemon_answer_report(struct daemon_context *self, const struct bus_message *message)
+{
+    struct buf meta = {0};
+    daemon_report(self, message->meta, &meta);
+    struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
+    (void) bus_reply(self->bus, message->ticket, &out); /* fails if the sender has disconnected */
+    buf_release(&meta);
+}
+
+void daemon_set_readiness(struct daemon_context *context, struct span readiness)
+{
+    monitor_set_readiness(context->monitor, readiness);
+}
+
+static void daemon_put_metrics(void *ud, struct buf *out)
+{
+    const struct daemon_context *self = ud;
+    if (self->program->put_metrics != NULL) {
+        self->program->put_metrics(self->self, out);
+    }
+}
+
 static void daemon_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct daemon_context *self = ud;
     if (message->type == DAEMON_STATUS_TYPE && message->is_request) {
         daemon_answer_status(self, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_DAEMON && message->is_request) {
+        daemon_answer_report(self, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_READINESS && !message->is_request) {
+        daemon_set_readiness(self, message->meta);
     } else if (self->program->handlers.on_message != NULL) {
         self->program->handlers.on_message(self->self, link, message);
     } else if (message->is_request) {
@@ -596,6 +634,7 @@ static int daemon_run(struct daemon_context *self)
                                                                .name = self->name,
                                                                .loop = self->loop,
                                                                .read_status = daemon_read_status,
+                                                               .put_metrics = daemon_put_metrics,
                                                                .ud = self});
         rc = self->program->start(self, &self->self);
     }

@@ -109,6 +109,11 @@ struct daemon_program {
     /* After this time the service manager is told that the daemon has started, even if it is not
      * ready. 0: 10 s. */
     uint64_t started_ms;
+    /* Append the daemon's own fields of a DaemonReport (report.h). `ask` is a ReportAsk. May be
+     * NULL. */
+    void (*report)(void *self, struct span ask, struct buf *out);
+    /* Append metrics that have labels, as text for Prometheus. May be NULL. */
+    void (*put_metrics)(void *self, struct buf *out);
 };
 
 int daemon_main(int argc, char **argv, const struct daemon_program *program);
@@ -137,6 +142,10 @@ void daemon_warn(struct daemon_context *context, const char *problem);
 /* Like daemon_not_ready, for a daemon that waits for others and has not bound its bus yet: the
  * other programs of this node find the reason in a file (waiting.h). */
 void daemon_waits(struct daemon_context *context, const char *reason);
+/* Append the daemon's DaemonReport. This module answers BUS_HEALTH_DAEMON with it. */
+void daemon_report(struct daemon_context *context, struct span ask, struct buf *out);
+/* Take a Readiness for /readyz. This module handles BUS_HEALTH_READINESS with it. */
+void daemon_set_readiness(struct daemon_context *context, struct span readiness);
 /* All open work is finished: stop the loop. */
 void daemon_drained(struct daemon_context *context);
 /* Call this when the process must not continue, for example after a failed sync. Logs the reason

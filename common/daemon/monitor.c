@@ -10,6 +10,8 @@
 #include "common/base/mem.h"
 #include "common/http/prometheus.h"
 #include "common/run/log.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 enum {
     STATUS_OK = 200,
@@ -24,7 +26,11 @@ static const char type_json[] = "application/json";
 struct monitor {
     struct http *http;
     void (*read_status)(void *ud, struct daemon_status *ret_status);
+    void (*put_metrics)(void *ud, struct buf *out);
     void *ud;
+    bool is_catching_up;
+    bool has_caught_up;
+    bool is_removed;
 };
 
 static void monitor_metrics(void *ud, struct http_request *request)
@@ -34,6 +40,7 @@ static void monitor_metrics(void *ud, struct http_request *request)
     struct buf text = {0};
     self->read_status(self->ud, &status);
     prometheus_write(status.metrics, &text);
+    self->put_metrics(self->ud, &text);
     http_answer(request, STATUS_OK, PROMETHEUS_TYPE, buf_span(&text));
     buf_release(&text);
 }
@@ -51,6 +58,11 @@ static void monitor_ready(void *ud, struct http_request *request)
     struct daemon_status status;
     struct buf text = {0};
     self->read_status(self->ud, &status);
+    if (strcmp(status.state, "ready") == 0 && (self->is_removed || self->is_catching_up)) {
+        status.state = self->is_removed ? "removed" : "starting";
+        status.detail = self->is_removed ? "this node was removed from its cluster"
+                                         : "this node is catching up on its streams";
+    }
     bool is_ready = strcmp(status.state, "ready") == 0;
     bool is_verbose = http_argument(request, "verbose") != NULL;
     if (is_verbose) {
@@ -66,6 +78,15 @@ static void monitor_ready(void *ud, struct http_request *request)
     http_answer(request, is_ready ? STATUS_OK : STATUS_UNAVAILABLE,
                 is_verbose ? type_json : type_text, buf_span(&text));
     buf_release(&text);
+}
+
+void monitor_set_readiness(struct monitor *self, struct span readiness)
+{
+    if (self != NULL) { /* a restart of raftd alone does not take the node out of service */
+        self->has_caught_up |= pb_find_varint(readiness, READINESS__CATCHING_UP) == 0;
+        self->is_catching_up = !self->has_caught_up;
+        self->is_removed = pb_find_varint(readiness, READINESS__REMOVED) != 0;
+    }
 }
 
 static struct http *monitor_listen(const struct monitor_options *options)
@@ -104,6 +125,7 @@ struct monitor *monitor_open(const struct monitor_options *options)
     struct monitor *self = MEM_NEW(struct monitor);
     self->http = http;
     self->read_status = options->read_status;
+    self->put_metrics = options->put_metrics;
     self->ud = options->ud;
     http_handle(http, "/metrics", monitor_metrics, self);
     http_handle(http, "/livez", monitor_live, self);

@@ -13,6 +13,7 @@ struct monitor_options {
     struct loop *loop;
     /* Read the current state. The result is valid until the loop's next turn. */
     void (*read_status)(void *ud, struct daemon_status *ret_status);
+    void (*put_metrics)(void *ud, struct buf *out); /* appends further ones */
     void *ud;
 };
 
@@ -21,5 +22,9 @@ struct monitor_options {
 struct monitor *monitor_open(const struct monitor_options *options);
 void monitor_close(struct monitor **self);             /* accepts NULL */
 struct http *monitor_http(const struct monitor *self); /* returns NULL if `self` is NULL */
+
+/* Take a Readiness (report.proto) from raftd. While the node is removed, or until it has caught up
+ * for the first time, /readyz answers 503 although the daemon is ready. Accepts NULL. */
+void monitor_set_readiness(struct monitor *self, struct span readiness);
 
 #endif

@@ -43,6 +43,9 @@ const char *tls_server_pin(const struct tls_context *self);
  * the cluster's certificate again. Returns 0, or ERR_BAD_FORMAT if they are not readable or do not
  * belong together: then nothing has changed. */
 int tls_server_present_own(struct tls_context *self, struct span chain, struct span key);
+/* When the first of the cluster's certificates expires, or of the company's chain, in seconds since
+ * 1970; 0: there is none. */
+uint64_t tls_server_expiry_s(const struct tls_context *self, bool of_company);
 /* Do the first three bytes of a connection begin a handshake? */
 bool tls_is_begun(struct span bytes);
 /* Accept a client that has sent `first` so far. The caller still owns the socket. */

@@ -247,6 +247,16 @@ static void renew_fire(struct wheel_timer *timer, void *ud)
 
 /* --- life --- */
 
+static uint64_t read_expiry(void *ud)
+{
+    return tls_server_expiry_s(((const struct certificates *) ud)->tls, false);
+}
+
+static uint64_t read_own_expiry(void *ud)
+{
+    return tls_server_expiry_s(((const struct certificates *) ud)->tls, true);
+}
+
 struct certificates *certificates_new(struct frontd *frontd)
 {
     struct certificates *self = MEM_NEW(struct certificates);
@@ -257,6 +267,9 @@ struct certificates *certificates_new(struct frontd *frontd)
     conn_set_use_tls(frontd->conns, self->tls);
     (void) snprintf(self->file, sizeof(self->file), "%s.certificate", frontd->name);
     take_kept(self);
+    struct metrics *metrics = daemon_metrics(frontd->context);
+    metrics_gauge(metrics, "railgun_certificate_expiry_seconds", read_expiry, self);
+    metrics_gauge(metrics, "railgun_certificate_own_expiry_seconds", read_own_expiry, self);
     if (frontd->settings->tls_certificate[0] != 0) {
         loop_timer_start(frontd->loop, &self->look_timer, 0);
     }

@@ -1,16 +1,22 @@
-/* cluster: the nodes of the cluster and its join tokens. raftd answers. */
+/* cluster: the nodes of the cluster and its join tokens. raftd answers. If it does not, the
+ * answer to a status request says so. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/leaders.h"
+
+enum { PROBE_MS = 2000 }; /* a raftd that does not answer in this time counts as hung */
 
 /* Append how many streams each node leads, as fields of a ClusterOk. Only frontds know it. */
 static void put_leads(struct frontd *frontd, struct buf *out)
@@ -48,20 +54,94 @@ static void put_leads(struct frontd *frontd, struct buf *out)
     }
 }
 
+/* Append the nodes as this frontd last heard of them. */
+static void put_known_nodes(const struct frontd *frontd, struct buf *out)
+{
+    struct cluster_table *table = MEM_NEW(struct cluster_table);
+    struct span message = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
+    if (message.size == 0 || cluster_table_read(message, table) != 0) {
+        table->nodes[0] = (struct cluster_node){.node = (uint32_t) frontd->node};
+        table->node_count = frontd->node != 0;
+    }
+    for (size_t i = 0; i < table->node_count; i++) {
+        size_t info = pb_begin(out, CLUSTER_OK__NODES);
+        pb_append_varint(out, CLUSTER_NODE_INFO__NODE, table->nodes[i].node);
+        pb_append_bytes(out, CLUSTER_NODE_INFO__NAME, span_of(table->nodes[i].name));
+        pb_append_bytes(out, CLUSTER_NODE_INFO__STATE, span_of("unknown"));
+        pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, table->nodes[i].drained != 0);
+        pb_end(out, info);
+    }
+    mem_free(table);
+}
+
+/* Append a ClusterOk which says that raftd does not answer. */
+static void put_without_raftd(const struct frontd *frontd, struct buf *out)
+{
+    static const char state[] = "no quorum";
+    struct buf why = {0};
+    bool waits = waiting_read(frontd->settings->daemon.run_dir, "raftd-0", &why) &&
+                 pb_is_text(buf_span(&why));
+    put_known_nodes(frontd, out);
+    pb_append_varint(out, CLUSTER_OK__NO_QUORUM, 1);
+    size_t health = pb_begin(out, CLUSTER_OK__HEALTH);
+    pb_append_bytes(out, HEALTH__STATE, span_of(state));
+    size_t reason = pb_begin(out, HEALTH__REASONS);
+    pb_append_bytes(out, HEALTH_REASON__KIND, span_of(waits ? "daemon_not_ready" : "daemon_down"));
+    pb_append_bytes(out, HEALTH_REASON__STATE, span_of(state));
+    pb_append_varint(out, HEALTH_REASON__NODE, frontd->node);
+    size_t text = pb_begin(out, HEALTH_REASON__TEXT);
+    buf_printf(out, "raftd-0 of this node %s%s, so the catalogue cannot be changed from here",
+               waits ? "waits: " : "is down or does not answer", waits ? buf_text(&why) : "");
+    pb_end(out, text);
+    pb_append_bytes(out, HEALTH_REASON__REMEDY,
+                    span_of("read its log, and start it; if it hangs, end its process. Ask another "
+                            "node for the state of the others"));
+    pb_append_varint(out, HEALTH_REASON__MAY_PASS, 1);
+    pb_end(out, reason);
+    pb_end(out, health);
+    buf_release(&why);
+}
+
 static void status_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
-    if (outcome != BUS_OK || reply->status != 0) {
-        session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
+    struct buf meta = {0};
+    if (request->session == NULL) {
         return;
     }
-    struct buf meta = {0};
-    struct bus_message whole = *reply;
-    buf_append(&meta, reply->meta);
+    if (outcome == BUS_OK && reply->status == 0) {
+        buf_append(&meta, reply->meta);
+    } else {
+        put_without_raftd(request->frontd, &meta);
+    }
     put_leads(request->frontd, &meta);
-    whole.meta = buf_span(&meta);
-    session_pass_reply(request, outcome, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
+    struct bus_message whole = {.meta = buf_span(&meta)};
+    session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
     buf_release(&meta);
+}
+
+static void probe_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct request *request = ud;
+    (void) reply;
+    if (outcome == BUS_OK) {
+        to_raftd_ask(request->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
+                     buf_span(&request->keep));
+    } else {
+        status_done(request, outcome, NULL);
+        frontd_request_end(request->frontd, request);
+    }
+}
+
+/* raftd may need some seconds to ask all nodes. So first find out whether it answers at all. */
+static void status_ask(struct request *request, struct span body)
+{
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_STATUS};
+    buf_append(&request->keep, body);
+    if (bus_request(upstream_link(to_raftd_upstream(request->frontd->raftd)), &out, PROBE_MS,
+                    probe_done, request, NULL) != 0) {
+        probe_done(request, BUS_FAILED, NULL);
+    }
 }
 
 static void cluster_done(struct request *request, enum bus_outcome outcome,
@@ -109,13 +189,17 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (repair_is_for_logd(view->body)) {
         return repair_ask_logd(self, view);
     }
-    if (!to_raftd_has_room(self->frontd->raftd)) {
+    if (op != RAILGUN__CLUSTER__OP__STATUS && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
     int result = session_query(
         self, view, op == RAILGUN__CLUSTER__OP__STATUS ? status_done : cluster_done, &request);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    }
+    if (op == RAILGUN__CLUSTER__OP__STATUS) {
+        status_ask(request, view->body);
+        return 0;
     }
     if (!repair_only_asks(view->body)) {
         log_change(self, request, op);

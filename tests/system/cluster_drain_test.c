@@ -70,7 +70,7 @@ static void wait_for_more(struct traffic *self)
 static bool all_are_drained(struct cluster *cluster)
 {
     int count = 0;
-    ck_assert_int_eq(CLUSTER_CTL(cluster, 0, "cluster", "status"), 0);
+    ck_assert_int_eq(CLUSTER_CTL(cluster, 0, "node", "ls"), 0);
     for (const char *at = buf_text(&cluster->said.out);
          (at = strstr(at, "\"is_drained\": true")) != NULL; at++) {
         count++;
@@ -84,10 +84,11 @@ static void interrupt_a_drain(struct cluster *cluster)
     struct process drain CLOSED_BY(process_release) = {0};
     char program[4096];
     ck_assert_int_eq(CLUSTER_CTL(cluster, 0, "node", "drain", "2"), 0);
-    ck_assert_int_eq(CLUSTER_CTL(cluster, 0, "node", "drain", "3"), 0);
+    ck_assert_int_eq(CLUSTER_CTL(cluster, 0, "node", "drain", "3", "--force"), 0);
     process_start(&drain,
                   (const char *const[]){program_path("bin/adminctl", program), "--dir",
-                                        cluster->homes[0].dir, "node", "drain", "1", NULL},
+                                        cluster->homes[0].dir, "node", "drain", "1", "--force",
+                                        NULL},
                   NULL);
     ck_assert(WAIT_FOR(all_are_drained(cluster), LONG));
     ck_assert_int_eq(kill(drain.pid, SIGINT), 0);
@@ -119,7 +120,7 @@ TEST_WITHIN(nobody_notices_that_nodes_are_drained_and_restarted, 240)
             wait_for_more(&traffic);
             ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
         }
-        ck_assert_int_eq(CLUSTER_CTL(&cluster, i, "cluster", "status"), 0);
+        ck_assert_int_eq(CLUSTER_CTL(&cluster, i, "node", "ls"), 0);
         ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.out), "\"is_drained\": true"));
         ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.out), "\"leads\": 1"));
         ck_assert_int_eq(CLUSTER_CTL(&cluster, i, "node", "undrain", number), 0);
@@ -140,7 +141,7 @@ TEST_WITHIN(a_node_is_drained_and_undrained_without_its_number, 60)
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
     cluster_token(&cluster, 0, token); /* a node that can have others knows who is drained */
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "drain", "--local"), 0);
-    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "cluster", "status"), 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "ls"), 0);
     ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.out), "\"is_drained\": true"));
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "undrain", "--local"), 0);
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "cluster", "status"), 0);

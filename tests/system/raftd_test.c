@@ -169,6 +169,10 @@ static void client_on_down(void *ud, struct bus_link *link)
 static void client_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     (void) link;
+    if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_READINESS ||
+        message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_DAEMON) {
+        return; /* to raftd, this client is a daemon that hangs */
+    }
     ck_assert(!message->is_request);
     ck_assert_uint_eq(message->type, RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES);
     client_on_changes((struct client *) ud, message->meta);

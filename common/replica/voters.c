@@ -1,0 +1,39 @@
+/* voters: see the header. Only reads. */
+#include "common/replica/voters.h"
+
+#include "common/replica/private.h"
+
+enum { LAG_ENTRIES_MAX = 4096 };
+
+static bool is_caught_up(const struct replica *self, const struct raft_progress *progress)
+{
+    const struct replica_set *set = self->set;
+    if (raft_id_equal(progress->member.id, self->core->id)) {
+        return !self->core->is_copying && !self->core->must_reopen;
+    }
+    if (!replica_leads(self) || progress->state != RAFT_REPLICATE) {
+        return false;
+    }
+    /* The last contact is old if the group sleeps or has just woken up. */
+    bool answers =
+        progress->contact + 2 * (raft_time) set->config.election_timeout_us_max > set->now;
+    return progress->match >= self->commit_index ||
+           (answers && progress->match + LAG_ENTRIES_MAX >= self->commit_index);
+}
+
+void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)
+{
+    struct raft_progress progress;
+    *ret_voters = (struct replica_voters){0};
+    for (unsigned i = 0;
+         self->core != NULL && self->core->raft != NULL && ret_voters->count < RAFT_MEMBERS_MAX &&
+         raft_progress_read(self->core->raft, i, &progress);
+         i++) {
+        if (progress.departing || (progress.member.set & (RAFT_VOTER | RAFT_OLD)) == 0) {
+            continue;
+        }
+        ret_voters->is_changing |= (progress.member.set & RAFT_OLD) != 0;
+        ret_voters->caught_up |= (uint32_t) is_caught_up(self, &progress) << ret_voters->count;
+        ret_voters->nodes[ret_voters->count++] = progress.member.id.node;
+    }
+}

@@ -1,0 +1,23 @@
+/* voters: who votes in a replica's group, and which of the voters have the log. @thread loop */
+#ifndef COMMON_REPLICA_VOTERS_H
+#define COMMON_REPLICA_VOTERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/raft/members.h"
+
+struct replica;
+
+struct replica_voters {
+    uint32_t nodes[RAFT_MEMBERS_MAX];
+    unsigned count; /* 0: the replica is alone, or knows no members yet */
+    /* A bit for each voter that answers and has all committed entries, or is just receiving the
+     * last ones. Only the leader knows this of others. */
+    uint32_t caught_up;
+    bool is_changing; /* there are old and new voters */
+};
+
+void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters);
+
+#endif

@@ -1,0 +1,108 @@
+/* report: see the header. Reads only memory, and never wakes a stream that sleeps. */
+#include "logd/report.h"
+
+#include <inttypes.h>
+
+#include "common/daemon/report.h"
+#include "common/replica/voters.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/clocks.h"
+#include "logd/cluster/fitness.h"
+#include "logd/stream/body.h"
+
+static bool has_replica(const struct stream *stream)
+{
+    return stream->replica != NULL && !stream->is_lost && !stream->is_stopped &&
+           !stream->is_removed && !stream->deleted;
+}
+
+static bool is_silent(struct span ask, uint32_t node)
+{
+    struct pb_field field;
+    while (pb_next(&ask, &field) == 1) {
+        if (field.number == REPORT_ASK__SILENT && field.value == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void put_stream(const struct stream *stream, struct span ask, struct buf *out)
+{
+    struct replica_voters voters;
+    struct raft_id leader = replica_leader(stream->replica);
+    bool leads = stream_leads(stream);
+    if (!leads && (leader.node == 0 || leader.node == replica_id(stream->replica).node ||
+                   !is_silent(ask, leader.node))) {
+        return;
+    }
+    replica_voters_read(stream->replica, &voters);
+    size_t item = pb_begin(out, STREAM_REPORTS__STREAMS);
+    pb_append_varint(out, STREAM_REPORT__LOG_GROUP, stream->log_group);
+    pb_append_varint(out, STREAM_REPORT__TERM, replica_term(stream->replica));
+    for (unsigned i = 0; i < voters.count; i++) {
+        pb_append_varint(out, STREAM_REPORT__VOTERS, voters.nodes[i]);
+    }
+    pb_append_varint(out, STREAM_REPORT__CAUGHT_UP, voters.caught_up);
+    if (voters.is_changing) {
+        pb_append_varint(out, STREAM_REPORT__CHANGING, 1);
+    }
+    if (!leads) {
+        pb_append_varint(out, STREAM_REPORT__LEADER, leader.node);
+    }
+    pb_end(out, item);
+}
+
+void report_write(void *ud, struct span ask, struct buf *out)
+{
+    struct logd *logd = ud;
+    const struct stream *stream;
+    unsigned problems = fitness_problems(logd->fitness);
+    uint64_t clock_s = (uint64_t) imaxabs(clocks_error_s(logd));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,
+                          problems & FITNESS_FULL_DISK);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
+                          problems & FITNESS_SLOW_DISK);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
+                          problems & FITNESS_OLD_CATALOG);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,
+                          clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
+    uint64_t stopped = 0;
+    size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
+        if (has_replica(stream)) {
+            put_stream(stream, ask, out);
+        }
+    }
+    pb_end(out, streams);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, stopped);
+}
+
+static uint64_t count_replicas(const struct logd *logd, bool only_leaders)
+{
+    const struct stream *stream;
+    uint64_t count = 0;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        count += has_replica(stream) && (!only_leaders || stream_leads(stream));
+    }
+    return count;
+}
+
+static uint64_t read_replicas(void *ud)
+{
+    return count_replicas(ud, false);
+}
+
+static uint64_t read_leaders(void *ud)
+{
+    return count_replicas(ud, true);
+}
+
+void report_add_gauges(struct metrics *metrics, struct logd *logd)
+{
+    metrics_gauge(metrics, "railgun_replicas", read_replicas, logd);
+    metrics_gauge(metrics, "railgun_leaders", read_leaders, logd);
+}

@@ -1,0 +1,377 @@
+/* health: see the header. Must never say ok about something that it knows nothing of, except for
+ * nodes whose release cannot report: they count as healthy while the others reach their daemons. */
+#include "raftd/health/health.h"
+
+#include <inttypes.h>
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "raftd/health/reasons.h"
+
+#define TEXT(span) (int) (span).size, (span).size != 0 ? (const char *) (span).data : ""
+
+enum { CATALOG = 0, VOTERS = 3 };
+
+struct decision {
+    const struct health_input *input;
+    const struct reports *reports;
+    const struct health_memory *before;
+    struct health_memory after;
+    struct reasons *reasons;
+    uint32_t leaderless;
+    uint32_t incomplete;
+    bool *is_catching_up; /* for each report */
+};
+
+void health_memory_release(struct health_memory *self)
+{
+    uint64_t *since_ms;
+    for (size_t at = 0;
+         self->since_ms != NULL && (since_ms = hash64_next(self->since_ms, &at)) != NULL;) {
+        mem_free(since_ms);
+    }
+    hash64_destroy(&self->since_ms);
+}
+
+/* Remember that this group has no leader. Returns the state that follows from how long it lasts. */
+static enum health_state lacks_leader(struct decision *self, uint64_t group)
+{
+    const uint64_t *known =
+        self->before->since_ms != NULL ? hash64_get(self->before->since_ms, group) : NULL;
+    uint64_t since_ms = known != NULL ? *known : self->input->now_ms;
+    /* each group comes once */
+    (void) hash64_put(self->after.since_ms, group, mem_copy(&since_ms, sizeof(since_ms)));
+    return self->input->now_ms >= since_ms + HEALTH_ELECTION_MS ? HEALTH_NO_QUORUM
+                                                                : HEALTH_DEGRADED;
+}
+
+static struct reason about(enum reason_kind kind, uint32_t node)
+{
+    return (struct reason){kind, HEALTH_DEGRADED, node};
+}
+
+/* --- the catalogue --- */
+
+static bool is_up(const struct reports *reports, uint32_t node)
+{
+    const struct report *report = reports_find(reports, node);
+    return report != NULL && report->is_up;
+}
+
+static unsigned voters_up(const struct reports *reports)
+{
+    unsigned up = 0;
+    for (unsigned i = 0; i < reports->voters.count; i++) {
+        up += is_up(reports, reports->voters.nodes[i]);
+    }
+    return up;
+}
+
+static bool has_majority(const struct reports *reports)
+{
+    return reports->voters.count == 0 || 2 * voters_up(reports) > reports->voters.count;
+}
+
+bool health_has_catalog_leader(const struct reports *reports)
+{
+    return is_up(reports, reports->leader) &&
+           (has_majority(reports) || reports->voters.is_changing);
+}
+
+/* A node that has just joined is refused by nodes that have not heard of it yet. But then it
+ * reaches some other node. */
+bool health_is_removed(const struct health_input *input)
+{
+    const struct reports *reports = input->reports;
+    const struct cluster_table *table = catalog_nodes(input->catalog);
+    for (size_t i = 0; i < reports->count; i++) {
+        if (reports->nodes[i].is_up && reports->nodes[i].node != reports->own) {
+            return false;
+        }
+    }
+    return input->refused_by != 0 || (table != NULL && reports->own < table->next_node &&
+                                      cluster_table_find(table, reports->own) == NULL);
+}
+
+static void check_catalog(struct decision *self)
+{
+    const struct reports *reports = self->reports;
+    const struct replica_voters *voters = &reports->voters;
+    struct reason reason = {REASON_NO_CATALOG_LEADER, HEALTH_NO_QUORUM, 0};
+    if (!health_has_catalog_leader(reports)) {
+        enum health_state state = lacks_leader(self, CATALOG);
+        reason.state = has_majority(reports) ? state : HEALTH_NO_QUORUM;
+        reasons_add(self->reasons, reason,
+                    "node %" PRIu32 " reaches no leader of the catalogue, and %u of its %u voters: "
+                    "the catalogue cannot be changed without a majority",
+                    reports->own, voters_up(reports), voters->count);
+        return;
+    }
+    for (unsigned i = 0; i < voters->count; i++) {
+        if ((voters->caught_up >> i & 1) == 0 && is_up(reports, voters->nodes[i])) {
+            reasons_add(self->reasons, about(REASON_CATALOG_BEHIND, voters->nodes[i]),
+                        "node %" PRIu32 " is catching up on the catalogue", voters->nodes[i]);
+        }
+    }
+    if (reports->count >= VOTERS && voters->count < VOTERS) {
+        reasons_add(self->reasons, about(REASON_CATALOG_BEHIND, 0),
+                    "the catalogue does not have three voters yet");
+    }
+}
+
+/* --- nodes --- */
+
+static void check_problems(struct decision *self, uint32_t node, const struct daemon_report *daemon)
+{
+    static const struct {
+        Railgun__DaemonProblem__Kind problem;
+        enum reason_kind kind;
+        const char *text;
+        const char *unit; /* NULL: the text has no number */
+    } table[] = {
+        {RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, REASON_DISK_FULL, "has a full disk", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, REASON_DISK_SLOW, "has a slow disk", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, REASON_OLD_COPY,
+         "has stopped replicas, because a data directory is an old copy, or for a repair", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT, REASON_DISK_CONFLICT,
+         "has stopped replicas, because two copies of a data directory have run", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG, REASON_CATALOG_BEHIND,
+         "cannot tell whether its catalogue is current", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, REASON_RECORDS_DAMAGED, "has",
+         "damaged records of which there is no other copy"},
+        {RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, REASON_CLOCK_WRONG, "has a clock that is",
+         "s away from those of the other nodes"},
+    };
+    for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
+        uint64_t number = daemon_report_has(daemon, table[i].problem);
+        struct reason reason = about(table[i].kind, node);
+        if (number != 0 && table[i].unit != NULL) {
+            reasons_add(self->reasons, reason, "%.*s of node %" PRIu32 " %s %" PRIu64 " %s",
+                        TEXT(daemon->name), node, table[i].text, number, table[i].unit);
+        } else if (number != 0) {
+            reasons_add(self->reasons, reason, "%.*s of node %" PRIu32 " %s", TEXT(daemon->name),
+                        node, table[i].text);
+        }
+    }
+}
+
+static void add_cut(struct decision *self, uint32_t from, uint32_t to)
+{
+    reasons_add(self->reasons, about(REASON_LINK_CUT, from),
+                "node %" PRIu32 " cannot reach node %" PRIu32, from, to);
+}
+
+/* If the other daemon is down, that is the reason, and not the link. */
+static bool is_running(const struct reports *reports, uint32_t node, struct span name)
+{
+    const struct report *report = reports_find(reports, node);
+    struct daemon_report daemon;
+    if (report == NULL || !report->is_up) {
+        return false;
+    }
+    if (report->message.size == 0) {
+        return span_is(name, "raftd-0") || reports_reach(reports, node, name);
+    }
+    return report_find_daemon(report, name, &daemon) && span_is(daemon.state, "ready");
+}
+
+static void check_daemon(struct decision *self, uint32_t node, const struct daemon_report *daemon)
+{
+    uint32_t other;
+    struct span name;
+    if (span_is(daemon->state, "down") || span_is(daemon->state, "hung")) {
+        reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node), "%.*s of node %" PRIu32 " %s",
+                    TEXT(daemon->name), node,
+                    span_is(daemon->state, "down") ? "is down" : "is down: it does not answer");
+    } else if (!span_is(daemon->state, "ready")) {
+        reasons_add(self->reasons, about(REASON_DAEMON_NOT_READY, node),
+                    "%.*s of node %" PRIu32 " is %.*s%s%.*s", TEXT(daemon->name), node,
+                    TEXT(daemon->state), daemon->detail.size != 0 ? ": " : "",
+                    TEXT(daemon->detail));
+    } else if (daemon->detail.size != 0 && span_is(daemon->name, "tierd-0")) {
+        reasons_add(self->reasons, about(REASON_STORE_DOWN, node),
+                    "node %" PRIu32 " cannot use the object store: %.*s", node,
+                    TEXT(daemon->detail));
+    }
+    if (daemon_report_has(daemon, RAILGUN__DAEMON_PROBLEM__KIND__STORE) != 0) {
+        reasons_add(self->reasons, about(REASON_STORE_DOWN, node), "node %" PRIu32 ": %.*s", node,
+                    TEXT(daemon->detail));
+    }
+    check_problems(self, node, daemon);
+    for (struct span rest = daemon->whole; daemon_report_next_unreachable(&rest, &other, &name);) {
+        if (is_running(self->reports, other, name)) {
+            add_cut(self, node, other);
+        }
+    }
+}
+
+/* Judge a node without a report by what the others reach. */
+static void check_silent_node(struct decision *self, const struct report *report)
+{
+    static const char *const daemons[] = {"logd-0", "frontd-0", "routerd-0"};
+    const struct reports *reports = self->reports;
+    uint32_t node = report->node;
+    if (!report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
+        add_cut(self, reports->own, node);
+    } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN) {
+        reasons_add(self->reasons, about(REASON_NODE_DOWN, node),
+                    "node %" PRIu32 " is down, or cannot be reached", node);
+        return;
+    } else if (!report->is_up) {
+        reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node),
+                    "raftd-0 of node %" PRIu32 " is down, or cannot be reached", node);
+    }
+    for (size_t i = 0; i < sizeof(daemons) / sizeof(daemons[0]); i++) {
+        if (!reports_reach(reports, node, span_of(daemons[i]))) {
+            reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node),
+                        "%s of node %" PRIu32 " is down, or cannot be reached", daemons[i], node);
+        }
+    }
+}
+
+static void check_node(struct decision *self, const struct report *report)
+{
+    struct daemon_report daemon;
+    if (report->message.size == 0) {
+        check_silent_node(self, report);
+    }
+    for (struct span rest = buf_span(&report->message); report_next_daemon(&rest, &daemon);) {
+        check_daemon(self, report->node, &daemon);
+    }
+    if (report->is_drained) {
+        reasons_add(self->reasons, about(REASON_NODE_DRAINED, report->node),
+                    "node %" PRIu32 " is drained", report->node);
+    }
+}
+
+/* --- streams --- */
+
+static void add_replica(struct decision *self, const struct catalog_stream *stream, uint32_t node)
+{
+    const struct report *report = reports_find(self->reports, node);
+    if (report == NULL) {
+        reasons_add_stream(self->reasons, about(REASON_REPLICA_MISSING, 0), "with too few replicas",
+                           stream->key);
+        return;
+    }
+    self->is_catching_up[report - self->reports->nodes] = true;
+    if (report->logd == REPORT_LOGD_DOWN) {
+        reasons_add_stream(self->reasons, about(REASON_REPLICA_MISSING, node),
+                           "without the replica on", stream->key);
+    } else {
+        reasons_add_stream(self->reasons, about(REASON_REPLICA_BEHIND, node), "catching up on",
+                           stream->key);
+    }
+}
+
+static bool has_voter(const struct replica_voters *voters, uint32_t node)
+{
+    for (unsigned i = 0; i < voters->count; i++) {
+        if (voters->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A stream that moves is healthy while it has enough voters, and all of them are caught up. */
+static void check_replicas(struct decision *self, const struct catalog_stream *stream,
+                           const struct replica_voters *voters)
+{
+    uint32_t wanted[CATALOG_REPLICAS_MAX];
+    unsigned wanted_count = stream_wanted_nodes(stream, wanted);
+    unsigned lacking = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        if ((voters->caught_up >> i & 1) == 0) {
+            add_replica(self, stream, voters->nodes[i]);
+            lacking++;
+        }
+    }
+    for (unsigned i = 0; i < wanted_count && voters->count < wanted_count; i++) {
+        if (!has_voter(voters, wanted[i])) {
+            add_replica(self, stream, wanted[i]);
+            lacking++;
+        }
+    }
+    bool will_grow = stream->placement == NULL && stream->founders.count == 0 &&
+                     self->reports->count >= CATALOG_REPLICAS_MAX;
+    if (will_grow && lacking == 0) {
+        add_replica(self, stream, 0);
+        lacking++;
+    }
+    self->incomplete += lacking != 0;
+}
+
+static void check_stream(struct decision *self, const struct catalog_stream *stream)
+{
+    struct stream_state state;
+    reports_stream(self->reports, stream, &state);
+    if (state.leader != 0) {
+        check_replicas(self, stream, &state.voters);
+        return;
+    }
+    struct reason reason = {REASON_NO_STREAM_LEADER, lacks_leader(self, stream->log_group), 0};
+    reasons_add_stream(self->reasons, reason,
+                       reason.state == HEALTH_NO_QUORUM ? "unavailable, with no leader"
+                                                        : "waiting for a leader",
+                       stream->key);
+    self->leaderless++;
+}
+
+/* --- the verdict --- */
+
+static void check_all(struct decision *self)
+{
+    const struct catalog_stream *stream;
+    if (health_is_removed(self->input)) {
+        reasons_add(self->reasons,
+                    (struct reason){REASON_REMOVED, HEALTH_NO_QUORUM, self->reports->own},
+                    "node %" PRIu32 " was removed from the cluster", self->reports->own);
+        return;
+    }
+    check_catalog(self);
+    if (catalog_is_on_hold(self->input->catalog)) {
+        reasons_add(self->reasons, about(REASON_ON_HOLD, 0),
+                    "the cluster is on hold after a recovery: it takes only local clients");
+    }
+    for (size_t i = 0; i < self->reports->count; i++) {
+        check_node(self, &self->reports->nodes[i]);
+    }
+    for (size_t at = 0; (stream = catalog_next_stream(self->input->catalog, &at)) != NULL;) {
+        if (stream->deleted_us == 0) {
+            check_stream(self, stream);
+        }
+    }
+}
+
+void health_decide(const struct health_input *input, struct health_memory *memory, struct buf *out)
+{
+    const struct reports *reports = input->reports;
+    struct decision self = {.input = input,
+                            .reports = reports,
+                            .before = memory,
+                            .after = {hash64_new()},
+                            .reasons = reasons_new(),
+                            .is_catching_up = MEM_NEW_ARRAY(reports->count, bool)};
+    unsigned up = 0;
+    check_all(&self);
+    size_t health = pb_begin(out, VERDICT__HEALTH);
+    reasons_write(self.reasons, out);
+    pb_end(out, health);
+    for (size_t i = 0; i < reports->count; i++) {
+        up += reports->nodes[i].is_up;
+        if (self.is_catching_up[i]) {
+            pb_append_varint(out, VERDICT__CATCHING_UP, reports->nodes[i].node);
+        }
+    }
+    pb_append_varint(out, VERDICT__NODES, reports->count);
+    pb_append_varint(out, VERDICT__NODES_UP, up);
+    pb_append_varint(out, VERDICT__LEADERLESS, self.leaderless);
+    pb_append_varint(out, VERDICT__INCOMPLETE, self.incomplete);
+    health_memory_release(memory);
+    *memory = self.after;
+    mem_free(self.is_catching_up);
+    reasons_destroy(&self.reasons);
+}

@@ -1,0 +1,208 @@
+/* reasons: see the header. The list has a limit for each kind, so that many reasons of one kind
+ * hide no other kind. */
+#include "raftd/health/reasons.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "common/base/mem.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum { OF_A_KIND_MAX = 32, NAMED_MAX = 10, TEXT_SIZE = 400 };
+
+static const struct {
+    const char *name;
+    bool may_pass;      /* it is normal for a moment, after a start or a change */
+    const char *remedy; /* # stands for the node's number */
+} kinds[REASON_KINDS] = {
+    [REASON_REMOVED] = {"removed", false,
+                        "stop this node; to return, it joins with a new folder: adminctl up "
+                        "--join TOKEN"},
+    [REASON_NO_CATALOG_LEADER] = {"no_catalog_leader", true,
+                                  "start the voters that are down, and check the network between "
+                                  "them; if most are lost for good: adminctl cluster recover"},
+    [REASON_NODE_DOWN] = {"node_down", false,
+                          "start it, and check the network; if it is lost for good: adminctl node "
+                          "remove #"},
+    [REASON_DAEMON_DOWN] = {"daemon_down", true,
+                            "read its log on node #, and start it; if it hangs, end its process"},
+    [REASON_DAEMON_NOT_READY] = {"daemon_not_ready", true,
+                                 "wait; if it lasts, read its log on node #"},
+    [REASON_LINK_CUT] = {"link_cut", true,
+                         "check routes and firewalls: the nodes must reach each other's cluster "
+                         "ports, in both directions"},
+    [REASON_OLD_COPY] = {"old_copy", false,
+                         "wait until the other nodes have replaced its data; for streams without a "
+                         "leader: adminctl stream repair --all"},
+    [REASON_DISK_CONFLICT] = {"disk_conflict", false,
+                              "stop the copy that should not run, then: adminctl stream repair "
+                              "--all, or for raftd: adminctl cluster recover"},
+    [REASON_DISK_FULL] =
+        {"disk_full", false,
+         "free some space on node #, let streams keep less, or move some: adminctl "
+         "stream move"},
+    [REASON_DISK_SLOW] = {"disk_slow", false, "check the disk of node #, and what else uses it"},
+    [REASON_RECORDS_DAMAGED] = {"records_damaged", false,
+                                "find them: adminctl stream verify --all; then restore the stream "
+                                "from a backup, or purge these records"},
+    [REASON_STORE_DOWN] = {"store_down", false,
+                           "check the store, its address and its keys: adminctl store check"},
+    [REASON_CLOCK_WRONG] = {"clock_wrong", false,
+                            "set the clock of node #, best with NTP; meanwhile no records are "
+                            "removed because of their age"},
+    [REASON_ON_HOLD] = {"on_hold", false,
+                        "run adminctl stream repair --all; check users, tokens, fences and deleted "
+                        "streams; then: adminctl cluster resume"},
+    [REASON_NODE_DRAINED] = {"node_drained", false,
+                             "when the work on it is done: adminctl node undrain #"},
+    [REASON_NO_STREAM_LEADER] = {"no_stream_leader", true,
+                                 "start the nodes with their replicas (adminctl stream info); if "
+                                 "most replicas are lost for good: adminctl stream repair --all"},
+    [REASON_CATALOG_BEHIND] = {"catalog_behind", true,
+                               "wait; if it lasts, check that node's raftd and its links"},
+    [REASON_REPLICA_MISSING] = {"replica_missing", true,
+                                "start the nodes that are down, or remove them; a new replica "
+                                "needs a node that has none of the stream: adminctl cluster token"},
+    [REASON_REPLICA_BEHIND] = {"replica_behind", true,
+                               "wait, and stop no other node meanwhile; adminctl stream info shows "
+                               "the progress"},
+};
+
+struct item {
+    struct reason reason;
+    char text[TEXT_SIZE];
+    const char *streams[NAMED_MAX];
+    uint32_t stream_count;
+};
+
+struct reasons {
+    struct item *items[REASON_KINDS][OF_A_KIND_MAX];
+    enum health_state state;
+};
+
+const char *reason_name(enum reason_kind kind)
+{
+    return kinds[kind].name;
+}
+
+const char *health_state_name(enum health_state state)
+{
+    return state == HEALTH_OK ? "ok" : state == HEALTH_DEGRADED ? "degraded" : "no quorum";
+}
+
+struct reasons *reasons_new(void)
+{
+    return MEM_NEW(struct reasons);
+}
+
+void reasons_destroy(struct reasons **self)
+{
+    for (unsigned kind = 0; kind < REASON_KINDS; kind++) {
+        for (unsigned i = 0; i < OF_A_KIND_MAX; i++) {
+            mem_free((*self)->items[kind][i]);
+        }
+    }
+    MEM_FREE(*self);
+}
+
+/* Returns NULL if the list is full. */
+static struct item *item_get(struct reasons *self, struct reason reason, const char *text)
+{
+    struct item **items = self->items[reason.kind];
+    reason.state = reason.state == HEALTH_OK ? HEALTH_DEGRADED : reason.state;
+    self->state = reason.state > self->state ? reason.state : self->state;
+    for (unsigned i = 0; i < OF_A_KIND_MAX; i++) {
+        if (items[i] == NULL) {
+            items[i] = MEM_NEW(struct item);
+            items[i]->reason = reason;
+            (void) snprintf(items[i]->text, TEXT_SIZE, "%s", text); /* may be shortened */
+            return items[i];
+        }
+        if (items[i]->reason.node == reason.node && items[i]->reason.state == reason.state &&
+            strcmp(items[i]->text, text) == 0) {
+            return items[i];
+        }
+    }
+    return NULL;
+}
+
+void reasons_add(struct reasons *self, struct reason reason, const char *format, ...)
+{
+    char text[TEXT_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    (void) vsnprintf(text, sizeof(text), format, arguments); /* may be shortened */
+    va_end(arguments);
+    for (char *at = text; !pb_is_text(span_of(text)) && *at != '\0'; at++) {
+        *at = (char) (*at & 0x80 ? '?' : *at); /* clients refuse a string that is not UTF-8 */
+    }
+    (void) item_get(self, reason, text); /* the state counts even if the list is full */
+}
+
+void reasons_add_stream(struct reasons *self, struct reason reason, const char *text,
+                        const char *stream)
+{
+    struct item *item = item_get(self, reason, text);
+    if (item != NULL && item->stream_count++ < NAMED_MAX) {
+        item->streams[item->stream_count - 1] = stream;
+    }
+}
+
+static void put_text(const struct item *item, struct buf *out)
+{
+    size_t text = pb_begin(out, HEALTH_REASON__TEXT);
+    if (item->stream_count != 0) {
+        buf_printf(out, "%" PRIu32 " stream%s ", item->stream_count,
+                   item->stream_count == 1 ? "" : "s");
+    }
+    buf_append_text(out, item->text);
+    if (item->stream_count != 0 && item->reason.node != 0) {
+        buf_printf(out, " node %" PRIu32, item->reason.node);
+    }
+    pb_end(out, text);
+}
+
+static void put_remedy(const struct reason *reason, struct buf *out)
+{
+    size_t remedy = pb_begin(out, HEALTH_REASON__REMEDY);
+    for (const char *at = kinds[reason->kind].remedy; *at != '\0'; at++) {
+        if (*at == '#') {
+            buf_printf(out, "%" PRIu32, reason->node);
+        } else {
+            buf_append_byte(out, (uint8_t) *at);
+        }
+    }
+    pb_end(out, remedy);
+}
+
+static void put_item(const struct item *item, struct buf *out)
+{
+    const struct reason *reason = &item->reason;
+    size_t begin = pb_begin(out, HEALTH__REASONS);
+    pb_append_bytes(out, HEALTH_REASON__KIND, span_of(kinds[reason->kind].name));
+    pb_append_bytes(out, HEALTH_REASON__STATE, span_of(health_state_name(reason->state)));
+    if (reason->node != 0) {
+        pb_append_varint(out, HEALTH_REASON__NODE, reason->node);
+    }
+    for (unsigned i = 0; i < item->stream_count && i < NAMED_MAX; i++) {
+        pb_append_bytes(out, HEALTH_REASON__STREAMS, span_of(item->streams[i]));
+    }
+    pb_append_varint(out, HEALTH_REASON__STREAM_COUNT, item->stream_count);
+    put_text(item, out);
+    put_remedy(reason, out);
+    pb_append_varint(out, HEALTH_REASON__MAY_PASS,
+                     kinds[reason->kind].may_pass && reason->state == HEALTH_DEGRADED);
+    pb_end(out, begin);
+}
+
+void reasons_write(const struct reasons *self, struct buf *out)
+{
+    pb_append_bytes(out, HEALTH__STATE, span_of(health_state_name(self->state)));
+    for (unsigned kind = 0; kind < REASON_KINDS; kind++) {
+        for (unsigned i = 0; i < OF_A_KIND_MAX && self->items[kind][i] != NULL; i++) {
+            put_item(self->items[kind][i], out);
+        }
+    }
+}

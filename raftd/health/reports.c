@@ -1,0 +1,293 @@
+/* reports: see the header. Owns the answers. They come from other nodes, so whatever cannot be read
+ * counts as missing. */
+#include "raftd/health/reports.h"
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/wire/cluster.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+static const char LOGD[] = "logd-0";
+
+struct reports *reports_new(size_t count)
+{
+    struct reports *self = MEM_NEW(struct reports);
+    self->nodes = MEM_NEW_ARRAY(count, struct report);
+    self->count = count;
+    self->streams = hash64_new();
+    return self;
+}
+
+void reports_destroy(struct reports **self)
+{
+    struct stream_state *state;
+    if (*self == NULL) {
+        return;
+    }
+    for (size_t at = 0; (state = hash64_next((*self)->streams, &at)) != NULL;) {
+        mem_free(state);
+    }
+    hash64_destroy(&(*self)->streams);
+    for (size_t i = 0; i < (*self)->count; i++) {
+        buf_release(&(*self)->nodes[i].message);
+    }
+    mem_free((*self)->nodes);
+    MEM_FREE(*self);
+}
+
+const struct report *reports_find(const struct reports *self, uint32_t node)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->nodes[i].node == node) {
+            return &self->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+/* --- daemons --- */
+
+static bool next_message(struct span *rest, uint32_t number, struct span *ret_message)
+{
+    struct pb_field field;
+    while (pb_next(rest, &field) == 1) {
+        if (field.number == number && field.type == PB_BYTES) {
+            *ret_message = field.bytes;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon)
+{
+    struct span whole;
+    while (next_message(rest, NODE_REPORT__DAEMONS, &whole)) {
+        *ret_daemon = (struct daemon_report){.whole = whole};
+        if (PB_READ(whole, PB_TO(DAEMON_REPORT__DAEMON, &ret_daemon->name),
+                    PB_TO(DAEMON_REPORT__VERSION, &ret_daemon->version),
+                    PB_TO(DAEMON_REPORT__STATE, &ret_daemon->state),
+                    PB_TO(DAEMON_REPORT__DETAIL, &ret_daemon->detail),
+                    PB_TO(DAEMON_REPORT__LEVEL, &ret_daemon->level)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool report_find_daemon(const struct report *self, struct span name,
+                        struct daemon_report *ret_daemon)
+{
+    for (struct span rest = buf_span(&self->message); report_next_daemon(&rest, ret_daemon);) {
+        if (span_equal(ret_daemon->name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool daemon_report_answers(const struct daemon_report *self)
+{
+    return !span_is(self->state, "down") && !span_is(self->state, "hung") &&
+           !span_is(self->state, "waiting");
+}
+
+bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struct span *ret_name)
+{
+    struct span peer;
+    if (!next_message(rest, DAEMON_REPORT__UNREACHABLE, &peer)) {
+        return false;
+    }
+    *ret_node = (uint32_t) pb_find_varint(peer, DAEMON_PEER__NODE);
+    *ret_name = pb_find_bytes(peer, DAEMON_PEER__DAEMON);
+    return true;
+}
+
+uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+{
+    struct span problem;
+    for (struct span rest = self->whole; next_message(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
+        if (pb_find_varint(problem, DAEMON_PROBLEM__KIND) == (uint64_t) kind) {
+            return pb_find_varint(problem, DAEMON_PROBLEM__NUMBER);
+        }
+    }
+    return 0;
+}
+
+static bool daemon_misses(const struct daemon_report *self, uint32_t node, struct span name)
+{
+    uint32_t other;
+    struct span other_name;
+    for (struct span rest = self->whole;
+         daemon_report_next_unreachable(&rest, &other, &other_name);) {
+        if (other == node && span_equal(other_name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each raftd connects to all other raftds, and each frontd to the other daemons of all nodes. */
+bool reports_reach(const struct reports *self, uint32_t node, struct span name)
+{
+    struct span witness = span_is(name, "raftd-0") ? name : span_of("frontd-0");
+    struct daemon_report daemon;
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->nodes[i].node != node && report_find_daemon(&self->nodes[i], witness, &daemon) &&
+            daemon.version.size != 0 && span_is(daemon.state, "ready") &&
+            !daemon_misses(&daemon, node, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum report_logd logd_of(const struct reports *self, const struct report *report)
+{
+    struct daemon_report logd;
+    if (!report_find_daemon(report, span_of(LOGD), &logd)) {
+        return reports_reach(self, report->node, span_of(LOGD)) ? REPORT_LOGD_SILENT
+                                                                : REPORT_LOGD_DOWN;
+    }
+    return !span_is(logd.state, "ready") ? REPORT_LOGD_DOWN
+           : logd.version.size == 0      ? REPORT_LOGD_SILENT
+                                         : REPORT_LOGD_REPORTS;
+}
+
+static enum report_logd logd_at(const struct reports *self, uint32_t node)
+{
+    const struct report *report = reports_find(self, node);
+    return report != NULL ? report->logd : REPORT_LOGD_DOWN;
+}
+
+bool reports_logd_is_up(const struct reports *self, uint32_t node)
+{
+    return logd_at(self, node) != REPORT_LOGD_DOWN;
+}
+
+bool reports_can_take_replicas(const struct reports *self, uint32_t node)
+{
+    struct daemon_report logd;
+    return reports_logd_is_up(self, node) &&
+           (!report_find_daemon(reports_find(self, node), span_of(LOGD), &logd) ||
+            (daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) == 0 &&
+             daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW) == 0));
+}
+
+/* --- streams --- */
+
+static uint64_t stream_read(struct span message, uint32_t sender, struct stream_state *ret_state)
+{
+    struct replica_voters *voters = &ret_state->voters;
+    struct pb_field field;
+    uint64_t log_group = 0;
+    *ret_state = (struct stream_state){.leader = sender};
+    while (pb_next(&message, &field) == 1) {
+        if (field.number == STREAM_REPORT__LOG_GROUP) {
+            log_group = field.value;
+        } else if (field.number == STREAM_REPORT__TERM) {
+            ret_state->term = field.value;
+        } else if (field.number == STREAM_REPORT__VOTERS && voters->count < RAFT_MEMBERS_MAX) {
+            voters->nodes[voters->count++] = (uint32_t) field.value;
+        } else if (field.number == STREAM_REPORT__CAUGHT_UP) {
+            voters->caught_up = (uint32_t) field.value;
+        } else if (field.number == STREAM_REPORT__CHANGING) {
+            voters->is_changing = true;
+        } else if (field.number == STREAM_REPORT__LEADER) {
+            ret_state->leader = (uint32_t) field.value;
+        }
+    }
+    if (voters->count == 0 && ret_state->leader == sender) {
+        *voters = (struct replica_voters){.nodes = {sender}, .count = 1, .caught_up = 1};
+    }
+    return log_group;
+}
+
+/* A bit for each voter whose logd is in this state. */
+static uint32_t voters_with(const struct reports *self, const struct replica_voters *voters,
+                            enum report_logd logd)
+{
+    uint32_t bits = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        bits |= (uint32_t) (logd_at(self, voters->nodes[i]) == logd) << i;
+    }
+    return bits;
+}
+
+static void stream_take(struct reports *self, struct span message, uint32_t sender)
+{
+    struct stream_state told;
+    uint64_t log_group = stream_read(message, sender, &told);
+    if (told.leader != sender) {
+        if (logd_at(self, told.leader) != REPORT_LOGD_SILENT) {
+            return; /* the leader is down, or speaks for itself */
+        }
+        told.voters.caught_up |= voters_with(self, &told.voters, REPORT_LOGD_SILENT);
+    }
+    struct stream_state *state = hash64_get(self->streams, log_group);
+    if (state == NULL) {
+        /* the key was not in the table */
+        (void) hash64_put(self->streams, log_group, mem_copy(&told, sizeof(told)));
+    } else if (told.term > state->term) {
+        *state = told;
+    } else if (told.term == state->term &&
+               memcmp(told.voters.nodes, state->voters.nodes, sizeof(told.voters.nodes)) == 0) {
+        state->voters.caught_up |= told.voters.caught_up; /* another follower */
+    }
+}
+
+void reports_seal(struct reports *self)
+{
+    struct daemon_report logd;
+    struct span stream;
+    for (size_t i = 0; i < self->count; i++) {
+        self->nodes[i].logd = logd_of(self, &self->nodes[i]);
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        if (!report_find_daemon(&self->nodes[i], span_of(LOGD), &logd)) {
+            continue;
+        }
+        struct span rest = pb_find_bytes(logd.whole, DAEMON_REPORT__STREAMS);
+        while (next_message(&rest, STREAM_REPORTS__STREAMS, &stream)) {
+            stream_take(self, stream, self->nodes[i].node);
+        }
+    }
+}
+
+unsigned stream_wanted_nodes(const struct catalog_stream *stream,
+                             uint32_t ret_nodes[CATALOG_REPLICAS_MAX])
+{
+    const struct catalog_replicas *replicas =
+        stream->placement != NULL ? &stream->placement->wanted : &stream->founders;
+    ret_nodes[0] = CLUSTER_FOUNDER;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        ret_nodes[i] = replicas->items[i].node;
+    }
+    return replicas->count != 0 ? replicas->count : 1;
+}
+
+void reports_stream(const struct reports *self, const struct catalog_stream *stream,
+                    struct stream_state *ret_state)
+{
+    const struct stream_state *told = hash64_get(self->streams, stream->log_group);
+    struct replica_voters *voters = &ret_state->voters;
+    if (told != NULL) {
+        *ret_state = *told;
+    } else {
+        *ret_state = (struct stream_state){0};
+        voters->count = stream_wanted_nodes(stream, voters->nodes);
+        uint32_t silent = voters_with(self, voters, REPORT_LOGD_SILENT);
+        if (silent != 0 && voters_with(self, voters, REPORT_LOGD_REPORTS) == 0) {
+            /* Nobody can tell, so assume that the replicas that are up work. */
+            ret_state->leader = voters->nodes[__builtin_ctz(silent)];
+            voters->caught_up = silent;
+        }
+    }
+    uint32_t up = voters_with(self, voters, REPORT_LOGD_SILENT) |
+                  voters_with(self, voters, REPORT_LOGD_REPORTS);
+    voters->caught_up &= up;
+    if (2 * (unsigned) __builtin_popcount(up) <= voters->count && !voters->is_changing) {
+        ret_state->leader = 0;
+    }
+}

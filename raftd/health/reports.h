@@ -1,0 +1,90 @@
+/* reports: what the nodes have answered in one round of the survey (report.proto), and what follows
+ * from that for each logd and each stream.
+ *
+ * A logd is *silent* if there is no report of it: its raftd does not answer, or its release is too
+ * old. It may work nevertheless, so what the other nodes say about it counts. */
+#ifndef RAFTD_HEALTH_REPORTS_H
+#define RAFTD_HEALTH_REPORTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/replica/voters.h"
+#include "common/wire/report.pb-c.h"
+#include "raftd/catalog/items.h"
+
+enum { REPORT_VERSION_SIZE = 32 };
+
+enum report_logd { REPORT_LOGD_DOWN, REPORT_LOGD_SILENT, REPORT_LOGD_REPORTS };
+
+struct report {
+    uint32_t node;
+    bool is_drained;
+    bool is_up;                        /* its raftd has answered */
+    struct buf message;                /* NodeReport; empty: it is down, or too old to report */
+    char version[REPORT_VERSION_SIZE]; /* of its raftd; empty: not known */
+    enum report_logd logd;             /* set by reports_seal */
+};
+
+/* A DaemonReport. The spans point into the node's report. */
+struct daemon_report {
+    struct span whole;
+    struct span name;
+    struct span version;
+    struct span state;
+    struct span detail;
+    uint32_t level;
+};
+
+struct reports {
+    struct report *nodes; /* one for each node of the catalogue, in the order of their numbers */
+    size_t count;
+    uint32_t own;    /* the node that has asked */
+    uint32_t leader; /* of the catalogue; 0: none is known */
+    /* The catalogue's voters. Only its leader knows which are caught up; others assume that all
+     * are. */
+    struct replica_voters voters;
+    struct hash64 *streams; /* struct stream_state by log group */
+};
+
+struct stream_state {
+    uint32_t leader; /* 0: none */
+    uint64_t term;
+    /* Without a leader: the nodes that should have a replica, none of which is caught up. */
+    struct replica_voters voters;
+};
+
+/* The caller fills in the nodes, then calls reports_seal. */
+struct reports *reports_new(size_t count);
+void reports_destroy(struct reports **self); /* accepts NULL */
+void reports_seal(struct reports *self);
+
+/* Returns NULL if the node is not in the catalogue. */
+const struct report *reports_find(const struct reports *self, uint32_t node);
+
+/* Walk the daemons: start with *rest = buf_span(&report->message). */
+bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon);
+bool report_find_daemon(const struct report *self, struct span name,
+                        struct daemon_report *ret_daemon);
+/* Has the daemon answered, in whatever state? */
+bool daemon_report_answers(const struct daemon_report *self);
+/* Walk the daemons that this one cannot reach: start with *rest = whole. */
+bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struct span *ret_name);
+/* Returns the problem's number; 0: the daemon does not have it. */
+uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind);
+
+/* Does another node reach this daemon? */
+bool reports_reach(const struct reports *self, uint32_t node, struct span name);
+bool reports_logd_is_up(const struct reports *self, uint32_t node);
+/* Is its logd up, and is nothing known against its disk? */
+bool reports_can_take_replicas(const struct reports *self, uint32_t node);
+
+/* The nodes that should have the stream's replicas. Returns their number. */
+unsigned stream_wanted_nodes(const struct catalog_stream *stream,
+                             uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
+/* A voter counts as caught up only if its logd is up. A leader counts only if most voters' are. */
+void reports_stream(const struct reports *self, const struct catalog_stream *stream,
+                    struct stream_state *ret_state);
+
+#endif

@@ -1,0 +1,188 @@
+/* spare: see the header. Computes values, and changes nothing. */
+#include "raftd/health/spare.h"
+
+#include <inttypes.h>
+
+enum { NAMED_MAX = 5, VOTERS = 3 };
+
+/* The voters of a group, without the node in question. */
+struct tally {
+    bool has_node;
+    unsigned staying;   /* they are up, and not drained */
+    unsigned caught_up; /* of these */
+    uint32_t obstacle;  /* a node that does not count; 0: none */
+};
+
+static bool has_node(const uint32_t *nodes, unsigned count, uint32_t node)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_up(const struct report *report, bool is_catalog)
+{
+    return is_catalog ? report->is_up : report->logd != REPORT_LOGD_DOWN;
+}
+
+static struct tally tally_of(const struct reports *reports, const struct replica_voters *voters,
+                             uint32_t node, bool is_catalog)
+{
+    struct tally tally = {.has_node = has_node(voters->nodes, voters->count, node)};
+    for (unsigned i = 0; i < voters->count; i++) {
+        if (voters->nodes[i] == node) {
+            continue;
+        }
+        const struct report *report = reports_find(reports, voters->nodes[i]);
+        bool stays = report != NULL && is_up(report, is_catalog) && !report->is_drained;
+        bool is_caught_up = stays && (voters->caught_up >> i & 1) != 0;
+        tally.staying += stays;
+        tally.caught_up += is_caught_up;
+        if (!stays || (!is_caught_up && tally.obstacle == 0)) {
+            tally.obstacle = voters->nodes[i];
+        }
+    }
+    return tally;
+}
+
+/* Will the stream have a majority without the node, once it has the replicas that it wants? */
+static bool will_have_majority(const struct reports *reports, const struct catalog_stream *stream,
+                               uint32_t node)
+{
+    struct replica_voters wanted = {0};
+    wanted.count = stream_wanted_nodes(stream, wanted.nodes);
+    return 2 * tally_of(reports, &wanted, node, false).staying > wanted.count;
+}
+
+static enum spare spare_for_stream(const struct reports *reports,
+                                   const struct catalog_stream *stream, uint32_t node,
+                                   uint32_t *ret_obstacle)
+{
+    struct stream_state state;
+    reports_stream(reports, stream, &state);
+    struct tally tally = tally_of(reports, &state.voters, node, false);
+    if (!tally.has_node || state.voters.count == 1 ||
+        (state.leader != 0 && !state.voters.is_changing &&
+         2 * tally.caught_up > state.voters.count)) {
+        return SPARE_YES;
+    }
+    *ret_obstacle = tally.obstacle;
+    return 2 * tally.staying > state.voters.count ||
+                   (state.leader != 0 && will_have_majority(reports, stream, node))
+               ? SPARE_SOON
+               : SPARE_NO;
+}
+
+static enum spare spare_for_catalog(const struct reports *reports, uint32_t node,
+                                    uint32_t *ret_obstacle)
+{
+    const struct replica_voters *voters = &reports->voters;
+    struct tally tally = tally_of(reports, voters, node, true);
+    unsigned up = 0;
+    for (size_t i = 0; i < reports->count; i++) {
+        up += reports->nodes[i].is_up;
+    }
+    *ret_obstacle = tally.obstacle;
+    if (!tally.has_node) {
+        return SPARE_YES;
+    }
+    if (voters->is_changing || (voters->count < VOTERS && up >= VOTERS)) {
+        return SPARE_SOON;
+    }
+    return voters->count == 1 || 2 * tally.caught_up > voters->count ? SPARE_YES
+           : 2 * tally.staying > voters->count                       ? SPARE_SOON
+                                                                     : SPARE_NO;
+}
+
+static void put_obstacle(const struct reports *reports, uint32_t node, bool is_catalog,
+                         struct buf *reason)
+{
+    const struct report *report = reports_find(reports, node);
+    if (node == 0) {
+        buf_append_text(reason, ", because voters are being added or elected");
+    } else if (report == NULL) {
+        buf_printf(reason, ", because node %" PRIu32 " was removed and is not replaced yet", node);
+    } else if (!is_up(report, is_catalog)) {
+        buf_printf(reason, ", because %s of node %" PRIu32 " is down",
+                   is_catalog ? "raftd" : "logd", node);
+    } else {
+        buf_printf(reason, ", because node %" PRIu32 " is %s", node,
+                   report->is_drained ? "drained" : "not caught up");
+    }
+}
+
+enum spare spare_node(const struct catalog *catalog, const struct reports *reports, uint32_t node,
+                      bool for_good, struct buf *reason)
+{
+    const struct catalog_stream *stream;
+    struct buf names = {0};
+    uint32_t obstacle = 0;
+    uint64_t count = 0;
+    enum spare worst = SPARE_YES;
+    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+        uint32_t other = 0;
+        enum spare spare = for_good || stream->deleted_us == 0
+                               ? spare_for_stream(reports, stream, node, &other)
+                               : SPARE_YES;
+        if (spare > worst) {
+            worst = spare;
+            obstacle = other;
+            count = 0;
+            buf_reset(&names);
+        }
+        if (spare == worst && spare != SPARE_YES && count++ < NAMED_MAX) {
+            buf_printf(&names, "%s%s%s", count == 1 ? "" : ", ", stream->key,
+                       stream->deleted_us != 0 ? " (deleted)" : "");
+        }
+    }
+    uint32_t voter = 0;
+    enum spare for_catalog = spare_for_catalog(reports, node, &voter);
+    if (for_catalog > worst) {
+        worst = for_catalog;
+        buf_append_text(reason, "the catalogue would have no majority");
+        put_obstacle(reports, voter, true, reason);
+    } else if (worst != SPARE_YES) {
+        buf_printf(reason, "%" PRIu64 " stream%s (%s%s) would have no majority", count,
+                   count == 1 ? "" : "s", buf_text(&names), count > NAMED_MAX ? ", ..." : "");
+        put_obstacle(reports, obstacle, false, reason);
+    }
+    buf_release(&names);
+    return worst;
+}
+
+bool spare_is_needed(const struct reports *reports, const struct catalog_stream *stream,
+                     uint32_t node)
+{
+    struct stream_state state;
+    reports_stream(reports, stream, &state);
+    struct tally tally = tally_of(reports, &state.voters, node, false);
+    return tally.has_node && 2 * tally.caught_up <= state.voters.count;
+}
+
+static bool can_take(const struct reports *reports, const struct report *report)
+{
+    return report->is_up && !report->is_drained && reports_can_take_replicas(reports, report->node);
+}
+
+unsigned spare_replace(const struct reports *reports, const struct catalog_stream *stream,
+                       uint32_t node, uint32_t ret_nodes[CATALOG_REPLICAS_MAX])
+{
+    unsigned count = stream_wanted_nodes(stream, ret_nodes);
+    if (!has_node(ret_nodes, count, node) ||
+        (stream->placement == NULL && stream->founders.count == 0)) {
+        return 0; /* a stream from the time of the first node gets its replicas from the placer */
+    }
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct report *report = &reports->nodes[(stream->log_group + i) % reports->count];
+        if (!has_node(ret_nodes, count, report->node) && can_take(reports, report)) {
+            for (unsigned at = 0; at < count; at++) {
+                ret_nodes[at] = ret_nodes[at] == node ? report->node : ret_nodes[at];
+            }
+            return count;
+        }
+    }
+    return 0;
+}

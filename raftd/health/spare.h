@@ -1,0 +1,29 @@
+/* spare: can the cluster go on without a node? Only replicas that are caught up count, and only on
+ * nodes that are not drained, because those are about to stop. Reads no clock, and sends nothing. */
+#ifndef RAFTD_HEALTH_SPARE_H
+#define RAFTD_HEALTH_SPARE_H
+
+#include "raftd/catalog/catalog.h"
+#include "raftd/health/reports.h"
+
+enum spare {
+    SPARE_YES,
+    SPARE_SOON, /* when replicas have caught up */
+    SPARE_NO,
+};
+
+/* Would the catalogue and each stream with several replicas keep a majority? If not, appends why,
+ * for people. `for_good`: streams that can be undeleted count, too. */
+enum spare spare_node(const struct catalog *catalog, const struct reports *reports, uint32_t node,
+                      bool for_good, struct buf *reason);
+
+/* Can nobody use this stream while the node is down? Also true for its only replica. */
+bool spare_is_needed(const struct reports *reports, const struct catalog_stream *stream,
+                     uint32_t node);
+
+/* The stream's nodes, with another one in place of `node`. Returns their number; 0: the stream does
+ * not want that node, or no other one can take its replica. */
+unsigned spare_replace(const struct reports *reports, const struct catalog_stream *stream,
+                       uint32_t node, uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
+
+#endif
