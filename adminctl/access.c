@@ -8,9 +8,12 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/wire/client_address.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
+
+enum { ADDRESSES_NAMED = 4 };
 
 void access_set_text(char **field, const char *text)
 {
@@ -57,6 +60,36 @@ static int connect_socket(struct ctl *ctl, const char *path)
     return result;
 }
 
+static void put_closed(const Railgun__AccessOk *answer, struct buf *out)
+{
+    for (size_t i = 0; i < answer->n_closed_nodes; i++) {
+        buf_printf(out, "%s%u", i > 0 ? ", " : "", (unsigned) answer->closed_nodes[i]);
+    }
+}
+
+/* Name this node first, then others. Each further one shortens the time that a client gives each. */
+static void put_addresses(const char *own, const Railgun__AccessOk *answer,
+                          struct access_node *node)
+{
+    struct buf text = {0};
+    bool is_open = answer->others_open || !client_address_is_loopback(own);
+    size_t count = 0;
+    for (size_t i = 0; i <= answer->n_peers && count < ADDRESSES_NAMED; i++) {
+        const char *address = i == 0 ? own : answer->peers[i - 1];
+        if ((!is_open || !client_address_is_loopback(address)) &&
+            (i == 0 || strcmp(address, own) != 0)) {
+            buf_printf(&text, "%s%s", count++ > 0 ? "," : "", address);
+        }
+    }
+    (void) snprintf(node->address, sizeof(node->address), "%s", count > 0 ? buf_text(&text) : own);
+    buf_reset(&text);
+    if (is_open) {
+        put_closed(answer, &text);
+    }
+    (void) snprintf(node->closed, sizeof(node->closed), "%s", buf_text(&text));
+    buf_release(&text);
+}
+
 int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
 {
     Railgun__AccessOk *answer = NULL;
@@ -66,8 +99,8 @@ int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
     }
     INVARIANT(answer != NULL); /* access_whoami returned 0 */
     if (ret_node != NULL) {
-        (void) snprintf(ret_node->address, sizeof(ret_node->address), "%s",
-                        answer->address != NULL ? answer->address : rg_server_address(ctl->client));
+        put_addresses(answer->address != NULL ? answer->address : rg_server_address(ctl->client),
+                      answer, ret_node);
         (void) snprintf(ret_node->ca, sizeof(ret_node->ca), "%s",
                         answer->ca != NULL ? answer->ca : "");
     }

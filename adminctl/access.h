@@ -8,8 +8,10 @@
 
 /* Where clients connect to. */
 struct access_node {
-    char address[300]; /* host:port */
-    char ca[128];      /* the pin for TLS; empty: not encrypted */
+    char address[1200]; /* host:port of up to four nodes, with commas */
+    char closed
+        [128]; /* numbers of the nodes that are left out because only their own machine can connect */
+    char ca[128]; /* the pin for TLS; empty: not encrypted */
 };
 
 /* Connect with the right to change users: by the node's Unix socket if possible, else with the
@@ -30,6 +32,9 @@ void access_put_roles(struct output *out, const Railgun__User *user);
 
 /* Connect and ask who we are. Returns 0 with *ret_answer (free: SCAN_FREE), or an exit code. */
 int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer);
+
+#define ACCESS_OPEN_REMEDY                                                                         \
+    "restart with `adminctl up --listen 0.0.0.0`, or set listen.address in frontd.conf"
 
 /* Set a text field. protobuf-c declares it without const, but only reads the text. */
 void access_set_text(char **field, const char *text);

@@ -74,6 +74,10 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         names[event->type] == NULL) {
         return;
     }
+    if (event->type == RG_EVENT_DOWN && event->code == RG_ERR_GOING_AWAY) {
+        ctl_note("reconnecting: %s", event->detail); /* planned, so no error */
+        return;
+    }
     struct buf text = {0};
     buf_append_text(&text, names[event->type]);
     if (event->first != 0) {

@@ -23,6 +23,7 @@
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/cluster.h"
+#include "common/wire/invitation.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
@@ -151,33 +152,55 @@ static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *lin
     return ready > 0 ? read(fd, line, size) : 0;
 }
 
-/* If clients on other machines can connect, say where. */
-static void tell_open(struct ctl *ctl, const char *dir)
+/* Append the address on which the node's frontds listen; nothing if it is the default. */
+static void read_listen(const char *dir, struct buf *out)
+{
+    const char *given = getenv("RAILGUN_FRONTD_LISTEN_ADDRESS"); /* replaces the configured one */
+    if (given != NULL) {
+        buf_append_text(out, given);
+    } else {
+        node_conf_read(dir, "frontd", "listen.address", out);
+    }
+}
+
+/* Say where clients on other machines can connect, or that they cannot. */
+static void tell_open(const char *dir, const Railgun__AccessOk *answer)
 {
     union address address;
     socklen_t size = 0;
     struct buf listen = {0};
-    Railgun__AccessOk *answer = NULL;
-    const char *given = getenv("RAILGUN_FRONTD_LISTEN_ADDRESS"); /* replaces the configured one */
-    if (given != NULL) {
-        buf_append_text(&listen, given);
-    } else {
-        node_conf_read(dir, "frontd", "listen.address", &listen);
-    }
-    if (listen.size == 0 || address_parse(buf_text(&listen), 0, &address, &size) != 0 ||
-        address_is_loopback(&address)) {
-        buf_release(&listen);
-        return;
-    }
-    struct ctl own = {.dir = dir, .timeout_ms = ctl->timeout_ms, .is_quiet = true};
-    if (access_whoami(&own, &answer) == 0) {
+    read_listen(dir, &listen);
+    bool is_open = listen.size != 0 && address_parse(buf_text(&listen), 0, &address, &size) == 0 &&
+                   !address_is_loopback(&address);
+    if (is_open) {
         ctl_note("other machines can connect to %s; `adminctl user add` makes their connection "
                  "strings",
                  answer->address != NULL ? answer->address : buf_text(&listen));
+    } else if (answer->others_open) {
+        ctl_note("this node listens only on loopback, but others of the cluster are open to other "
+                 "machines, whose programs cannot go on here. To open it, " ACCESS_OPEN_REMEDY);
+    }
+    buf_release(&listen);
+}
+
+/* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
+static int tell_clients(const struct ctl *ctl, const char *dir)
+{
+    Railgun__AccessOk *answer = NULL;
+    struct ctl own = {.dir = dir, .timeout_ms = ctl->timeout_ms, .is_quiet = true};
+    int result = 0;
+    if (access_whoami(&own, &answer) == 0) {
+        if (answer->refusal != NULL) {
+            result =
+                ctl_refuse(ERR_DENIED, "%s. Stop it: adminctl down --dir '%s'; " REMOVED_REMEDY,
+                           answer->refusal, dir);
+        } else {
+            tell_open(dir, answer);
+        }
         SCAN_FREE(&answer);
     }
     rg_close(&own.client);
-    buf_release(&listen);
+    return result;
 }
 
 /* In the parent of a detached supervisor: wait for the line that it writes. */
@@ -223,7 +246,10 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
                           "adminctl down --dir '%s'; " REMOVED_REMEDY,
                           (unsigned) refusing, dir);
     }
-    tell_open(ctl, dir);
+    int result = tell_clients(ctl, dir);
+    if (result != 0) {
+        return result;
+    }
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
     output_text(out, "node", span_of("ready"));
@@ -500,6 +526,19 @@ static void keep_cleaners_away(const char *dir)
     }
 }
 
+/* Should a node that joins with this token listen on all addresses? It should if the cluster does,
+ * unless it was told where to listen. */
+static bool inherits_listen(const char *dir, const char *token, const struct scale *wish)
+{
+    struct invitation invitation;
+    struct buf configured = {0};
+    read_listen(dir, &configured);
+    bool inherits = token != NULL && wish->listen[0] == '\0' && configured.size == 0 &&
+                    invitation_read(span_of(token), &invitation) == 0 && invitation.is_open;
+    buf_release(&configured);
+    return inherits;
+}
+
 /* Run the node. The caller holds the folder's lock. */
 static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
                const struct scale *asked, int lock_fd)
@@ -523,8 +562,10 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
     if (up->cluster_port != NULL) {
         (void) snprintf(wish.cluster_port, sizeof(wish.cluster_port), "%s", up->cluster_port);
     }
-    if (up->listen != NULL) {
-        (void) snprintf(wish.listen, sizeof(wish.listen), "%s", up->listen);
+    const char *listen =
+        up->listen == NULL && inherits_listen(dir, up->join, &wish) ? "0.0.0.0" : up->listen;
+    if (listen != NULL) {
+        (void) snprintf(wish.listen, sizeof(wish.listen), "%s", listen);
     }
     if (wish.listen[0] != '\0' &&
         setenv("RAILGUN_FRONTD_LISTEN_ADDRESS", wish.listen, up->listen != NULL) != 0) {
@@ -539,7 +580,7 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         return result;
     }
     if (asked->frontd != NOT_GIVEN || asked->routerd != NOT_GIVEN || up->port != NULL ||
-        up->cluster_port != NULL || up->listen != NULL) {
+        up->cluster_port != NULL || listen != NULL) {
         result = scale_write(dir, &wish);
         if (result < 0) {
             return ctl_fail(ctl, path_error(result), err_reason(result),
@@ -564,7 +605,7 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
          "client port; 0: any free one (default: as last time, at first 7470)"},
         {"listen", 0, OPTION_TEXT, &up.listen, "ADDRESS",
          "where clients connect; 0.0.0.0: from everywhere (default: as last time, at first "
-         "127.0.0.1)"},
+         "127.0.0.1; with --join 0.0.0.0 if the cluster listens there)"},
         {"frontd", 0, OPTION_TEXT, &up.frontd, "N",
          "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
         {"routerd", 0, OPTION_TEXT, &up.routerd, "N",

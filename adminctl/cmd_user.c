@@ -83,6 +83,11 @@ static int add_and_print(struct ctl *ctl, Railgun__Access *request, uint64_t ttl
         result = output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
         explicit_bzero(text.data, text.size);
         buf_release(&text);
+        if (node.closed[0] != '\0') {
+            ctl_note("the string leaves out the nodes that listen only on loopback: %s. To open "
+                     "one to other machines, " ACCESS_OPEN_REMEDY,
+                     node.closed);
+        }
     }
     request->token = NULL;
     explicit_bzero(&token, sizeof(token));

@@ -17,6 +17,7 @@
 
 #include "adminctl/login.h"
 #include "adminctl/node.h"
+#include "adminctl/removed.h"
 
 enum { TIMEOUT_MAX_MS = 3600000, CONNECT_TIMEOUT_MS = 5000 };
 
@@ -304,6 +305,8 @@ static void on_state(void *ud, bool up, int reason)
     }
     if (ctl->tells_state && up) {
         ctl_note("connected again");
+    } else if (ctl->tells_state && reason == ERR_GOING_AWAY) {
+        ctl_note("the node sends its clients away; reconnecting");
     } else if (ctl->tells_state) {
         ctl_note("connection lost (%s); reconnecting", rg_error_name(reason));
     }
@@ -373,11 +376,23 @@ int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
     int result = rg_connect(server, &options, ret_client);
     if (result == ERR_AUTH_FAILED) {
         result = connect_as_owner(ctl, server, &options, ret_client);
+    } else if (result < 0 && ctl->dir != NULL && node_owner(ctl->dir) != 0 &&
+               (result == ERR_GOING_AWAY ||
+                strstr(rg_last_error(NULL), strerror(ECONNREFUSED)) != NULL)) {
+        /* a node that was removed has closed its port */
+        result = connect_as_owner(ctl, server, &options, ret_client) == 0 ? 0 : result;
     }
     return result < 0 ? fail_to_connect(ctl, result, server) : 0;
 }
 
 int ctl_connect(struct ctl *ctl)
 {
-    return ctl->client != NULL ? 0 : ctl_open(ctl, &ctl->client);
+    if (ctl->client != NULL) {
+        return 0;
+    }
+    int result = ctl_open(ctl, &ctl->client);
+    if (result == 0 && !ctl->is_quiet && strncmp(rg_server_address(ctl->client), "unix:", 5) == 0) {
+        removed_tell(ctl);
+    }
+    return result;
 }

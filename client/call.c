@@ -78,11 +78,12 @@ void call_finish(struct rg_client *client, struct call *call, int result, uint32
     call->result = result;
     call->ret_field = field;
     call->ret_body = body;
-    if (call->on_done != NULL) {
-        call->on_done(call);
-    } else if (call->waiter != NULL) {
+    if (call->waiter != NULL) {
         call->waiter->is_done = true;
         (void) pthread_cond_signal(&call->waiter->cond);
+    }
+    if (call->on_done != NULL) {
+        call->on_done(call);
     }
 }
 

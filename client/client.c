@@ -253,6 +253,8 @@ static void client_free(struct rg_client *self)
     hash64_destroy(&self->pending);
     conn_release(&self->conn);
     addresses_release(&self->addresses);
+    names_release(&self->scout.missed);
+    names_release(&self->scout.asked);
     login_release(self);
     (void) pthread_cond_destroy(&self->first_over);     /* no thread waits for it any more */
     (void) pthread_cond_destroy(&self->keeper.changed); /* no thread waits for it any more */
@@ -449,6 +451,28 @@ static int client_connect(const char *addresses, const struct rg_options *option
     }
     *ret_client = self;
     return 0;
+}
+
+struct reach client_ask_reach(const struct login *login, const struct address *address,
+                              const struct names *streams, uint32_t timeout_ms)
+{
+    struct rg_client *self = client_new(
+        &(struct rg_options){.namespace_ = login->namespace_, .connect_timeout_ms = timeout_ms});
+    self->token = login->token != NULL ? mem_strdup(login->token) : NULL;
+    self->ca = login->ca != NULL ? mem_strdup(login->ca) : NULL;
+    self->addresses.items[self->addresses.count++] =
+        (struct address){.host = mem_strdup(address->host), .port = address->port};
+    names_add_all(&self->scout.asked, streams);
+    if (client_start(self) < 0) {
+        client_free(self);
+        return (struct reach){0};
+    }
+    (void) client_wait_first(self); /* without an answer, `reach` stays empty */
+    client_lock(self);
+    struct reach reach = self->scout.reach;
+    client_unlock(self);
+    client_end(self, 0); /* nothing was sent, so there is nothing to wait for */
+    return reach;
 }
 
 int rg_connect(const char *addresses, const struct rg_options *options,

@@ -93,7 +93,7 @@ struct call {
     int result;
     uint32_t ret_field;
     struct slice ret_body;
-    call_done_fn *on_done; /* called with the lock held; NULL: wakes `waiter` */
+    call_done_fn *on_done; /* called with the lock held; may be NULL */
     void *ud;
     struct waiter *waiter;
 };
@@ -165,8 +165,10 @@ struct publishing {
     uint64_t next_serial;
     uint64_t producer; /* random; together with a pack's serial, it identifies a publish */
 
+    struct list limited;       /* lanes with packs that wait for their share (publish_share.c) */
     uint64_t unanswered_bytes; /* bytes of unanswered Publish frames on this connection */
-    uint64_t window_bytes;     /* how much of options.window_bytes is used */
+    uint64_t unanswered_count;
+    uint64_t window_bytes; /* how much of options.window_bytes is used */
     uint64_t window_records;
     size_t blocked; /* threads that wait for room in the window */
     pthread_cond_t room;
@@ -233,6 +235,40 @@ struct subscriptions {
     bool is_malformed; /* a delivery was malformed: the connection must be closed */
 };
 
+/* Names of streams, which are owned. */
+enum { NAMES_MAX = 32 };
+struct names {
+    char *items[NAMES_MAX];
+    size_t count;
+};
+
+struct reach {
+    uint64_t node;  /* 0: none has answered */
+    size_t streams; /* how many of those in Hello it reaches */
+};
+
+/* The search for a node that reaches the client's streams (scout.c). */
+struct scout {
+    struct names missed;  /* streams that servers have reported as out of their reach */
+    uint64_t reported_us; /* time of the last report; 0: none */
+    uint64_t next_us;     /* no search begins before this time */
+    uint64_t pause_us;
+    bool is_searching;
+    bool has_found;
+    bool is_moving;     /* the connection ends for this reason */
+    size_t found;       /* index of the address of the better node */
+    size_t missed_now;  /* number of streams in the last report */
+    struct names asked; /* for Hello; only in the clients that a search makes */
+    struct reach reach; /* from HelloOk */
+};
+
+/* A copy of what a client needs to log in. All texts are owned, and may be NULL. */
+struct login {
+    char *token;
+    char *ca;
+    char *namespace_;
+};
+
 struct state_report {
     bool up;
     int reason;
@@ -286,7 +322,10 @@ struct rg_client {
     bool is_first_over; /* all addresses were tried once */
     int last_reason;
     char last_detail[CLIENT_DETAIL_SIZE];
+    int refusal; /* the error with which a server has answered Hello in this round; 0: none */
+    char refusal_detail[CLIENT_DETAIL_SIZE];
     pthread_cond_t first_over;
+    struct scout scout;
 
     struct hash64 *pending; /* requests by correlation number */
     uint64_t next_corr;
@@ -352,6 +391,22 @@ int descriptor_lift(int fd);
 /* Close the descriptors in this process. Copies in other processes stay open. */
 void client_close_descriptors(struct rg_client *self);
 
+/* Connect to this address only to ask how many of these streams its node reaches. */
+struct reach client_ask_reach(const struct login *login, const struct address *address,
+                              const struct names *streams, uint32_t timeout_ms);
+
+/* --- scout.c; lock held --- */
+
+/* The server does not reach the leaders of these streams. */
+void scout_report(struct rg_client *client, char *const *streams, size_t count);
+/* Begin to leave the server if a better one was found. On the I/O thread. */
+void scout_check(struct rg_client *client);
+/* The connection has ended. Returns true if a better server was found: it is tried next. */
+bool scout_take_found(struct rg_client *client);
+/* These two need no lock. Names that do not fit are left out. */
+void names_add_all(struct names *self, const struct names *others);
+void names_release(struct names *self);
+
 /* --- login.c --- */
 
 /* Take the server's address and the credential. Returns 0, or an error, noted for rg_last_error. */
@@ -359,6 +414,8 @@ int login_take(struct rg_client *client, const char *server);
 /* If the credential comes from a file, read the file again. Lock held. */
 void login_read_again(struct rg_client *client);
 void login_release(struct rg_client *client);
+void login_copy(const struct rg_client *client, struct login *ret_login);
+void login_copy_release(struct login *login);
 
 /* --- fork.c --- */
 
@@ -426,6 +483,9 @@ int session_take_frame(struct rg_client *client, struct span frame);
 /* Send a heartbeat if one is due. Returns an error if the connection must be closed, for example
  * because no heartbeats come from the server. `now_us`: when the socket was last read. */
 int session_check(struct rg_client *client, uint64_t now_us);
+/* Leave this server: give the consumers `drain_ms` to finish, and end the connection when nothing is
+ * open, or after `end_ms`. */
+void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms);
 void session_ping_if_quiet(struct rg_client *client, uint64_t now_us);
 /* Keep a reference to these bytes. Small ones are copied instead, so that they do not keep a large
  * chunk in memory. */

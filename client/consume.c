@@ -49,6 +49,7 @@ void delivery_free(struct delivery *delivery)
 {
     list_remove(&delivery->of_queue);
     slice_release(&delivery->body);
+    ranges_destroy(&delivery->skipped);
     mem_free(delivery);
 }
 
@@ -141,6 +142,7 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
     } else if (type == EVENT(ACK_WAIT)) {
         keeper_set_ack_wait(self, event->count);
     }
+    self->seeks += type == EVENT(SEEK);
     if (type == EVENT(REWOUND)) {
         consumer_void_from(self, first);
     } else if (type == EVENT(STANDBY) || type == EVENT(SEEK) ||
@@ -191,6 +193,10 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     list_remove(&self->of_acks);
     atomic_fetch_add(&self->generation, 1);
     atomic_store(&self->is_rewinding, false);
+    if (was_attached && self->epoch != 0) {
+        self->claim_epoch = self->is_active ? self->epoch : 0;
+        self->has_moved = self->is_moving && !self->client->scout.is_moving;
+    }
     self->is_active = false;
     acks_reset(&self->acks);
     if (was_attached || is_closed) {
@@ -244,6 +250,11 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         consume.on_gap = (Railgun__Consume__OnGap) self->options.on_gap;
     }
     consume.has_ephemeral = consume.ephemeral = self->options.ephemeral;
+    Railgun__Comeback comeback = RAILGUN__COMEBACK__INIT;
+    comeback.has_epoch = comeback.has_planned = true;
+    comeback.epoch = self->claim_epoch;
+    comeback.planned = self->has_moved;
+    consume.comeback = channel->was_up ? &comeback : NULL;
     consume.has_priority = self->options.priority != 0;
     consume.priority = self->options.priority;
     if (self->options.mode != RG_MODE_DEFAULT) {
@@ -310,6 +321,7 @@ static void consumer_free(struct rg_consumer *self)
         event_free(LIST_ENTRY(node, struct event_item, of_queue));
     }
     walk_close(&self->walk);
+    ranges_destroy(&self->walk_skipped);
     call_release(&self->drain);
     acks_release(&self->acks);
     channel_release(&self->channel);

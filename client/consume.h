@@ -17,6 +17,7 @@ struct delivery {
     struct hot_delivery head; /* points into body */
     /* records from this offset on were taken back; UINT64_MAX: none were */
     uint64_t limit;
+    struct ranges *skipped; /* other records that must not be shown; NULL: none */
 };
 
 /* An event for on_event. */
@@ -93,8 +94,14 @@ struct rg_consumer {
     uint64_t epoch;
     /* strict order: waits for the answer to a nack, and delivers nothing until then */
     atomic_bool is_rewinding;
-    _Atomic uint64_t walk_limit; /* records from this offset on are invalid */
-    uint64_t walk_last;          /* the last offset of the current delivery */
+    _Atomic uint64_t walk_limit;        /* records from this offset on are invalid */
+    uint64_t walk_first;                /* the first offset of the current delivery */
+    uint64_t walk_last;                 /* and its last one */
+    struct ranges *walk_skipped;        /* as in struct delivery */
+    _Atomic uint64_t walk_skipped_last; /* no later offset is in walk_skipped */
+    uint64_t seeks;                     /* how often the position of the group was set */
+    uint64_t claim_epoch; /* in which it was active when its attachment ended; 0: it stood by */
+    bool has_moved;       /* that attachment ended because its server did so in an orderly way */
 
     struct call drain;
     atomic_bool is_draining;
@@ -131,6 +138,19 @@ void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last);
 /* In strict order, the caller gets no records while a nack waits for its answer. This function ends
  * the wait. */
 void consumer_rewound(struct rg_consumer *self);
+
+/* --- consume_skip.c; lock held --- */
+
+/* Do not show the copies of these messages that have arrived so far. */
+void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last);
+/* This delivery becomes the current one. */
+void consumer_skip_open(struct rg_consumer *self, struct delivery *delivery);
+/* Must this record of the current delivery not be shown? */
+bool consumer_skips(const struct rg_consumer *self, uint64_t offset);
+/* This Ack is about to be sent: skip what it gives back. Later copies are new deliveries. */
+void consumer_skip_returned(struct rg_consumer *self, struct span ack);
+/* This Ack has just got this AckOk: skip what it has settled for good. */
+void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer);
 
 /* --- consume_drain.c --- */
 

@@ -73,7 +73,9 @@ static bool consumer_open_next(struct rg_consumer *self)
     uint64_t last = head->base_offset + head->count - 1;
     acks_taken(self, head->base_offset, last < delivery->limit ? last : delivery->limit - 1);
     atomic_store(&self->walk_limit, delivery->limit);
+    self->walk_first = head->base_offset;
     self->walk_last = last;
+    consumer_skip_open(self, delivery);
     walk_open_deliver(&self->walk, &delivery->body, head);
     mem_free(delivery);
     return true;
@@ -102,6 +104,19 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     return result;
 }
 
+/* consumer_walk has just returned `result`. Go on to the first record that is not skipped, if need
+ * be in the next deliveries. Lock held. */
+static int consumer_pass_skipped(struct rg_consumer *self, int result, struct rg_record *record)
+{
+    while (result == 0 || (result == 1 && consumer_skips(self, record->offset))) {
+        if (result == 0 && !consumer_open_next(self)) {
+            break;
+        }
+        result = consumer_walk(self, record);
+    }
+    return result;
+}
+
 int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
 {
     if (atomic_load(&self->is_draining)) {
@@ -112,15 +127,15 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
         return 0;
     }
     int result = consumer_walk(self, ret_record);
-    if (result == 1 && !consumer_owes_credit(self)) {
+    if (result == 1 && !consumer_owes_credit(self) &&
+        ret_record->offset > atomic_load(&self->walk_skipped_last)) {
         return 1;
     }
     client_lock(self->client);
-    if (result == 1) {
+    if (result == 1 && consumer_owes_credit(self)) {
         consumer_give_credit(self);
-    } else if (consumer_open_next(self)) {
-        result = consumer_walk(self, ret_record);
     }
+    result = consumer_pass_skipped(self, result, ret_record);
     client_unlock(self->client);
     return result;
 }

@@ -47,7 +47,10 @@ void consumer_note_ok(struct rg_consumer *self, struct span ok)
 
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
 {
-    /* only the last records of a delivery can become invalid */
+    if (last != UINT64_MAX) {
+        consumer_skip(self, first, last);
+    }
+    /* `limit` can exclude only the last records of a delivery */
     LIST_FOREACH (&self->deliveries, node) {
         struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
         if (first < delivery->limit &&

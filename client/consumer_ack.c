@@ -523,6 +523,21 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
     return 0;
 }
 
+struct sync {
+    struct rg_consumer *consumer;
+    uint64_t seeks; /* of the consumer, when the Ack was sent */
+};
+
+/* Runs before the next frame is handled: a copy that arrives later is a new delivery. So is one that
+ * has come after a seek. */
+static void sync_answered(struct call *call)
+{
+    const struct sync *sync = call->ud;
+    if (call->ret_field == RAILGUN__FRAME__BODY_ACK_OK && sync->seeks == sync->consumer->seeks) {
+        consumer_skip_settled(sync->consumer, buf_span(&call->body), call->ret_body.bytes);
+    }
+}
+
 static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                        const struct rg_nack *nack, const char *function)
 {
@@ -534,10 +549,12 @@ static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t la
         return result;
     }
     struct rg_client *client = consumer->client;
-    struct call call = {.field = RAILGUN__FRAME__BODY_ACK};
     client_lock(client);
+    struct sync sync = {consumer, consumer->seeks};
+    struct call call = {.field = RAILGUN__FRAME__BODY_ACK, .on_done = sync_answered, .ud = &sync};
     result = ack_sync_encode(consumer, first, last, nack, &call.body);
     if (result == 0) {
+        consumer_skip_returned(consumer, buf_span(&call.body));
         result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_ACK_OK, first, last);
     }
     client_unlock(client);
@@ -574,6 +591,12 @@ int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last)
     if (result == 0) {
         result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_EXTEND_OK, first, last);
     }
+    /* The server has only extended a new delivery if the caller's copy was taken back. */
+    acks_lock(&consumer->acks);
+    if (result == 0 && !acks_know(&consumer->acks, first, last)) {
+        result = error_note(ERR_NOT_DELIVERED, "it was taken back, and is delivered again");
+    }
+    acks_unlock(&consumer->acks);
     client_unlock(client);
     call_release(&call);
     return result;

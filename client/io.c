@@ -186,6 +186,7 @@ static void io_call_back(struct rg_client *self)
 static void io_due(struct rg_client *self, uint64_t now_us)
 {
     reconnect_step(self, now_us);
+    scout_check(self);
     if (self->conn.fd != -1) {
         int result = session_check(self, now_us);
         if (result == 0) {

@@ -36,6 +36,20 @@ static char *text_or_null(struct span text)
     return text.size != 0 ? mem_text(text.data, text.size) : NULL;
 }
 
+void login_copy(const struct rg_client *client, struct login *ret_login)
+{
+    *ret_login = (struct login){.token = client->token != NULL ? mem_strdup(client->token) : NULL,
+                                .ca = client->ca != NULL ? mem_strdup(client->ca) : NULL,
+                                .namespace_ = mem_strdup(client->namespace_)};
+}
+
+void login_copy_release(struct login *login)
+{
+    secret_free(&login->token);
+    MEM_FREE(login->ca);
+    MEM_FREE(login->namespace_);
+}
+
 static int take_string(struct rg_client *client, struct span text)
 {
     struct url url;

@@ -9,7 +9,7 @@
 #include "client/headers.h"
 #include "client/publish.h"
 
-enum { ID_BYTES_MAX = 128 };
+enum { ID_BYTES_MAX = 128, ROOM_LOOK_US = 500 * 1000 };
 
 uint64_t publish_window_bytes(const struct rg_client *client)
 {
@@ -23,10 +23,10 @@ static bool publish_is_full(const struct rg_client *client)
            client->pub.window_records >= client->options.window_records;
 }
 
-int publish_wait_room(struct rg_client *client)
+int publish_wait_room(struct rg_client *client, struct span stream)
 {
     struct publishing *self = &client->pub;
-    while (publish_is_full(client)) {
+    while (publish_is_full(client) && !share_has_reserve(client, stream)) {
         if (client->is_closing) {
             break;
         }
@@ -34,7 +34,12 @@ int publish_wait_room(struct rg_client *client)
             return error_note(ERR_AGAIN, "the publish window is full");
         }
         self->blocked++;
-        (void) pthread_cond_wait(&self->room, &client->lock); /* the loop checks the condition */
+        uint64_t reserve_us = shares_reserve_us(client);
+        uint64_t now_us = client_now_us();
+        /* the loop checks the condition */
+        (void) cond_wait_until(
+            &self->room, &client->lock,
+            reserve_us > now_us && reserve_us != UINT64_MAX ? reserve_us : now_us + ROOM_LOOK_US);
         self->blocked--;
     }
     return client->is_closing ? error_note(ERR_CLOSED, "the client is closed") : 0;
@@ -101,6 +106,10 @@ static void pack_append(struct rg_client *client, struct pack *pack,
     if (pack->kind != PACK_WAITED) { /* a waiting caller does not use the window */
         client->pub.window_bytes += parts->size;
         client->pub.window_records++;
+        if (pack->share != NULL) {
+            pack->share->window_bytes += parts->size;
+            pack->share->window_records++;
+        }
     }
 }
 
@@ -136,7 +145,7 @@ static int publish_record(struct rg_client *client, struct span stream,
 {
     struct lane *lane = NULL;
     struct record_parts parts = {0};
-    int result = publish_wait_room(client);
+    int result = publish_wait_room(client, stream);
     if (result == 0) {
         result = record_prepare(client, message, &parts);
     }

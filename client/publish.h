@@ -37,10 +37,11 @@ struct pack {
     struct pending pending;
     enum pack_state state;
     enum pack_kind kind;
-    struct list of_queue; /* member of queue, sending, sent, done or spare */
+    struct list of_queue; /* member of queue, lane->waiting, sending, sent, done or spare */
     struct list of_live;
     struct list of_flight; /* member of lane->flight */
     struct lane *lane;     /* NULL for PACK_WAITED */
+    struct lane *share;    /* the lane of its stream, also if `lane` is NULL; NULL: not known yet */
     uint64_t serial;
     struct buf fields;  /* fields of Publish other than the batch */
     struct buf head;    /* the part of the frame before the records */
@@ -80,6 +81,14 @@ struct lane {
     struct list of_state; /* member of publishing.idle, ready, held or linger */
     enum lane_state state;
     uint64_t due_us; /* when to send the open batch; only in the state LANE_LINGERS */
+    /* The stream's share (publish_share.c): */
+    size_t users;              /* packs and ghosts that point to it */
+    struct list waiting;       /* queued packs that have stepped aside, in order */
+    struct list of_limited;    /* member of publishing.limited */
+    uint64_t unanswered_bytes; /* these four: its part of the same fields of struct publishing */
+    uint64_t unanswered_count;
+    uint64_t window_bytes;
+    uint64_t window_records;
 };
 
 void publish_init(struct rg_client *client);
@@ -160,8 +169,29 @@ int lane_find(struct rg_client *client, struct span name, struct lane **ret_lane
 /* Seal the lane's open pack, so that it is sent before later ones. */
 void lane_seal(struct rg_client *client, struct lane *lane);
 /* Wait for room in the window. Returns 0, RG_ERR_AGAIN (on the I/O thread) or RG_ERR_CLOSED. */
-int publish_wait_room(struct rg_client *client);
+int publish_wait_room(struct rg_client *client, struct span stream);
 /* The most bytes that may wait for answers. */
 uint64_t publish_window_bytes(const struct rg_client *client);
+/* Count the pack, with the records that it has, in the share of this lane. */
+void pack_share(struct pack *pack, struct lane *lane);
+
+/* --- publish_share.c --- */
+
+/* The pack to send next, which is still in its list; NULL: none may be sent now. */
+struct pack *share_next(struct rg_client *client);
+/* Move a queued pack to the waiting ones of its stream. */
+void share_put_waiting(struct rg_client *client, struct pack *pack);
+/* A frame begins or ends to count in the server's window. */
+void share_count(struct rg_client *client, struct lane *lane, uint64_t frame_bytes);
+void share_uncount(struct rg_client *client, struct lane *lane, uint64_t frame_bytes);
+/* End the waiting packs whose deadline has passed; and when to do this next. */
+void shares_expire(struct rg_client *client, uint64_t now_us);
+uint64_t shares_next_us(const struct rg_client *client);
+/* Put all waiting packs back at the front of the queue. */
+void shares_requeue(struct rg_client *client);
+/* The client's window is full. If an old pack has no answer, streams that hold little may use a
+ * reserve of the same size. shares_reserve_us says from when on; UINT64_MAX: there is no pack. */
+bool share_has_reserve(const struct rg_client *client, struct span stream);
+uint64_t shares_reserve_us(const struct rg_client *client);
 
 #endif

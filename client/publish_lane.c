@@ -50,6 +50,7 @@ void publish_init(struct rg_client *client)
     list_init(&self->linger);
     list_init(&self->live);
     list_init(&self->queue);
+    list_init(&self->limited);
     list_init(&self->sent);
     list_init(&self->done);
     list_init(&self->lost);
@@ -76,6 +77,7 @@ static void lane_free(struct publishing *self, struct lane *lane)
         self->recent = NULL;
     }
     list_remove(&lane->of_state);
+    list_remove(&lane->of_limited);
     (void) hash_remove(self->lanes, lane->name); /* cannot fail: the lane is in the table */
     mem_free(lane->name_text);
     mem_free(lane);
@@ -117,6 +119,7 @@ struct pack *pack_take(struct rg_client *client, enum pack_kind kind)
     pack->state = PACK_OPEN;
     pack->kind = kind;
     pack->lane = NULL;
+    pack->share = NULL;
     pack->serial = self->next_serial++;
     pack->count = 0;
     pack->with_id = 0;
@@ -133,9 +136,26 @@ struct pack *pack_take(struct rg_client *client, enum pack_kind kind)
     return pack;
 }
 
+void pack_share(struct pack *pack, struct lane *lane)
+{
+    pack->share = lane;
+    lane->users++;
+    if (pack->kind != PACK_WAITED) {
+        lane->window_bytes += pack->records.size;
+        lane->window_records += pack->count;
+    }
+}
+
 void pack_give(struct rg_client *client, struct pack *pack)
 {
     struct publishing *self = &client->pub;
+    if (pack->share != NULL) {
+        pack->share->users--;
+        if (pack->kind != PACK_WAITED) {
+            pack->share->window_bytes -= pack->records.size;
+            pack->share->window_records -= pack->count;
+        }
+    }
     list_remove(&pack->of_queue);
     list_remove(&pack->of_live);
     list_remove(&pack->of_flight);
@@ -185,13 +205,20 @@ void lane_move(struct publishing *self, struct lane *lane, enum lane_state state
 
 static struct lane *lane_new(struct publishing *self, struct span name)
 {
-    if (hash_count(self->lanes) >= LANES_MAX && !list_is_empty(&self->idle)) {
-        lane_free(self, lane_of(self->idle.next));
+    if (hash_count(self->lanes) >= LANES_MAX) {
+        LIST_FOREACH (&self->idle, node) {
+            if (lane_of(node)->users == 0) {
+                lane_free(self, lane_of(node));
+                break;
+            }
+        }
     }
     struct lane *lane = MEM_NEW(struct lane);
     lane->name_text = mem_text(name.data, name.size);
     lane->name = span_make(lane->name_text, name.size);
     list_init(&lane->flight);
+    list_init(&lane->waiting);
+    list_init(&lane->of_limited);
     list_init(&lane->of_state);
     (void) hash_put(self->lanes, lane->name, lane); /* the name is new */
     list_push_back(&self->idle, &lane->of_state);
@@ -238,6 +265,7 @@ struct pack *lane_open(struct rg_client *client, struct lane *lane)
     }
     struct pack *pack = pack_take(client, PACK_RECORDS);
     pack->lane = lane;
+    pack_share(pack, lane);
     lane->open = pack;
     if (client->options.linger_us != 0) {
         lane->due_us = client_now_us() + client->options.linger_us;
@@ -345,9 +373,13 @@ int pack_submit(struct rg_client *client, struct pack *pack, struct span stream,
         pack_give(client, pack);
         return error_note(ERR_TOO_LARGE, "the batch is larger than the server's frames or window");
     }
-    if (pack->lane != NULL) {
+    struct lane *lane = pack->lane;
+    if (lane != NULL) {
         pack_enter_lane(client, pack);
+    } else if ((lane = hash_get(client->pub.lanes, stream)) == NULL) {
+        lane = lane_new(&client->pub, stream);
     }
+    pack_share(pack, lane);
     pack_queue(client, pack, stream, head_extra);
     return 0;
 }
@@ -398,6 +430,8 @@ uint64_t publish_turn(struct rg_client *client, uint64_t now_us)
         lane_ripen(client, lane);
     }
     lanes_seal(client, &self->ready);
+    uint64_t waiting_us = shares_next_us(client);
+    next_us = waiting_us < next_us ? waiting_us : next_us;
     struct list *fronts[] = {&self->queue, &self->sent, &client->conn.sending};
     for (size_t i = 0; i < sizeof(fronts) / sizeof(fronts[0]); i++) {
         if (!list_is_empty(fronts[i])) {

@@ -28,34 +28,17 @@ static struct lane *lane_of(struct list *node)
 
 /* --- sending --- */
 
-static bool pack_fits(const struct rg_client *client, const struct pack *pack)
-{
-    uint64_t window = client->limits.publish_window;
-    uint64_t used = client->pub.unanswered_bytes;
-    return used <= window && pack->frame_bytes <= window - used;
-}
-
-bool publish_may_send(const struct rg_client *client)
-{
-    const struct list *queue = &client->pub.queue;
-    if (list_is_empty(queue)) {
-        return false;
-    }
-    const struct pack *first = pack_of(queue->next);
-    return pack_fits(client, first) && (first->pin == NULL || !first->pin->ask.is_open);
-}
-
 void publish_take(struct rg_client *client, struct list *sending)
 {
-    struct publishing *self = &client->pub;
+    struct pack *pack = NULL;
     uint64_t taken = 0;
-    while (taken < SEND_BYTES_MAX && publish_may_send(client)) {
-        struct pack *pack = pack_of(list_pop_front(&self->queue));
+    while (taken < SEND_BYTES_MAX && (pack = share_next(client)) != NULL) {
+        list_remove(&pack->of_queue);
         pack->state = PACK_SENDING;
         if (pack->pin != NULL && !pack->is_unsure) {
             pack->stream = pack->pin->stream;
         }
-        self->unanswered_bytes += pack->frame_bytes;
+        share_count(client, pack->share, pack->frame_bytes);
         taken += pack->frame_bytes;
         list_push_back(sending, &pack->of_queue);
     }
@@ -63,8 +46,14 @@ void publish_take(struct rg_client *client, struct list *sending)
 
 void publish_sent(struct rg_client *client, struct pack *pack)
 {
+    /* Sorted by age, and so by deadline: a pack that waited for its share is older than others. */
+    struct list *sent = &client->pub.sent;
+    struct list *at = sent;
+    while (at->previous != sent && pack_of(at->previous)->serial > pack->serial) {
+        at = at->previous;
+    }
     list_remove(&pack->of_queue);
-    list_push_back(&client->pub.sent, &pack->of_queue);
+    list_push_back(at, &pack->of_queue);
     pack->state = PACK_SENT;
 }
 
@@ -79,6 +68,7 @@ void publish_window(struct rg_client *client, uint64_t bytes)
 struct ghost {
     struct pending pending;
     struct list of_lost;
+    struct lane *share;
     uint64_t frame_bytes;
 };
 
@@ -87,6 +77,8 @@ static void ghost_new(struct rg_client *client, const struct pack *pack)
     struct ghost *ghost = MEM_NEW(struct ghost);
     ghost->pending = (struct pending){PENDING_GHOST, pack->pending.corr};
     ghost->frame_bytes = pack->frame_bytes;
+    ghost->share = pack->share;
+    ghost->share->users++;
     list_push_back(&client->pub.lost, &ghost->of_lost);
     /* replaces the entry of the pack */
     (void) hash64_put(client->pending, ghost->pending.corr, &ghost->pending);
@@ -94,6 +86,8 @@ static void ghost_new(struct rg_client *client, const struct pack *pack)
 
 static void ghost_free(struct rg_client *client, struct ghost *ghost)
 {
+    share_uncount(client, ghost->share, ghost->frame_bytes);
+    ghost->share->users--;
     list_remove(&ghost->of_lost);
     /* cannot fail: the ghost is in the table */
     (void) hash64_remove(client->pending, ghost->pending.corr);
@@ -102,9 +96,7 @@ static void ghost_free(struct rg_client *client, struct ghost *ghost)
 
 void publish_ghost_answered(struct rg_client *client, struct pending *pending)
 {
-    struct ghost *ghost = LIST_ENTRY(pending, struct ghost, pending);
-    client->pub.unanswered_bytes -= ghost->frame_bytes;
-    ghost_free(client, ghost);
+    ghost_free(client, LIST_ENTRY(pending, struct ghost, pending));
 }
 
 /* A batch is no longer in flight, so others may be sent. */
@@ -172,7 +164,7 @@ static int publish_ok(struct rg_client *client, struct pack *pack, struct span b
     }
     pack->published =
         (struct rg_published){.base_offset = ok.base_offset, .count = ok.count, .ts_us = ok.ts_us};
-    client->pub.unanswered_bytes -= pack->frame_bytes;
+    share_uncount(client, pack->share, pack->frame_bytes);
     pack_finish(client, pack, 0);
     return 0;
 }
@@ -198,6 +190,9 @@ static void pack_repeat(struct rg_client *client, struct pack *pack)
         pack_store_once(pack);
     }
     pack->is_unsure = true;
+    if (!list_is_empty(&pack->share->waiting)) {
+        share_put_waiting(client, pack);
+    }
 }
 
 static void pack_take_error(struct pack *pack, const struct error_answer *answer)
@@ -234,7 +229,7 @@ int publish_answered(struct rg_client *client, struct pack *pack, uint32_t field
     if (field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) < 0) {
         return ERR_PROTOCOL;
     }
-    client->pub.unanswered_bytes -= pack->frame_bytes;
+    share_uncount(client, pack->share, pack->frame_bytes);
     if (answer.code == ERR_TIMEOUT && pack->stream.is_set && !client->is_closing) {
         pack_repeat(client, pack);
         return 0;
@@ -280,6 +275,7 @@ int publish_check(struct rg_client *client, uint64_t now_us)
     }
     while (!list_is_empty(&self->queue) && pack_expire(client, pack_of(self->queue.next), now_us)) {
     }
+    shares_expire(client, now_us);
     return 0;
 }
 
@@ -300,15 +296,18 @@ void publish_lost(struct rg_client *client)
 {
     struct publishing *self = &client->pub;
     struct list *sending = &client->conn.sending;
+    shares_requeue(client);
     /* These frames were not sent completely, and the server ignores incomplete frames. */
     while (!list_is_empty(sending)) {
         struct pack *pack = pack_of(sending->previous);
+        share_uncount(client, pack->share, pack->frame_bytes);
         list_remove(&pack->of_queue);
         list_push_front(&self->queue, &pack->of_queue);
         pack->state = PACK_QUEUED;
     }
     while (!list_is_empty(&self->sent)) {
         struct pack *pack = pack_of(self->sent.next);
+        share_uncount(client, pack->share, pack->frame_bytes);
         if (pack_may_repeat(client, pack)) {
             pack_repeat(client, pack);
         } else {
@@ -318,7 +317,6 @@ void publish_lost(struct rg_client *client)
     while (!list_is_empty(&self->lost)) {
         ghost_free(client, LIST_ENTRY(self->lost.next, struct ghost, of_lost));
     }
-    self->unanswered_bytes = 0;
 }
 
 void publish_stop(struct rg_client *client)
@@ -474,8 +472,9 @@ void publish_call_back(struct rg_client *client)
         }
         self->window_bytes -= pack->records.size;
         self->window_records -= pack->count;
+        bool is_lane_empty = pack->share->users == 1; /* it may use the reserve again */
         pack_give(client, pack);
-        if (self->blocked != 0 && publish_has_much_room(client)) {
+        if (self->blocked != 0 && (is_lane_empty || publish_has_much_room(client))) {
             (void) pthread_cond_broadcast(&self->room);
         }
     }

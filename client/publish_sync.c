@@ -246,7 +246,7 @@ static int publish_batch(struct rg_client *client, struct span stream,
                          rg_batch_published_fn *done, void *ud)
 {
     struct lane *lane = NULL;
-    int result = publish_wait_room(client);
+    int result = publish_wait_room(client, stream);
     if (result == 0) {
         result = lane_find(client, stream, &lane);
     }

@@ -42,6 +42,10 @@ static void reconnect_later(struct rg_client *self)
 
 static void reconnect_round_over(struct rg_client *self)
 {
+    if (self->refusal != 0) { /* this says more than that another node is down */
+        self->last_reason = self->refusal;
+        memcpy(self->last_detail, self->refusal_detail, sizeof(self->last_detail));
+    }
     self->tried = 0;
     self->is_first_over = true;
     (void) pthread_cond_broadcast(&self->first_over);
@@ -162,6 +166,7 @@ void reconnect_step(struct rg_client *self, uint64_t now_us)
         self->targets.count = 0;
         self->target_index = 0;
         self->tried = 0;
+        self->refusal = 0;
         login_read_again(self);
         self->round_deadline_us = now_us + (uint64_t) self->options.connect_timeout_ms * 1000;
         reconnect_next(self);
@@ -227,7 +232,9 @@ static void reconnect_lost_up(struct rg_client *self, int reason)
     asks_lost(self);
     outbox_lost(self);
     reconnect_report(self, false, reason);
-    if (reason == ERR_GOING_AWAY && self->addresses.count > 1) {
+    /* A server that has fallen silent may still accept connections. */
+    if (!scout_take_found(self) && (reason == ERR_GOING_AWAY || reason == ERR_HEARTBEAT_LOST) &&
+        self->addresses.count > 1) {
         self->address_index++; /* try another server next */
     }
     if (now_us - self->up_since_us >= STEADY_US) {
@@ -261,6 +268,11 @@ void reconnect_lost(struct rg_client *self, int reason, const char *detail)
         reconnect_lost_up(self, reason);
         self->last_detail[0] = 0;
     } else {
+        const struct err_info *info = err_find(reason);
+        if (info != NULL && info->class_ != ERR_CLASS_LOCAL && self->refusal != ERR_AUTH_FAILED) {
+            self->refusal = reason;
+            memcpy(self->refusal_detail, self->last_detail, sizeof(self->refusal_detail));
+        }
         if (reason == ERR_AUTH_FAILED && self->was_up && !self->is_refused) {
             self->is_refused = true; /* the server may accept the credential again later */
             reconnect_report(self, false, reason);

@@ -42,6 +42,9 @@ void session_greet(struct rg_client *client)
     hello.namespace_ = client->namespace_[0] != 0 ? client->namespace_ : NULL;
     hello.has_heartbeat_ms = true;
     hello.heartbeat_ms = client->options.heartbeat_ms;
+    hello.has_drops_copies = hello.drops_copies = true;
+    hello.n_streams = client->scout.asked.count;
+    hello.streams = client->scout.asked.items;
     Railgun__Auth auth = RAILGUN__AUTH__INIT;
     char mechanism[] = "token";
     if (client->token != NULL) {
@@ -100,6 +103,7 @@ static int session_peers(struct rg_client *client, struct span body)
     int result = SCAN_UNPACK(body, railgun__peers, &message);
     if (result == 0) {
         session_learn_peers(client, message->peers, message->n_peers);
+        scout_report(client, message->cut_off, message->n_cut_off);
     }
     SCAN_FREE(&message);
     return result;
@@ -120,6 +124,7 @@ static int session_hello_ok(struct rg_client *client, struct span body)
     } else {
         session_take_limits(client, ok);
         session_learn_peers(client, ok->peers, ok->n_peers);
+        client->scout.reach = (struct reach){.node = ok->node, .streams = ok->reached};
         reconnect_up(client);
     }
     SCAN_FREE(&ok);
@@ -137,6 +142,14 @@ static int session_ping(struct rg_client *client, const struct frame_view *view)
     return 0;
 }
 
+void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms)
+{
+    client->drain_deadline_us = client_now_us() + end_ms * 1000;
+    /* 1 instead of 0, because 0 would mean the group's drain_timeout_ms */
+    consumers_move(client, drain_ms != 0 ? drain_ms : 1);
+    client->state = CLIENT_DRAINING;
+}
+
 static int session_go_away(struct rg_client *client, struct span body)
 {
     Railgun__GoAway *away = NULL;
@@ -149,12 +162,11 @@ static int session_go_away(struct rg_client *client, struct span body)
         uint64_t limit_ms = client->options.request_timeout_ms;
         /* At its deadline, the server ends open requests itself. Wait a little longer, to receive
          * their results. */
-        client->drain_deadline_us =
-            client_now_us() +
-            ((away->deadline_ms < limit_ms ? away->deadline_ms : limit_ms) + DRAIN_ENDS_MS) * 1000;
-        /* 1 instead of 0, because 0 would mean the group's drain_timeout_ms */
-        consumers_move(client, away->deadline_ms != 0 ? away->deadline_ms : 1);
-        client->state = CLIENT_DRAINING;
+        (void) snprintf(client->last_detail, sizeof(client->last_detail), "%s",
+                        away->reason != NULL ? away->reason : "");
+        session_leave(client, away->deadline_ms,
+                      (away->deadline_ms < limit_ms ? away->deadline_ms : limit_ms) +
+                          DRAIN_ENDS_MS);
     }
     SCAN_FREE(&away);
     return 0;
@@ -369,7 +381,12 @@ int session_check(struct rg_client *client, uint64_t now_us)
 {
     const struct conn *conn = &client->conn;
     if (client->state == CLIENT_DRAINING && session_is_drained(client, now_us)) {
-        return ERR_GOING_AWAY;
+        if (!client->scout.is_moving) {
+            return ERR_GOING_AWAY;
+        }
+        (void) snprintf(client->last_detail, sizeof(client->last_detail),
+                        "this node is cut off from the leader of a stream, which another reaches");
+        return ERR_NO_QUORUM;
     }
     if (client->state != CLIENT_UP && client->state != CLIENT_DRAINING) {
         return 0;

@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"
+#include "common/bus/nodes.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -28,6 +29,7 @@
 #include "frontd/stream/channel.h"
 #include "frontd/conn/conn.h"
 #include "frontd/http/dashboard.h"
+#include "frontd/stream/cut_off.h"
 #include "frontd/stream/deliver.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/topics.h"
@@ -40,7 +42,9 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
+#include "frontd/session/removal.h"
 #include "frontd/session/session.h"
+#include "frontd/stream/shares.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/to_raftd.h"
@@ -62,6 +66,7 @@ void frontd_request_end(void *self, struct request *request)
     if (request->session != NULL) {
         session_request_end(request->session, request);
     }
+    shares_release(request);
     request_give(frontd->requests, request);
 }
 
@@ -74,7 +79,7 @@ void frontd_retry(void *self)
 static void tell_peers(void *ud, struct conn *conn)
 {
     (void) ud;
-    session_tell_peers(conn_ud(conn));
+    session_tell_peers(conn_ud(conn), (struct span){0});
 }
 
 void frontd_nodes_changed(struct frontd *self, struct span changes)
@@ -87,7 +92,6 @@ void frontd_nodes_changed(struct frontd *self, struct span changes)
 
 void frontd_catalog_changed(struct frontd *self)
 {
-    to_logd_choose(self->logd);
     if (!catalog_is_known(self->catalog)) {
         return;
     }
@@ -110,6 +114,7 @@ void frontd_catalog_changed(struct frontd *self)
     if (self->has_new_nodes) {
         self->has_new_nodes = false;
         ephemeral_nodes_changed(self);
+        removal_look(self->removal);
     }
     inlets_progress(self->inlets);
     conn_set_retry(self->conns);
@@ -350,6 +355,9 @@ static void frontd_build(struct frontd *self)
         .loop = self->loop, .bus = self->bus, .on_change = freshness_changed, .ud = self});
     self->auth = auth_new(self);
     self->away = away_new(self);
+    self->removal = removal_new(self);
+    self->shares = shares_new(self);
+    self->cut_off = cut_off_new(self);
     self->quotas = quotas_new(self);
     self->stored = stored_new(self);
     self->conns =
@@ -445,6 +453,9 @@ static void frontd_stop(void *ud)
     limits_destroy(&self->limits);
     auth_destroy(&self->auth);
     away_destroy(&self->away);
+    removal_destroy(&self->removal);
+    shares_destroy(&self->shares);
+    cut_off_destroy(&self->cut_off);
     quotas_destroy(&self->quotas);
     stored_destroy(&self->stored);
     freshness_destroy(&self->freshness);
@@ -490,6 +501,14 @@ static void frontd_on_down(void *ud, struct bus_link *link)
         to_raftd_on_down(self->raftd);
     } else {
         (void) ephemeral_on_down(self, link);
+    }
+}
+
+static void frontd_on_refused(void *ud, struct bus_peer *peer, int error)
+{
+    struct frontd *self = ud;
+    if (error == ERR_AUTH_FAILED && bus_peer_node(peer) != 0) {
+        removal_on_refused(self->removal, bus_peer_node(peer));
     }
 }
 
@@ -546,6 +565,7 @@ const struct daemon_program frontd_program = {
             .on_down = frontd_on_down,
             .on_message = frontd_on_message,
             .on_credit = frontd_on_credit,
+            .on_refused = frontd_on_refused,
         },
 };
 

@@ -13,6 +13,7 @@
 #include "common/bus/keys.h"
 #include "common/raft/members.h"
 #include "common/run/log.h"
+#include "common/wire/client_address.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -433,6 +434,7 @@ static void write_token(struct joining *self, const uint8_t secret[KEYS_SIZE], s
             add_place(&invitation, hosts[i], own->port);
         }
     }
+    invitation.is_open = client_address_is_name(own->client);
     invitation_write(&invitation, out);
 }
 

@@ -65,6 +65,9 @@ void invitation_write(const struct invitation *self, struct buf *out)
         pb_append_bytes(&message, CLUSTER_INVITATION__HOSTS, span_of(self->hosts[i]));
         pb_append_varint(&message, CLUSTER_INVITATION__PORTS, self->ports[i]);
     }
+    if (self->is_open) {
+        pb_append_varint(&message, CLUSTER_INVITATION__OPEN, 1);
+    }
     uint32_t checksum = crc32c_extend(0, buf_span(&message));
     for (int shift = 24; shift >= 0; shift -= 8) {
         buf_append_byte(&message, (uint8_t) (checksum >> shift));
@@ -77,7 +80,7 @@ void invitation_write(const struct invitation *self, struct buf *out)
 static int invitation_from(const Railgun__ClusterInvitation *message,
                            struct invitation *ret_invitation)
 {
-    struct invitation invitation = {.host_count = message->n_hosts};
+    struct invitation invitation = {.host_count = message->n_hosts, .is_open = message->open};
     if (!message->has_cluster ||
         uuid_from_bytes(span_make(message->cluster.data, message->cluster.len),
                         &invitation.cluster) != 0 ||

@@ -14,6 +14,7 @@ struct invitation {
     char hosts[INVITATION_HOSTS_MAX][CLUSTER_HOST_SIZE];
     uint16_t ports[INVITATION_HOSTS_MAX]; /* the joining port of each host */
     size_t host_count;
+    bool is_open; /* the node that made it listens for clients on all addresses */
 };
 
 void invitation_write(const struct invitation *self, struct buf *out);

@@ -19,6 +19,7 @@ struct gathering;
 struct leader;
 struct request;
 struct session;
+struct share;
 struct upstream;
 
 /* Called exactly once, with the outcome. `reply` is set only with BUS_OK. The request is released
@@ -58,6 +59,12 @@ struct request {
     uint64_t asked_ms;
     uint64_t timeout_ms;
     bool is_kept; /* type, subject, meta and body are set, and stay until the request ends */
+
+    /* Set while the request counts in the share of its stream (shares.h). */
+    struct share *share;
+    uint64_t share_bytes;
+    uint64_t share_since_ms;
+    bool is_answered; /* by a daemon that could serve it */
 
     /* Used while the request follows the leader of a stream (leaders.h). */
     struct leader *leader;

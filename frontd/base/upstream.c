@@ -14,6 +14,12 @@ enum {
     PARKED_OVERHEAD = 256, /* memory of a queued request besides its body */
 };
 
+struct queued {
+    uint64_t count;
+    uint64_t bytes;
+    bool wants_room;
+};
+
 struct upstream {
     struct upstream_options options;
     struct bus_peer *peer;       /* NULL when the bus is closed */
@@ -21,8 +27,9 @@ struct upstream {
     struct list queue;           /* list of struct request, in the order of asking */
     struct list in_flight;       /* list of struct request: sent, but without an outcome */
     uint64_t count;
-    uint64_t bytes;
-    bool wants_room;
+    /* What is queued, apart from requests that have a share: */
+    struct queued general;
+    struct queued of_session; /* requests that are bound to the session */
     uint64_t unknown_count;
     struct wheel_timer timer; /* the deadline of the first request in the queue */
 };
@@ -63,6 +70,7 @@ static void upstream_end(struct upstream *self, struct request *request, enum bu
     if (outcome == BUS_UNKNOWN) {
         self->unknown_count++;
     }
+    request->is_answered = outcome == BUS_OK && reply->status != ERR_NOT_LEADER;
     if (request->done != NULL) {
         request->done(request, outcome, reply);
     }
@@ -76,14 +84,24 @@ static uint64_t request_cost(const struct request *request)
     return PARKED_OVERHEAD + request->meta.size + request->body.bytes.size;
 }
 
+static struct queued *queued_of(struct upstream *self, const struct request *request)
+{
+    return request->is_session_bound ? &self->of_session : &self->general;
+}
+
 static void upstream_unpark(struct upstream *self, struct request *request)
 {
+    struct queued *queued = queued_of(self, request);
     list_remove(&request->of_queue);
     self->count--;
-    self->bytes -= request_cost(request);
-    if (self->wants_room && self->bytes < self->options.parked_bytes_max / 2 &&
-        self->count < PARKED_COUNT_MAX / 2) {
-        self->wants_room = false;
+    if (request->share != NULL) {
+        return;
+    }
+    queued->count--;
+    queued->bytes -= request_cost(request);
+    if (queued->wants_room && queued->bytes < self->options.parked_bytes_max / 2 &&
+        queued->count < PARKED_COUNT_MAX / 2) {
+        queued->wants_room = false;
         self->options.on_room(self->options.ud);
     }
 }
@@ -145,13 +163,29 @@ bool upstream_notice(struct upstream *self, const struct bus_link *link)
     return true;
 }
 
-bool upstream_has_room(struct upstream *self)
+static bool queued_has_room(const struct upstream *self, struct queued *queued)
 {
-    bool has_room = self->bytes < self->options.parked_bytes_max && self->count < PARKED_COUNT_MAX;
+    bool has_room =
+        queued->bytes < self->options.parked_bytes_max && queued->count < PARKED_COUNT_MAX;
     if (!has_room) {
-        self->wants_room = true;
+        queued->wants_room = true;
     }
     return has_room;
+}
+
+bool upstream_has_room(struct upstream *self)
+{
+    return queued_has_room(self, &self->general);
+}
+
+bool upstream_has_session_room(struct upstream *self)
+{
+    return queued_has_room(self, &self->of_session);
+}
+
+bool upstream_is_idle(const struct upstream *self)
+{
+    return self->link == NULL && self->count == 0 && list_is_empty(&self->in_flight);
 }
 
 uint64_t upstream_parked_count(const struct upstream *self)
@@ -232,7 +266,10 @@ static void upstream_park(struct upstream *self, struct request *request,
     bool is_first = list_is_empty(&self->queue);
     list_push_back(&self->queue, &request->of_queue);
     self->count++;
-    self->bytes += request_cost(request);
+    if (request->share == NULL) {
+        queued_of(self, request)->count++;
+        queued_of(self, request)->bytes += request_cost(request);
+    }
     if (is_first) {
         upstream_watch_first(self);
     }

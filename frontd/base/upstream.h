@@ -49,6 +49,9 @@ bool upstream_notice(struct upstream *self, const struct bus_link *link);
 
 /* Can more requests be queued? If not, stop reading from the client until on_room. */
 bool upstream_has_room(struct upstream *self);
+/* The same for requests that are bound to the session, such as acknowledgements. They have room of
+ * their own. Requests with a share of their stream count in neither. */
+bool upstream_has_session_room(struct upstream *self);
 
 /* Send a request, or queue it. Takes the request. Calls its `done` once, after this call has
  * returned: with BUS_FAILED if it was not sent within the request timeout, with BUS_UNKNOWN if it
@@ -68,6 +71,8 @@ void upstream_ready(struct upstream *self);
 /* The link went down: requests bound to this session end with BUS_UNKNOWN. */
 void upstream_down(struct upstream *self);
 
+/* Is there no session, and no request? */
+bool upstream_is_idle(const struct upstream *self);
 uint64_t upstream_parked_count(const struct upstream *self);
 /* Returns how many requests ended with BUS_UNKNOWN. */
 uint64_t upstream_unknown_count(const struct upstream *self);

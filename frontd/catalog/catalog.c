@@ -14,6 +14,7 @@
 #include "common/base/name.h"
 #include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -182,6 +183,8 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
     }
     /* The founders are the first replicas. If more were added later, `report` is set. */
     view.is_replicated = report != 0 || (founder.size != 0 && has_two_founders(message));
+    view.home = founder.size != 0 ? (uint32_t) pb_find_varint(founder, CATALOG_REPLICA__NODE)
+                                  : CLUSTER_FOUNDER;
     *ret_view = view;
     return 0;
 }

@@ -3,14 +3,10 @@
 
 #include <string.h>
 
+#include "common/run/log.h"
+#include "common/wire/client_address.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-
-static bool is_loopback(const char *address)
-{
-    return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0 ||
-           strncmp(address, "localhost:", 10) == 0;
-}
 
 bool peers_learn(struct peers *self, struct span changes, uint64_t node)
 {
@@ -23,15 +19,46 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
     size_t old_count = self->count;
     bool is_changed = false;
     self->count = 0;
+    self->closed_count = 0;
+    self->are_others_open = false;
+    for (size_t i = 0; i < table.node_count; i++) {
+        const struct cluster_node *other = &table.nodes[i];
+        if (client_address_is_loopback(other->client) && self->closed_count < PEERS_MAX) {
+            self->closed[self->closed_count++] = other->node;
+        }
+        self->are_others_open |=
+            other != own && other->client[0] != '\0' && !client_address_is_loopback(other->client);
+    }
     for (size_t i = 0; i < table.node_count && self->count < PEERS_MAX; i++) {
         const struct cluster_node *other = &table.nodes[i];
         bool is_near = own != NULL && strcmp(own->host, other->host) == 0;
-        if (other != own && other->client[0] != '\0' && (is_near || !is_loopback(other->client))) {
+        if (other != own && other->client[0] != '\0' &&
+            (is_near || !client_address_is_loopback(other->client))) {
             char *address = self->address[self->count];
             is_changed = is_changed || strcmp(address, other->client) != 0;
             memcpy(address, other->client, sizeof(other->client));
             self->pointers[self->count++] = address;
         }
     }
+    if (own != NULL && client_address_is_loopback(own->client) && self->are_others_open &&
+        !self->has_warned) {
+        self->has_warned = true;
+        log_warn("other machines can connect to other nodes, but not to this one",
+                 "address=%s remedy=\"set listen.address, or use adminctl up --listen 0.0.0.0\"",
+                 own->client);
+    }
     return is_changed || self->count != old_count;
+}
+
+void peers_describe(const struct peers *self, struct buf *out)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        pb_append_bytes(out, ACCESS_OK__PEERS, span_of(self->address[i]));
+    }
+    for (size_t i = 0; i < self->closed_count; i++) {
+        pb_append_varint(out, ACCESS_OK__CLOSED_NODES, self->closed[i]);
+    }
+    if (self->are_others_open) {
+        pb_append_varint(out, ACCESS_OK__OTHERS_OPEN, 1);
+    }
 }

@@ -14,11 +14,17 @@ struct peers {
     char address[PEERS_MAX][CLUSTER_CLIENT_SIZE];
     char *pointers[PEERS_MAX]; /* pointers to the addresses, as messages need them */
     size_t count;
+    uint32_t closed[PEERS_MAX]; /* the first nodes that listen only on loopback */
+    size_t closed_count;
+    bool has_warned;
+    bool are_others_open; /* other machines can connect to another node */
 };
 
 /* Read the list of nodes from these changes of the catalogue, if they contain it. `node` is our
  * own. The loopback address of a node on another machine is left out. Returns true if the addresses
  * have changed. */
 bool peers_learn(struct peers *self, struct span changes, uint64_t node);
+/* Append to an AccessOk where the nodes listen. */
+void peers_describe(const struct peers *self, struct buf *out);
 
 #endif

@@ -306,6 +306,33 @@ static void listener_readable(void *ud, unsigned events)
     (void) listener_accept(ud); /* the other connections follow in the next turn */
 }
 
+bool listener_set_closed(struct listener *self, bool is_closed)
+{
+    if (self == NULL || is_closed == (self->fd < 0)) {
+        return true;
+    }
+    union address address = {0};
+    socklen_t size = 0;
+    if (!is_closed &&
+        address_parse(self->frontd->settings->listen_address, self->port, &address, &size) == 0 &&
+        socket_bind(&address, size, &self->fd) == 0 && listen(self->fd, BACKLOG) == 0) {
+        self->watch = loop_fd_add(self->frontd->loop, self->fd, LOOP_READ, listener_readable, self);
+        if (self->watch != NULL) {
+            return true;
+        }
+    }
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
+    loop_fd_remove(&self->watch);
+    if (self->fd >= 0) {
+        (void) close(self->fd); /* no data was written, so an error does no harm */
+    }
+    self->fd = -1;
+    if (!is_closed) {
+        log_error("cannot listen again", "port=%u action=\"trying again\"", self->port);
+    }
+    return is_closed;
+}
+
 void listener_ignore_new(struct listener *self)
 {
     enum { FLAGS_AT = 13, SYN = 0x02, ACK = 0x10 }; /* offset and bits in the TCP header */
@@ -323,7 +350,8 @@ void listener_ignore_new(struct listener *self)
 
 void listener_take_waiting(struct listener *self)
 {
-    for (unsigned i = 0; i < BACKLOG / ACCEPTS_PER_TURN && listener_accept(self); i++) {
+    for (unsigned i = 0; i < BACKLOG / ACCEPTS_PER_TURN && self->fd >= 0 && listener_accept(self);
+         i++) {
     }
 }
 

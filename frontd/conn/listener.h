@@ -30,6 +30,9 @@ int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepte
 const char *listener_address(const struct listener *self);
 /* The path of the Unix socket; NULL if this listener has none. */
 const char *listener_socket(const struct listener *self);
+/* Close the port, or open it again. The files with its address stay, because they show that the
+ * node runs. Returns false if the port cannot be opened, which is logged. `self` may be NULL. */
+bool listener_set_closed(struct listener *self, bool is_closed);
 /* Before shutdown: finish connections in progress, but ignore new ones. The client's system retries
  * after a second, and then reaches another frontd on this port if there is one. */
 void listener_ignore_new(struct listener *self);

@@ -18,7 +18,9 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/effect.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/removal.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/stored.h"
 
@@ -60,6 +62,10 @@ static int tell_who(struct session *self, const struct frame_view *view)
                                : NULL;
     const char *pin = certificates_pin(frontd->certificates);
     pb_append_bytes(&body, ACCESS_OK__ADDRESS, span_of(listener_address(frontd->listener)));
+    peers_describe(frontd->peers, &body);
+    if (removal_is_known(frontd->removal)) {
+        pb_append_bytes(&body, ACCESS_OK__REFUSAL, span_of(removal_reason(frontd->removal)));
+    }
     if (pin != NULL) {
         pb_append_bytes(&body, ACCESS_OK__CA, span_of(pin));
     }

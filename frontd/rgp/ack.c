@@ -11,11 +11,11 @@
 
 #include "frontd/stream/channel.h"
 #include "frontd/switch/subscription.h"
-#include "frontd/stream/to_logd.h"
+#include "frontd/base/upstream.h"
 
 /* Find the open consumer on the frame's channel. Returns 0, or 1 if there is none and the frame was
  * refused. */
-static int channel_for(struct session *self, const struct frame_view *view,
+static int channel_for(struct session *self, const struct frame_view *view, bool is_sync,
                        struct channel **ret_channel)
 {
     struct channel *channel = session_find_channel(self, view->channel);
@@ -24,9 +24,12 @@ static int channel_for(struct session *self, const struct frame_view *view,
         (void) session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
         return 1;
     }
-    if (channel->sm.state != CHANNEL_OPEN && channel->sm.state != CHANNEL_DRAINING) {
+    if (channel->logd == NULL) {
         (void) session_refuse(self, view, ERR_TIMEOUT,
                               "logd restarted: what was delivered before comes again");
+        if (is_sync) {
+            comeback_sync_refused(channel);
+        }
         return 1;
     }
     *ret_channel = channel;
@@ -37,6 +40,16 @@ static void ack_done(struct request *request, enum bus_outcome outcome,
                      const struct bus_message *reply)
 {
     session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_ACK_OK, true);
+}
+
+static void sync_done(struct request *request, enum bus_outcome outcome,
+                      const struct bus_message *reply)
+{
+    struct channel *channel = channels_find(request->frontd->channels, request->consumer);
+    if (channel != NULL && outcome == BUS_OK && reply->status == 0) {
+        channel->comeback.open_syncs--;
+    }
+    ack_done(request, outcome, reply);
 }
 
 static void extend_done(struct request *request, enum bus_outcome outcome,
@@ -51,16 +64,18 @@ static int consumer_ask(struct session *self, const struct frame_view *view, uin
 {
     struct channel *channel = NULL;
     struct request *request = NULL;
-    if (channel_for(self, view, &channel) != 0) {
+    bool is_sync = done == sync_done;
+    if (channel_for(self, view, is_sync, &channel) != 0) {
         return 0;
     }
-    if (!to_logd_has_room(self->frontd->logd)) {
+    if (!upstream_has_session_room(channel->logd)) {
         return ERR_AGAIN;
     }
     int result = session_query(self, view, done, &request);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
+    channel->comeback.open_syncs += is_sync;
     channel_ask(channel, request, type, view->body, 0);
     return 0;
 }
@@ -69,12 +84,13 @@ static int consumer_ask(struct session *self, const struct frame_view *view, uin
 static int consumer_tell(struct session *self, const struct frame_view *view, uint16_t type)
 {
     struct channel *channel = NULL;
-    if (!to_logd_has_room(self->frontd->logd)) {
+    if (channel_for(self, view, false, &channel) != 0) {
+        return 0;
+    }
+    if (!upstream_has_session_room(channel->logd)) {
         return ERR_AGAIN;
     }
-    if (channel_for(self, view, &channel) == 0) {
-        channel_send(channel, type, view->body);
-    }
+    channel_send(channel, type, view->body);
     return 0;
 }
 
@@ -86,7 +102,8 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
         return ERR_PROTOCOL;
     }
     if (view->corr != 0) {
-        return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK, ack_done);
+        return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
+                            ack.sync ? sync_done : ack_done);
     }
     if ((uint64_t) ack.ranges + ack.nacks > HOT_ACK_RANGES_MAX) {
         /* logd would refuse it, and without an answer the consumer would keep its messages for

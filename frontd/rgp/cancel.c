@@ -9,6 +9,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/stream/to_logd.h"
@@ -82,6 +83,9 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     Railgun__LogDetach detach = RAILGUN__LOG_DETACH__INIT;
     detach.has_count_failed = true;
     detach.count_failed = cancel->count_failed;
+    /* After GoAway, the library leaves only to attach at another node. */
+    detach.has_comes_back = detach.comes_back =
+        is_drain && conn_state(self->conn) == CONN_DRAINING && self->frontd->peers->count != 0;
     if (is_drain) {
         detach.has_drain = detach.drain = true;
         detach.has_drain_ms = cancel->has_drain_ms;

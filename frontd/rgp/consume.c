@@ -160,7 +160,10 @@ static int consume_open(struct session *self, const struct frame_view *view,
     int result = session_find_stream(
         self, view, span_of(consume->stream != NULL ? consume->stream : ""),
         span_make(consume->stream_id.data, consume->stream_id.len), ERR_NOT_FOUND, &stream);
-    if (result == 0 && (!to_logd_has_room(frontd->logd) || !to_raftd_has_room(frontd->raftd))) {
+    if (result == 0) {
+        result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    }
+    if (result == 0 && !to_raftd_has_room(frontd->raftd)) {
         result = ERR_AGAIN;
     }
     if (result != 0) {

@@ -163,8 +163,8 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     if (result == 0 && is_group) {
         result = find_group(self, view, stream, name, &group);
     }
-    if (result == 0 && !to_logd_has_room(frontd->logd)) {
-        result = ERR_AGAIN;
+    if (result == 0) {
+        result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }
     if (result == 0) {
         result = session_query(self, view, describe_done, &request);

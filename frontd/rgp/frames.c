@@ -163,6 +163,7 @@ static void session_closed(void *ud)
     hash64_destroy(&self->by_corr);
     hash64_destroy(&self->by_number);
     hash64_destroy(&self->subscription_by_number);
+    mem_free(self->refused_stream);
     mem_free(self->namespace_text);
     mem_free(self->who.user);
     rules_destroy(&self->who.rules);

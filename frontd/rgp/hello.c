@@ -13,6 +13,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
+#include "frontd/stream/cut_off.h"
 #include "frontd/stream/to_logd.h"
 
 enum { PROTOCOL_VERSION = 1, HEARTBEAT_MS_MIN = 100 };
@@ -71,7 +72,8 @@ static uint32_t hello_heartbeat_ms(const struct settings *settings, const Railgu
     return (uint32_t) (wanted < HEARTBEAT_MS_MIN ? HEARTBEAT_MS_MIN : wanted);
 }
 
-static void hello_answer(struct session *self, const struct frame_view *view, uint32_t heartbeat_ms)
+static void hello_answer(struct session *self, const struct frame_view *view, uint32_t heartbeat_ms,
+                         uint32_t reached)
 {
     const struct frontd *frontd = self->frontd;
     const struct settings *settings = frontd->settings;
@@ -113,6 +115,8 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
     ok.peers = frontd->peers->pointers;
     ok.has_takes_numbers = true;
     ok.takes_numbers = to_logd_has_replicas(frontd->logd);
+    ok.has_reached = reached != 0;
+    ok.reached = reached;
     struct buf body = {0};
     scan_pack(&body, &ok.base);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
@@ -135,12 +139,14 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
         result = hello_login(self, view, hello);
     }
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
+    uint32_t reached =
+        result == 0 ? cut_off_count_reached(self, hello->streams, hello->n_streams) : 0;
     SCAN_FREE(&hello);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0; /* other errors were answered */
     }
     conn_greeted(self->conn, heartbeat_ms);
-    hello_answer(self, view, heartbeat_ms);
+    hello_answer(self, view, heartbeat_ms, reached);
     if (self->frontd->is_draining) {
         session_drain(self, self->frontd->settings->drain_grace_ms);
     }

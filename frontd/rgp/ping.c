@@ -6,6 +6,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/stream/comeback.h"
+
 enum { PING_BYTES_MAX = 64 };
 
 int handle_ping(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -27,8 +29,7 @@ int handle_ping(struct session *self, const struct frame_view *view, struct payl
 
 int handle_pong(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    (void) self;
-    (void) view;
     (void) owner;
-    return 0; /* the connection has already noted that something arrived */
+    comeback_on_pong(self, view->body);
+    return 0;
 }

@@ -73,8 +73,9 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     if (result == 0 && publish.is_again && !publish.needs_dedup && !stream->is_replicated) {
         return session_refuse(self, view, ERR_TIMEOUT, "it was sent before, and may be stored");
     }
-    if (result == 0 && !to_logd_has_room(frontd->logd)) {
-        result = ERR_AGAIN;
+    if (result == 0) {
+        result = to_logd_admit(self, view, stream, SHARE_PUBLISHES,
+                               publish.is_again ? ERR_TIMEOUT : ERR_NO_QUORUM);
     }
     if (result == 0) {
         result = session_request(self, view, publish_done, &request);

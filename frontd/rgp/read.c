@@ -71,9 +71,16 @@ static int read_ask(struct session *self, const struct frame_view *view, Railgun
 
     int result = session_find_stream(self, view, span_of(read->stream != NULL ? read->stream : ""),
                                      pin, ERR_NOT_FOUND, &stream);
-    if (result == 0 && (!session_has_reply_room(self, bytes + READ_OVERHEAD_BYTES) ||
-                        !to_logd_has_room(frontd->logd))) {
-        result = ERR_AGAIN;
+    if (result == 0 && !to_logd_reaches(frontd->logd, stream) &&
+        !to_logd_reaches_all(frontd->logd) &&
+        self->reply_bytes >= frontd->settings->outbound_bytes_max / 2) {
+        /* leave the rest of the output queue to the reads of other streams */
+        result = to_logd_refuse(self, view, stream, ERR_NO_QUORUM);
+    }
+    if (result == 0) {
+        result = session_has_reply_room(self, bytes + READ_OVERHEAD_BYTES)
+                     ? to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM)
+                     : ERR_AGAIN;
     }
     if (result == 0) {
         result = session_query(self, view, read_done, &request);

@@ -47,7 +47,7 @@ void session_drain(struct session *self, uint64_t deadline_ms)
     session_go_away(self, deadline_ms, "this node drains");
 }
 
-void session_tell_peers(struct session *self)
+void session_tell_peers(struct session *self, struct span more)
 {
     if (conn_state(self->conn) != CONN_READY) {
         return; /* before Hello: the answer to Hello has them */
@@ -57,6 +57,7 @@ void session_tell_peers(struct session *self)
     for (size_t i = 0; i < peers->count; i++) {
         pb_append_bytes(&body, PEERS__PEERS, span_of(peers->address[i]));
     }
+    buf_append(&body, more);
     session_send(self, 0, 0, BODY(PEERS), buf_span(&body));
     buf_release(&body);
 }

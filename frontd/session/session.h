@@ -39,7 +39,10 @@ struct session {
     char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312" */
     bool is_owner;                        /* connected through the node's Unix socket */
     struct identity who;
-    uint64_t leaves_by_ms;    /* it was sent away, and is closed at this time; 0: it was not */
+    uint64_t leaves_by_ms;   /* it was sent away, and is closed at this time; 0: it was not */
+    uint64_t last_log_group; /* the stream of its last request (shares.c) */
+    bool uses_several_streams;
+    char *refused_stream;     /* owned; a stream for which it was refused lately; NULL: none */
     uint64_t cut_off_told_ms; /* when it was last told of streams that this node cannot reach */
     bool drops_copies;        /* see Hello */
     struct quota *quota;      /* NULL: its namespace's quota does not limit it */
@@ -80,8 +83,8 @@ typedef int session_handler_fn(struct session *self, const struct frame_view *vi
 
 /* `name` must be valid. If it is NULL or empty, the namespace stays as it is. */
 void session_set_namespace(struct session *self, const char *name);
-/* Tell the client the addresses of the other nodes, which have changed. */
-void session_tell_peers(struct session *self);
+/* Tell the client the addresses of the other nodes, and these further fields of Peers. */
+void session_tell_peers(struct session *self, struct span more);
 /* Send GoAway; the client cannot open consumers any more. */
 void session_go_away(struct session *self, uint64_t deadline_ms, const char *reason);
 /* Like session_go_away, because this frontd ends. */

@@ -1,5 +1,5 @@
 /* attach: makes a consumer a member of its group at logd: first for Consume, and again after logd
- * restarts, which the client does not notice. A consumer has at most one attempt in progress. */
+ * restarts or another one leads (comeback.h). A consumer has at most one attempt in progress. */
 #include "frontd/stream/attach.h"
 
 #include "common/base/err.h"
@@ -228,11 +228,14 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     uint64_t messages = 0;
     uint64_t bytes = 0;
     credit_forget_told(&channel->credit);
-    (void) credit_tell(&channel->credit,
-                       credit_share(settings->outbound_bytes_max, channel->session->channel_count,
-                                    settings->outbound_total_bytes_max,
-                                    channels_count(frontd->channels)),
-                       &messages, &bytes); /* if there is no credit, logd delivers nothing yet */
+    if (!comeback_waits(channel)) {
+        (void) credit_tell(
+            &channel->credit,
+            credit_share(settings->outbound_bytes_max, channel->session->channel_count,
+                         settings->outbound_total_bytes_max, channels_count(frontd->channels)),
+            &messages, &bytes); /* if there is no credit, logd delivers nothing yet */
+    }
+    comeback_append(&channel->comeback, out);
     pb_append_varint(out, LOG_ATTACH__CONSUMER, channel->consumer);
     if (group != NULL) {
         pb_append_varint(out, LOG_ATTACH__GROUP_ID, group->group_id);

@@ -105,6 +105,7 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
     self->since_ms = loop_now_ms(session->frontd->loop);
     sm_init(&self->sm, "channel", channel_states, CHANNEL_ENSURING);
     buf_append(&self->consume, consume);
+    comeback_init(&self->comeback, consume);
     list_init(&self->of_dirty);
     list_init(&self->of_session);
     list_push_back(&session->channels, &self->of_session);
@@ -173,7 +174,7 @@ static bool channel_tell(struct channel *self, struct bus_link *link)
     struct credit credit = self->credit;
     uint64_t messages = 0;
     uint64_t bytes = 0;
-    if (self->sm.state != CHANNEL_OPEN ||
+    if (self->sm.state != CHANNEL_OPEN || comeback_waits(self) ||
         !credit_tell(&credit, channel_share(self), &messages, &bytes)) {
         return true;
     }
@@ -284,9 +285,20 @@ static void channel_lose(struct channel *self)
     self->logd = NULL;
     if (self->is_ephemeral && self->sm.state == CHANNEL_OPEN) {
         memory_group_lost(self);
-    } else if (self->sm.state == CHANNEL_OPEN || self->sm.state == CHANNEL_REATTACHING) {
+    } else if (self->sm.state == CHANNEL_OPEN) {
+        sm_move(&self->sm, CHANNEL_LOST);
+        self->since_ms = loop_now_ms(self->session->frontd->loop);
+        comeback_begin(self);
+    } else if (self->sm.state == CHANNEL_REATTACHING) {
         sm_move(&self->sm, CHANNEL_LOST);
     }
+}
+
+void channel_follow_leader(struct channel *self)
+{
+    struct channels *channels = self->session->frontd->channels;
+    loop_timer_start(channels->frontd->loop, &channels->retry_timer, 0);
+    channel_lose(self);
 }
 
 void channels_logd_down(struct channels *self, const struct upstream *logd)
@@ -304,18 +316,13 @@ void channels_follow_leaders(struct channels *self)
 {
     size_t cursor = 0;
     struct channel *channel = NULL;
-    bool is_lost = false;
     while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
         bool has_leader =
             channel->is_replicated || leaders_know(self->frontd->leaders, channel->log_group);
         if (has_leader && channel->logd != NULL &&
             channel->logd != leaders_find(self->frontd->leaders, channel->log_group)) {
-            channel_lose(channel);
-            is_lost = true;
+            channel_follow_leader(channel);
         }
-    }
-    if (is_lost) {
-        loop_timer_start(self->frontd->loop, &self->retry_timer, 0);
     }
 }
 

@@ -8,7 +8,7 @@
  * ENSURING     the group does not exist yet: raftd creates it, then the catalogue shows it
  * ATTACHING    logd is making the consumer a member; the client waits for ConsumeOk
  * OPEN         deliveries arrive
- * LOST         the session to logd ended, and the member with it; its messages are delivered again
+ * LOST         logd is gone or leads no more, and the member ended; its messages are delivered again
  * REATTACHING  logd is making the consumer a member again; the client only notices a pause
  * DRAINING     the client is leaving: no more deliveries, but it may still acknowledge what it
  *              holds; logd answers when nothing is left
@@ -27,6 +27,7 @@
 #include "common/base/list.h"
 #include "common/base/sm.h"
 
+#include "frontd/stream/comeback.h"
 #include "frontd/stream/credit.h"
 #include "frontd/session/session.h"
 
@@ -56,7 +57,8 @@ struct channel {
     /* the Consume message, needed again after a restart of logd */
     struct buf consume;
     struct credit credit;
-    uint64_t since_ms;      /* time of Consume */
+    struct comeback comeback;
+    uint64_t since_ms;      /* time of Consume, or when the member was lost */
     uint64_t log_group;     /* log group of the stream; 0: not attached yet */
     bool is_replicated;     /* the stream has several replicas */
     uint64_t attach_serial; /* number of the last attempt: answers to earlier ones are ignored */
@@ -94,6 +96,9 @@ void channels_retry_later(struct channels *self);
 /* A session to a logd began or ended. */
 void channels_logd_up(struct channels *self);
 void channels_logd_down(struct channels *self, const struct upstream *logd);
+/* The channel's logd leads no more, and has removed the member: attach it at the next leader. This
+ * may remove the channel. */
+void channel_follow_leader(struct channel *self);
 /* Some streams have new leaders: attach their consumers to the logds that lead now. */
 void channels_follow_leaders(struct channels *self);
 

@@ -29,6 +29,10 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);
     credit_delivered(&channel->credit, delivery.count, message->body.bytes.size);
+    uint64_t last = delivery.base_offset + delivery.count - 1;
+    if (last > channel->comeback.delivered_last) {
+        channel->comeback.delivered_last = last;
+    }
     ++*frontd->counters.deliveries;
     *frontd->counters.delivered_records += delivery.count;
     if (credit_is_held_back(&channel->credit)) {
@@ -36,16 +40,20 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     }
 }
 
-/* Close a consumer that logd has ended. */
+/* Close a consumer that logd has ended, unless it can go on at the next leader. */
 static void deliver_cancel(struct channel *channel, struct span cancel)
 {
     struct session *session = channel->session;
+    uint64_t code = pb_find_varint(cancel, CANCEL__CODE);
+    if (channel->corr == 0 && code == (uint64_t) -ERR_NOT_LEADER && !channel->is_ephemeral) {
+        channel_follow_leader(channel);
+        return;
+    }
     if (channel->corr == 0) {
         session_send(session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL, cancel);
         channel_remove(channel);
         return;
     }
-    uint64_t code = pb_find_varint(cancel, CANCEL__CODE);
     attach_refuse(channel, code != 0 && code < 1000 ? -(int) code : ERR_INTERNAL, NULL);
 }
 
@@ -61,16 +69,20 @@ void deliver_message(struct frontd *frontd, struct upstream *logd,
         return;
     }
     struct channel *channel = channels_find(frontd->channels, message->subject);
-    /* Ignore events for consumers that are gone, being cancelled, or at another logd now. */
+    /* Ignore events for consumers that are gone, being cancelled, or no longer at this logd. */
     if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-        (channel->logd != logd && channel->logd != NULL)) {
+        (channel->logd != logd && channel->sm.state != CHANNEL_ATTACHING)) {
         return;
     }
     switch (message->type) {
     case RAILGUN__BUS_TYPE__BUS_LOG_DELIVER:
         deliver_batch(frontd, channel, message);
         break;
+    case RAILGUN__BUS_TYPE__BUS_LOG_HANDOVER:
+        channel->comeback.is_planned = true;
+        break;
     case RAILGUN__BUS_TYPE__BUS_LOG_EVENT:
+        comeback_on_event(&channel->comeback, message->meta);
         session_send(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_GROUP_EVENT,
                      message->meta);
         break;

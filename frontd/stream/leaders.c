@@ -18,7 +18,7 @@
 
 #include "frontd/stream/channel.h"
 
-enum { LOOK_MS = 100, WAITING_MAX = 65536, OVERHEAD = 256 };
+enum { LOOK_MS = 100 };
 
 struct leader {
     uint64_t log_group;
@@ -35,8 +35,6 @@ struct leaders {
     struct list busy;            /* struct leader with open requests */
     uint64_t producer;           /* this frontd's producer number, for publishes without one */
     uint64_t count;
-    uint64_t bytes;
-    bool wants_room;
     struct wheel_timer timer; /* runs while requests are open */
 };
 
@@ -83,21 +81,6 @@ bool leaders_know(const struct leaders *self, uint64_t log_group)
     return leader != NULL && leader->term != 0;
 }
 
-/* --- room --- */
-
-static uint64_t request_cost(const struct request *request)
-{
-    return OVERHEAD + request->meta.size + request->body.bytes.size;
-}
-
-bool leaders_has_room(struct leaders *self)
-{
-    bool has_room =
-        self->bytes < self->frontd->settings->parked_bytes_max && self->count < WAITING_MAX;
-    self->wants_room = self->wants_room || !has_room;
-    return has_room;
-}
-
 uint64_t leaders_waiting_count(const struct leaders *self)
 {
     uint64_t count = 0;
@@ -122,12 +105,6 @@ static void request_finish(struct request *request, enum bus_outcome outcome,
         list_remove(&request->leader->of_busy);
     }
     self->count--;
-    self->bytes -= request_cost(request);
-    if (self->wants_room && self->bytes < self->frontd->settings->parked_bytes_max / 2 &&
-        self->count < WAITING_MAX / 2) {
-        self->wants_room = false;
-        frontd_retry(self->frontd);
-    }
     request->is_kept = false;
     request->then(request, outcome, reply);
 }
@@ -241,7 +218,6 @@ static void leaders_add(struct leaders *self, struct request *request,
         list_push_back(&self->busy, &leader->of_busy);
     }
     self->count++;
-    self->bytes += request_cost(request);
     if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(self->frontd->loop, &self->timer, LOOK_MS);
     }

@@ -17,8 +17,6 @@ struct leaders;
 struct leaders *leaders_new(struct frontd *frontd);
 void leaders_destroy(struct leaders **self); /* open requests end with BUS_FAILED or BUS_UNKNOWN */
 
-/* Can more requests wait? If not, frontd_retry is called later. */
-bool leaders_has_room(struct leaders *self);
 uint64_t leaders_waiting_count(const struct leaders *self);
 
 /* Ask the leader of the stream. Takes the request. If the leader is lost before it has answered, a

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/changes.h"
@@ -13,6 +14,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/stream/channel.h"
+#include "frontd/stream/cut_off.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
 
@@ -20,9 +22,8 @@ enum { REPLICAS = 3 };
 
 struct to_logd {
     struct frontd *frontd;
-    struct upstream *all[CLUSTER_NODES_MAX + 1]; /* the first one is on our own node */
+    struct upstream **all; /* the first one is on our own node */
     size_t count;
-    struct upstream *home; /* the logd that has the streams with one replica */
 };
 
 static struct upstream *to_logd_add(struct to_logd *self)
@@ -38,6 +39,7 @@ static struct upstream *to_logd_add(struct to_logd *self)
         .on_end = frontd_request_end,
         .ud = frontd,
     });
+    self->all = mem_resize(self->all, self->count + 1, sizeof(struct upstream *));
     self->all[self->count++] = logd;
     return logd;
 }
@@ -46,7 +48,7 @@ struct to_logd *to_logd_new(struct frontd *frontd)
 {
     struct to_logd *self = MEM_NEW(struct to_logd);
     self->frontd = frontd;
-    self->home = to_logd_add(self);
+    (void) to_logd_add(self); /* becomes all[0] */
     return self;
 }
 
@@ -61,18 +63,28 @@ void to_logd_destroy(struct to_logd **self)
 {
     struct to_logd *logd = *self;
     *self = NULL;
-    for (size_t i = 0; logd != NULL && i < logd->count; i++) {
+    if (logd == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < logd->count; i++) {
         upstream_destroy(&logd->all[i]);
     }
+    mem_free(logd->all);
     mem_free(logd);
 }
 
 /* --- which one --- */
 
-/* Returns the logd of the node with this number. */
-static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
+static bool is_member(const struct to_logd *self, const struct upstream *logd)
 {
-    if (node == self->frontd->node) {
+    uint32_t node = upstream_node(logd);
+    return node == 0 || bus_next_node(self->frontd->bus, node - 1) == node;
+}
+
+/* Returns the logd of the node with this number; NULL: it was not used yet. */
+static struct upstream *to_logd_known(const struct to_logd *self, uint32_t node)
+{
+    if (node == self->frontd->node || self->frontd->node == 0) {
         return self->all[0];
     }
     for (size_t i = 1; i < self->count; i++) {
@@ -80,18 +92,24 @@ static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
             return self->all[i];
         }
     }
-    if (self->count == sizeof(self->all) / sizeof(self->all[0])) {
-        return NULL; /* the table is full: removed nodes stay in it until the next start */
-    }
-    struct upstream *logd = to_logd_add(self);
-    upstream_use_node(logd, node);
-    return logd;
+    return NULL;
 }
 
-void to_logd_choose(struct to_logd *self)
+/* Like to_logd_known, but connects if need be. The entry of a removed node is used again. */
+static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
 {
-    bool is_here = self->frontd->node <= CLUSTER_FOUNDER; /* node 0: not known yet */
-    self->home = is_here ? self->all[0] : to_logd_at(self, CLUSTER_FOUNDER);
+    struct upstream *logd = to_logd_known(self, node);
+    if (logd != NULL) {
+        return logd;
+    }
+    for (size_t i = 1; logd == NULL && i < self->count; i++) {
+        logd =
+            !is_member(self, self->all[i]) && upstream_is_idle(self->all[i]) ? self->all[i] : NULL;
+    }
+    logd = logd != NULL ? logd : to_logd_add(self);
+    upstream_use_node(logd, node);
+    cut_off_watch(self->frontd->cut_off);
+    return logd;
 }
 
 void to_logd_learn(struct to_logd *self, struct span changes)
@@ -131,7 +149,7 @@ static bool has_leader(const struct to_logd *self, const struct catalog_stream *
 struct upstream *to_logd_find(const struct to_logd *self, const struct catalog_stream *stream)
 {
     return has_leader(self, stream) ? leaders_find(self->frontd->leaders, stream->log_group)
-                                    : self->home;
+                                    : to_logd_known(self, stream->home);
 }
 
 bool to_logd_has_replicas(const struct to_logd *self)
@@ -151,7 +169,51 @@ bool to_logd_is_linked(const struct to_logd *self)
 
 bool to_logd_has_room(struct to_logd *self)
 {
-    return upstream_has_room(self->home) && leaders_has_room(self->frontd->leaders);
+    return upstream_has_room(self->all[0]);
+}
+
+bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *stream)
+{
+    const struct upstream *logd = to_logd_find(self, stream);
+    return logd != NULL && upstream_link(logd) != NULL;
+}
+
+bool to_logd_reaches_all(const struct to_logd *self)
+{
+    for (size_t i = 0; self->count > 1 && i < self->count; i++) {
+        if (upstream_link(self->all[i]) == NULL && is_member(self, self->all[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* On a node that is alone, all streams wait for the same logd: they need no shares. */
+static bool has_shares(const struct to_logd *self, const struct catalog_stream *stream)
+{
+    return self->count > 1 || to_logd_find(self, stream) != self->all[0];
+}
+
+int to_logd_admit(struct session *session, const struct frame_view *view,
+                  const struct catalog_stream *stream, enum share_kind kind, int error)
+{
+    struct to_logd *self = session->frontd->logd;
+    if (!has_shares(self, stream)) {
+        return to_logd_has_room(self) ? 0 : ERR_AGAIN;
+    }
+    int result = shares_check(self->frontd->shares, session, stream, kind);
+    return result == ERR_NO_QUORUM ? to_logd_refuse(session, view, stream, error) : result;
+}
+
+int to_logd_refuse(struct session *session, const struct frame_view *view,
+                   const struct catalog_stream *stream, int error)
+{
+    if (session->refused_stream == NULL) {
+        session->refused_stream = mem_text(stream->name.data, stream->name.size);
+    }
+    (void) session_refuse(session, view, error,
+                          "the stream does not answer, and too many requests wait for it");
+    return 1;
 }
 
 /* --- requests --- */
@@ -184,10 +246,14 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         .meta = buf_span(meta),
         .body = *batch,
     };
+    if (has_shares(self, stream)) {
+        shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);
+    }
     if (is_led) {
         leaders_publish(self->frontd->leaders, request, &out, publish);
     } else {
-        upstream_ask(self->home, request, &out, self->frontd->settings->request_timeout_ms);
+        upstream_ask(to_logd_at(self, stream->home), request, &out,
+                     self->frontd->settings->request_timeout_ms);
     }
     buf_reset(meta);
 }
@@ -206,10 +272,13 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 {
     struct bus_outgoing out = {.type = type, .subject = stream->log_group, .meta = meta};
     uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
+    if (has_shares(self, stream)) {
+        shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS, meta.size);
+    }
     if (has_leader(self, stream)) {
         leaders_ask(self->frontd->leaders, request, &out, timeout_ms, is_safe(type));
     } else {
-        upstream_ask(self->home, request, &out, timeout_ms);
+        upstream_ask(to_logd_at(self, stream->home), request, &out, timeout_ms);
     }
 }
 
@@ -220,7 +289,10 @@ int to_logd_query(struct session *session, const struct frame_view *view, int fo
     struct to_logd *self = session->frontd->logd;
     struct request *request = NULL;
     if (found == 0) {
-        found = to_logd_has_room(self) ? session_query(session, view, done, &request) : ERR_AGAIN;
+        found = to_logd_admit(session, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    }
+    if (found == 0) {
+        found = session_query(session, view, done, &request);
     }
     if (found == 0) {
         to_logd_ask(self, request, type, stream, buf_span(meta), 0);
@@ -264,6 +336,7 @@ void to_logd_on_down(struct to_logd *self, struct upstream *logd)
     leaders_lose(self->frontd->leaders, logd);
     channels_logd_down(self->frontd->channels, logd);
     upstream_down(logd);
+    cut_off_watch(self->frontd->cut_off);
 }
 
 void to_logd_on_credit(struct to_logd *self, struct upstream *logd)

@@ -1,5 +1,5 @@
-/* to_logd: sends requests to the logd that serves a stream. That is the logd of the cluster's
- * founder or, for a stream with several replicas, of the node that leads it. */
+/* to_logd: sends requests to the logd that serves a stream. That is the logd of its only
+ * replica or, for a stream with several replicas, of the node that leads it. */
 #ifndef FRONTD_STREAM_TO_LOGD_H
 #define FRONTD_STREAM_TO_LOGD_H
 
@@ -14,14 +14,14 @@
 #include "frontd/base/frontd.h"
 #include "frontd/base/upstream.h"
 #include "frontd/session/session.h"
+#include "frontd/stream/shares.h"
 
 struct to_logd;
 struct to_logd *to_logd_new(struct frontd *frontd);
 void to_logd_bus_closed(struct to_logd *self);
 void to_logd_destroy(struct to_logd **self);
 
-/* Call when the catalogue has said which node this is, and which others there are. */
-void to_logd_choose(struct to_logd *self);
+/* Call when the catalogue has said which nodes there are. */
 void to_logd_learn(struct to_logd *self, struct span changes);
 
 /* Walk the logds that are used: start with *cursor = 0; NULL at the end. */
@@ -35,8 +35,21 @@ bool to_logd_has_replicas(const struct to_logd *self);
 /* Is there a session with any logd? */
 bool to_logd_is_linked(const struct to_logd *self);
 
-/* Can clients send more requests for logd? If not, take no more until frontd_retry. */
+/* Is there a session with the logd that leads this stream? */
+bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *stream);
+/* Is there a session with each logd of the cluster? Always true on a node that is alone. */
+bool to_logd_reaches_all(const struct to_logd *self);
+
+/* Can clients send more requests that are not about one stream? If not, take no more until
+ * frontd_retry. */
 bool to_logd_has_room(struct to_logd *self);
+/* Is there room for a request about this stream? Returns 0; ERR_AGAIN until frontd_retry; or 1 if
+ * the frame was refused with `error`. */
+int to_logd_admit(struct session *session, const struct frame_view *view,
+                  const struct catalog_stream *stream, enum share_kind kind, int error);
+/* Refuse the frame because too much waits for this stream. Returns 1. */
+int to_logd_refuse(struct session *session, const struct frame_view *view,
+                   const struct catalog_stream *stream, int error);
 
 /* Takes the request. The batch is not copied. */
 void to_logd_publish(struct to_logd *self, struct request *request,

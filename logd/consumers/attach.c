@@ -33,6 +33,7 @@ struct wish {
     uint64_t credit_bytes;
     uint64_t revision;
     uint32_t priority;
+    struct comeback comeback;
     bool is_in_memory;
 };
 
@@ -57,6 +58,11 @@ static int wish_read(struct span meta, struct wish *ret_wish)
                         PB_TO(LOG_ATTACH__PRIORITY, &wish->priority),
                         PB_TO(LOG_ATTACH__EPHEMERAL, &wish->is_in_memory));
     }
+    struct span comeback = pb_find_bytes(meta, LOG_ATTACH__COMEBACK);
+    wish->comeback =
+        (struct comeback){.is_back = comeback.size != 0,
+                          .is_planned = pb_find_varint(comeback, COMEBACK__PLANNED) != 0,
+                          .epoch = pb_find_varint(comeback, COMEBACK__EPOCH)};
     wish->has_spec = wish->spec.data != NULL;
     wish->on_gap = (enum start_gap) on_gap;
     bool is_named =
@@ -81,6 +87,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .credit_bytes = wish->credit_bytes,
         .revision = wish->revision,
         .priority = wish->priority,
+        .comeback = wish->comeback,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
         .start_given = wish->start.at != START_DEFAULT,
@@ -124,6 +131,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
     group_member_set_standing(hosted->group, &member->share, attach->priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
+    groups_exclusive_joined(self, member, &attach->comeback);
     group_grant(hosted->group, &member->share, attach->credit_messages, attach->credit_bytes);
     if (attach->revision > hosted->spec_revision) {
         hosted->spec_revision = attach->revision;

@@ -243,7 +243,8 @@ void groups_wake(struct groups *self)
         bool is_readable = !self->is_settling && !logd_lacks_change(self->stream);
         groups_tick(self, hosted);
         expired_tell(self, hosted);
-        groups_exclusive_turn(self, hosted);
+        uint64_t choose_ms = groups_exclusive_turn(self, hosted);
+        self->timer_at_ms = choose_ms < self->timer_at_ms ? choose_ms : self->timer_at_ms;
         groups_dead_check(self, hosted);
         uint64_t delivered = *self->count.delivered;
         do {

@@ -1,14 +1,79 @@
 /* groups_exclusive: tells members of an exclusive group whether they are active and what was taken
- * back, and tells operators of each new owner. The decisions are made in group/exclusive.c. */
+ * back, and tells operators of each new owner. The choice is made in group/exclusive.c. After a
+ * change of leader it waits a moment, because the members come back one by one. */
 #include "logd/consumers/groups.h"
 
 #include <inttypes.h>
 
 #include "common/run/log.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/events.h"
 #include "logd/consumers/private.h"
 #include "logd/stream/stream.h"
+
+/* How long a group without an active member waits: */
+enum {
+    GATHER_MS = 1500,   /* for the members that have lost their server */
+    OTHERS_MS = 300,    /* for higher priorities, once the last active member is back */
+    HANDOVER_MS = 3000, /* for the active member, after a handover */
+};
+
+/* --- waiting for members that come back --- */
+
+void groups_exclusive_joined(struct groups *self, struct member *member,
+                             const struct comeback *comeback)
+{
+    struct hosted *hosted = member->hosted;
+    uint64_t now_ms = groups_now_ms(self);
+    bool is_new_leader = self->leads_since_ms != 0 && now_ms < self->leads_since_ms + GATHER_MS;
+    group_member_claim(&member->share, comeback->epoch,
+                       comeback->is_planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
+    if (group_member_count(hosted->group) == 1 && (comeback->is_back || is_new_leader) &&
+        group_replicated(hosted->group)->epoch.epoch != 0 && hosted->choose_at_ms <= now_ms) {
+        hosted->choose_at_ms = now_ms + (comeback->is_planned ? HANDOVER_MS : GATHER_MS);
+    }
+}
+
+void groups_exclusive_leaves(struct groups *self, const struct member *member)
+{
+    if (member->comes_back && group_member_is_active(member->hosted->group, &member->share)) {
+        member->hosted->choose_at_ms = groups_now_ms(self) + HANDOVER_MS;
+    }
+}
+
+void groups_exclusive_announce(struct hosted *hosted)
+{
+    if (!group_replicated(hosted->group)->limits.is_exclusive) {
+        return;
+    }
+    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
+         share = group_member_next(hosted->group, share)) {
+        struct member *member = member_of(share);
+        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_HANDOVER,
+                                   .subject = member->key.consumer};
+        member->knows_handover = member->knows_handover || bus_event(member->link, &out) == 0;
+    }
+}
+
+static bool must_wait(struct groups *self, struct hosted *hosted)
+{
+    if (hosted->choose_at_ms == 0) {
+        return false;
+    }
+    uint64_t now_ms = groups_now_ms(self);
+    enum group_claim claim = group_best_claim(hosted->group);
+    if (claim == GROUP_CLAIM_TIES && hosted->choose_at_ms > now_ms + OTHERS_MS) {
+        hosted->choose_at_ms = now_ms + OTHERS_MS;
+    }
+    if (claim == GROUP_CLAIM_ALWAYS || now_ms >= hosted->choose_at_ms ||
+        !group_is_vacant(hosted->group)) {
+        hosted->choose_at_ms = 0;
+    }
+    return hosted->choose_at_ms != 0;
+}
+
+/* --- roles --- */
 
 /* First report what was taken back, then the new role: a member that becomes active again begins
  * with nothing. */
@@ -30,15 +95,19 @@ static void news_tell(struct groups *self, const struct hosted *hosted, struct m
         told = (struct told){.type = is_active ? RAILGUN__GROUP_EVENT__TYPE__EVENT_ACTIVE
                                                : RAILGUN__GROUP_EVENT__TYPE__EVENT_STANDBY,
                              .epoch = epoch};
+        member->knows_handover = false;
         groups_tell_member(self, member, &told);
     }
 }
 
-void groups_exclusive_turn(struct groups *self, struct hosted *hosted)
+uint64_t groups_exclusive_turn(struct groups *self, struct hosted *hosted)
 {
     struct group *group = hosted->group;
     const struct group_member *waits = NULL;
     struct group_member *share;
+    if (must_wait(self, hosted)) {
+        return hosted->choose_at_ms; /* no role is known yet */
+    }
     if (group_choose_active(group)) {
         groups_propose_soon(self, hosted);
         self->flush_now = true;
@@ -53,6 +122,7 @@ void groups_exclusive_turn(struct groups *self, struct hosted *hosted)
             group_news_later(group, share);
         }
     }
+    return UINT64_MAX;
 }
 
 bool groups_put_back(struct groups *self, struct hosted *hosted, uint64_t number,

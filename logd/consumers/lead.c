@@ -24,6 +24,7 @@ static void drop_deleted(struct groups *self)
 void groups_lead(struct groups *self)
 {
     self->acks_proposed = self->acks_applied;
+    self->leads_since_ms = groups_now_ms(self);
     drop_deleted(self);
     groups_usable_again(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
@@ -40,6 +41,7 @@ bool groups_settle(struct groups *self)
     }
     LIST_FOREACH (&self->active, node) {
         struct group_numbers numbers;
+        groups_exclusive_announce(LIST_ENTRY(node, struct hosted, active));
         group_numbers(LIST_ENTRY(node, struct hosted, active)->group, &numbers);
         is_settled = is_settled && numbers.held == 0;
     }

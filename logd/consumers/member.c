@@ -94,6 +94,7 @@ struct member *member_new(struct groups *groups, struct hosted *hosted, struct b
 static void member_leave(struct member *self, bool count_failed)
 {
     struct hosted *hosted = self->hosted;
+    groups_exclusive_leaves(self->groups, self);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
     group_leave(hosted->group, &self->share, count_failed);
@@ -208,6 +209,7 @@ void member_handle_detach(struct member *member, struct bus_message *message)
     bool count_failed = pb_find_varint(message->meta, LOG_DETACH__COUNT_FAILED) != 0;
     if (message->is_request && member->hosted != NULL &&
         pb_find_varint(message->meta, LOG_DETACH__DRAIN) != 0) {
+        member->comes_back = pb_find_varint(message->meta, LOG_DETACH__COMES_BACK) != 0;
         groups_drain(self, member, message, pb_find_varint(message->meta, LOG_DETACH__DRAIN_MS));
         return;
     }

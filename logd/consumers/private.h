@@ -62,10 +62,18 @@ struct hosted {
     struct dead_progress progress;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
+    uint64_t choose_at_ms; /* no member becomes active before this time (exclusive.c); 0: at once */
     uint64_t idle_since_ms; /* since when the group has no members */
     uint64_t kept_until_ms; /* until when the group is kept for consumers whose server was lost */
     bool is_expiring;       /* the catalogue was asked to delete it: no member may join */
     struct group_changes changes; /* used while an entry is built */
+};
+
+/* A Comeback of client.proto. */
+struct comeback {
+    bool is_back;
+    bool is_planned;
+    uint64_t epoch;
 };
 
 /* A request that waits for the GROUP entry that creates or changes its group: a consumer that
@@ -87,6 +95,7 @@ struct attach {
     bool created;
     bool start_given;
     uint32_t priority;
+    struct comeback comeback;
     struct buf control; /* the LogGroupControl, if an operator sent the request */
 };
 
@@ -128,6 +137,7 @@ struct groups {
     struct ranges *drops_wanted;  /* ids of groups whose deletion has to be proposed; NULL: none */
     struct ranges *drops_unsaved; /* ids of groups deleted since groups_save; NULL: none */
     uint64_t member_last;         /* the last number given to a member */
+    uint64_t leads_since_ms;      /* when this replica took over; 0: it did not */
     uint64_t acks_proposed; /* index of the last ACKS entry proposed since the process started */
     uint64_t acks_applied;  /* index of the last ACKS entry that was applied */
     uint64_t flush_at_ms;   /* 0: nothing waits */
@@ -166,11 +176,18 @@ void groups_detach_all(struct groups *self, int error);
 /* Propose the group's changes soon. */
 void groups_propose_soon(struct groups *self, struct hosted *hosted);
 
-/* In exclusive.c: groups_exclusive_turn runs once a turn, groups_exclusive_applied after an entry
+/* In exclusive.c: groups_exclusive_turn runs once a turn, and returns the loop time of its next call;
+ * groups_exclusive_applied runs after an entry
  * with changes was applied, and groups_exclusive_check with every consistency check. */
-void groups_exclusive_turn(struct groups *self, struct hosted *hosted);
+uint64_t groups_exclusive_turn(struct groups *self, struct hosted *hosted);
 void groups_exclusive_applied(struct groups *self, struct hosted *hosted);
 void groups_exclusive_check(struct groups *self, struct hosted *hosted);
+/* The member has joined, or is about to leave. Its group may wait for consumers that come back. */
+void groups_exclusive_joined(struct groups *self, struct member *member,
+                             const struct comeback *comeback);
+void groups_exclusive_leaves(struct groups *self, const struct member *member);
+/* Tell the frontds of the members that this leader is about to hand over. */
+void groups_exclusive_announce(struct hosted *hosted);
 /* Rank the active member behind all others. Returns false if the member `number` is not the active
  * one. */
 bool groups_put_back(struct groups *self, struct hosted *hosted, uint64_t number,

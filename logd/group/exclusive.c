@@ -102,13 +102,49 @@ void exclusive_leave(struct group *self, struct group_member *member)
     }
 }
 
-static bool is_before(const struct group_standing *one, const struct group_standing *other)
+void group_member_claim(struct group_member *member, uint64_t epoch, enum group_claim claim)
 {
+    member->standing.claim = epoch != 0 ? claim : GROUP_CLAIM_NONE;
+    member->standing.claim_epoch = epoch;
+}
+
+static enum group_claim claim_of(const struct group *self, const struct group_standing *standing)
+{
+    return standing->claim_epoch == self->state.epoch.epoch ? standing->claim : GROUP_CLAIM_NONE;
+}
+
+enum group_claim group_best_claim(const struct group *self)
+{
+    enum group_claim best = GROUP_CLAIM_NONE;
+    for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
+         member = group_member_next(self, member)) {
+        enum group_claim claim = claim_of(self, &member->standing);
+        best = claim > best ? claim : best;
+    }
+    return best;
+}
+
+bool group_is_vacant(const struct group *self)
+{
+    return self->exclusive.is_on && self->exclusive.chosen == NULL;
+}
+
+static bool is_before(const struct group *self, const struct group_standing *one,
+                      const struct group_standing *other)
+{
+    enum group_claim claim = claim_of(self, one);
+    enum group_claim other_claim = claim_of(self, other);
     if (one->is_put_back != other->is_put_back) {
         return !one->is_put_back;
     }
+    if ((claim == GROUP_CLAIM_ALWAYS) != (other_claim == GROUP_CLAIM_ALWAYS)) {
+        return claim == GROUP_CLAIM_ALWAYS;
+    }
     if (one->priority != other->priority) {
         return one->priority > other->priority;
+    }
+    if (claim != other_claim) {
+        return claim > other_claim;
     }
     return one->rank < other->rank;
 }
@@ -123,7 +159,7 @@ bool group_choose_active(struct group *self)
     for (struct group_member *member = group_member_next(self, NULL); member != NULL;
          member = group_member_next(self, member)) {
         if (!member->is_draining &&
-            (best == NULL || is_before(&member->standing, &best->standing))) {
+            (best == NULL || is_before(self, &member->standing, &best->standing))) {
             best = member;
         }
     }

@@ -9,7 +9,7 @@
  * A member may leave in any state. Each activation has a new, higher epoch, which is committed
  * before the member gets anything. By then everything the former member held is ready again, so the
  * new one begins at the lowest offset that is not acknowledged. The highest priority wins; ties go
- * to the longest-waiting member. An active member is never replaced because of priority. An
+ * to the longest-waiting member (but see group_claim). An active member is never replaced because of priority. An
  * acknowledgement or other report is ignored if its member is not active, or if it names an earlier
  * epoch.
  *
@@ -29,9 +29,18 @@
 struct group;
 struct group_member;
 
+/* What speaks for a member that was the last active one, and has attached again. */
+enum group_claim {
+    GROUP_CLAIM_NONE,
+    GROUP_CLAIM_TIES,   /* its server was lost: it wins among members of equal priority */
+    GROUP_CLAIM_ALWAYS, /* its server has handed over: it stays active */
+};
+
 /* Part of struct group_member. */
 struct group_standing {
     uint32_t priority;
+    enum group_claim claim; /* counts while the group's epoch is `claim_epoch` */
+    uint64_t claim_epoch;
     uint64_t rank;    /* members that joined or were put back earlier have a lower rank */
     bool is_put_back; /* ranks behind all others until it is active again */
     uint64_t epoch;   /* the epoch in which this member was last active; 0: never */
@@ -65,6 +74,12 @@ struct group_exclusive {
  * as the member. */
 void group_member_set_standing(struct group *self, struct group_member *member, uint32_t priority,
                                struct span name);
+/* The member says that it was active in this epoch. */
+void group_member_claim(struct group_member *member, uint64_t epoch, enum group_claim claim);
+/* The strongest claim of all members. */
+enum group_claim group_best_claim(const struct group *self);
+/* Is the group exclusive, and no member chosen? */
+bool group_is_vacant(const struct group *self);
 bool group_member_is_active(const struct group *self, const struct group_member *member);
 /* Is this member active, or will it be when its epoch is applied? */
 bool group_member_is_chosen(const struct group *self, const struct group_member *member);

@@ -222,16 +222,14 @@ TEST(consumers_are_attached_again_when_logd_restarts)
     uint64_t consumer = front.seen.consumer;
     fake_stop(&front.logd);
     FRONT_UNTIL(&front, front.logd.link == NULL);
-    for (uint64_t corr = 10;; corr++) { /* wait until frontd knows that logd has restarted */
-        send_ack(&client, 3, corr, 10);
-        Railgun__Frame *frame = client_expect(&client, BODY(ERROR), corr);
-        ck_assert_uint_eq(frame->error->code, 408);
-        bool noticed = strstr(frame->error->detail, "restarted") != NULL;
-        SCAN_FREE(&frame);
-        if (noticed) {
-            break;
-        }
-    }
+    Railgun__Frame *frame = client_expect(&client, BODY(GROUP_EVENT), 0);
+    ck_assert_int_eq(frame->group_event->type, RAILGUN__GROUP_EVENT__TYPE__EVENT_REWOUND);
+    SCAN_FREE(&frame);
+    send_ack(&client, 3, 10, 10);
+    frame = client_expect(&client, BODY(ERROR), 10);
+    ck_assert_uint_eq(frame->error->code, 408);
+    ck_assert_ptr_nonnull(strstr(frame->error->detail, "restarted"));
+    SCAN_FREE(&frame);
     send_credit(&client, 3, 5, 500);
     fake_start(&front, &front.logd, "logd-0");
     FRONT_UNTIL(&front, front.seen.attaches == 2);

@@ -1,0 +1,49 @@
+/* comeback: what a consumer keeps and loses when frontd attaches it again, at another logd or at a
+ * restarted one.
+ *
+ * It loses its messages. The client still has copies, and an acknowledgement of such a copy would
+ * settle the new delivery, which the program then gets after all. So the client gets EVENT_REWOUND
+ * and a Ping, and nothing is delivered until its Pong shows that no such acknowledgement is on its
+ * way.
+ *
+ * It keeps its claim to be the active consumer of an exclusive group (Comeback in client.proto). */
+#ifndef FRONTD_STREAM_COMEBACK_H
+#define FRONTD_STREAM_COMEBACK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/span.h"
+
+struct channel;
+struct session;
+
+/* Part of struct channel. */
+struct comeback {
+    bool is_back;            /* the consumer was attached before, here or on another connection */
+    uint64_t epoch;          /* in which it is active; 0: it is not */
+    bool is_planned;         /* a handover was announced */
+    uint64_t delivered_last; /* the highest offset since it was attached; 0: none */
+    uint64_t open_syncs;     /* sync acknowledgements without a good answer */
+    uint64_t pong_by_ms;     /* it gets nothing until a Pong comes or this time; 0: not so */
+};
+
+/* Take the claim from the client's Consume. */
+void comeback_init(struct comeback *self, struct span consume);
+/* Follow a GroupEvent for the consumer. */
+void comeback_on_event(struct comeback *self, struct span event);
+/* Append the claim to a LogAttach. */
+void comeback_append(const struct comeback *self, struct buf *attach);
+
+/* The channel's member is lost: take its messages back. May cancel and remove the channel. */
+void comeback_begin(struct channel *channel);
+/* A sync acknowledgement was refused because the member is lost. May cancel and remove the
+ * channel. */
+void comeback_sync_refused(struct channel *channel);
+/* Must deliveries still wait for the client's Pong? */
+bool comeback_waits(struct channel *channel);
+/* The client has sent this Pong. */
+void comeback_on_pong(struct session *session, struct span pong);
+
+#endif

@@ -1,0 +1,160 @@
+/* cut_off: see the header. Owns only a timer. Must say nothing during a usual change of leader. */
+#include "frontd/stream/cut_off.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/session/auth.h"
+#include "frontd/stream/attach.h"
+#include "frontd/stream/shares.h"
+#include "frontd/stream/to_logd.h"
+
+enum {
+    LOOK_MS = 250,
+    TELL_MS = 1000,   /* how long a client waits before it is told */
+    AGAIN_MS = 1000,  /* between two reports to one client */
+    CANCEL_MS = 3000, /* how long a consumer waits before it is cancelled */
+    TOLD_MAX = 8,     /* streams in one report */
+    ASKED_MAX = 64,
+};
+
+struct cut_off {
+    struct frontd *frontd;
+    struct wheel_timer timer;
+};
+
+/* The streams that one client waits for. */
+struct missed {
+    const struct catalog_stream *streams[TOLD_MAX];
+    size_t count;
+};
+
+static const struct catalog_stream *stream_of(const struct session *session, struct span name)
+{
+    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
+}
+
+uint32_t cut_off_count_reached(const struct session *session, char *const *names, size_t count)
+{
+    uint32_t reached = 0;
+    for (size_t i = 0; i < count && i < ASKED_MAX; i++) {
+        const struct catalog_stream *stream = stream_of(session, span_of(names[i]));
+        reached += stream != NULL && auth_sees(session, stream->name) &&
+                   to_logd_reaches(session->frontd->logd, stream);
+    }
+    return reached;
+}
+
+/* Add the stream if its leader is out of reach. Returns whether it is. */
+static bool missed_add(struct missed *missed, const struct session *session, struct span name)
+{
+    const struct catalog_stream *stream = stream_of(session, name);
+    if (stream == NULL || to_logd_reaches(session->frontd->logd, stream)) {
+        return false;
+    }
+    size_t at = 0;
+    while (at < missed->count && missed->streams[at] != stream) {
+        at++;
+    }
+    if (at == missed->count && at < TOLD_MAX) {
+        missed->streams[missed->count++] = stream;
+    }
+    return true;
+}
+
+static void look_at_consumers(struct missed *missed, struct session *session, uint64_t now_ms)
+{
+    LIST_FOREACH (&session->channels, node) {
+        struct channel *channel = LIST_ENTRY(node, struct channel, of_session);
+        if (channel->logd != NULL || now_ms < channel->since_ms + TELL_MS ||
+            !missed_add(missed, session,
+                        pb_find_bytes(buf_span(&channel->consume), CONSUME__STREAM))) {
+            continue;
+        }
+        bool is_lost =
+            channel->sm.state == CHANNEL_LOST || channel->sm.state == CHANNEL_REATTACHING;
+        if (is_lost && now_ms >= channel->since_ms + CANCEL_MS) {
+            attach_refuse(channel, ERR_NO_QUORUM,
+                          "this node does not reach a leader of the stream: it is cut off, or too "
+                          "many nodes are down");
+        }
+    }
+}
+
+static void look_at_requests(struct missed *missed, struct session *session, uint64_t now_ms)
+{
+    const struct share *last = NULL;
+    LIST_FOREACH (&session->requests, node) {
+        const struct request *request = LIST_ENTRY(node, struct request, of_session);
+        if (request->share == NULL || request->share == last) {
+            continue;
+        }
+        if (now_ms < request->share_since_ms + TELL_MS) {
+            break; /* the others are younger */
+        }
+        last = request->share;
+        (void) missed_add(missed, session, share_stream(last)); /* the request waits in any case */
+    }
+    if (session->refused_stream != NULL) {
+        (void) missed_add(missed, session, span_of(session->refused_stream)); /* as above */
+        MEM_FREE(session->refused_stream);
+    }
+}
+
+static void look_at_client(void *ud, struct conn *conn)
+{
+    const struct cut_off *self = ud;
+    struct session *session = conn_ud(conn);
+    uint64_t now_ms = loop_now_ms(self->frontd->loop);
+    struct missed missed = {.count = 0};
+    if (conn_state(conn) != CONN_READY || now_ms < session->cut_off_told_ms + AGAIN_MS) {
+        return;
+    }
+    look_at_consumers(&missed, session, now_ms);
+    look_at_requests(&missed, session, now_ms);
+    if (missed.count == 0 || session->is_owner) {
+        return; /* whoever uses the operator's socket means this node */
+    }
+    struct buf names = {0};
+    for (size_t i = 0; i < missed.count; i++) {
+        pb_append_bytes(&names, PEERS__CUT_OFF, missed.streams[i]->name);
+    }
+    session->cut_off_told_ms = now_ms;
+    session_tell_peers(session, buf_span(&names));
+    buf_release(&names);
+}
+
+static void cut_off_on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct cut_off *self = ud;
+    if (!to_logd_reaches_all(self->frontd->logd)) {
+        conn_set_each(self->frontd->conns, look_at_client, self);
+        loop_timer_start(self->frontd->loop, timer, LOOK_MS);
+    }
+}
+
+void cut_off_watch(struct cut_off *self)
+{
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->frontd->loop, &self->timer, LOOK_MS);
+    }
+}
+
+struct cut_off *cut_off_new(struct frontd *frontd)
+{
+    struct cut_off *self = MEM_NEW(struct cut_off);
+    self->frontd = frontd;
+    wheel_timer_init(&self->timer, cut_off_on_timer, self);
+    return self;
+}
+
+void cut_off_destroy(struct cut_off **self)
+{
+    if (*self != NULL) {
+        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+        MEM_FREE(*self);
+    }
+}
