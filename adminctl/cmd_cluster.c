@@ -18,6 +18,7 @@
 #include "adminctl/drain.h"
 #include "adminctl/health.h"
 #include "adminctl/options.h"
+#include "adminctl/restored.h"
 #include "adminctl/verbs.h"
 
 enum { WAIT_AGAIN_MS = 250 };
@@ -301,6 +302,7 @@ int cmd_node(struct ctl *ctl, int argc, char **argv)
         {"drain", drain_node, "let other nodes lead, before a stop"},
         {"undrain", undrain_node, "let a drained node lead again"},
         {"remove", remove_node, "remove a node from the cluster"},
+        {"restored", restored_node, "say that a stopped node's data come from a backup"},
     };
     return VERBS_RUN("node", verbs, ctl, argc, argv);
 }

@@ -433,6 +433,7 @@ struct up_options {
     const char *join;         /* a token; NULL: none */
     const char *cluster_port; /* NULL: use the last one */
     const char *listen;       /* NULL: use the last one */
+    const char *peer;         /* NULL: none */
     uint64_t timeout_ms;      /* how long --detach waits */
 };
 
@@ -571,6 +572,9 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         setenv("RAILGUN_FRONTD_LISTEN_ADDRESS", wish.listen, up->listen != NULL) != 0) {
         return ctl_refuse(ERR_NO_MEMORY, "no memory");
     }
+    if (up->peer != NULL && setenv("RAILGUN_RAFTD_CLUSTER_PEERS", up->peer, 1) != 0) {
+        return ctl_refuse(ERR_NO_MEMORY, "no memory");
+    }
     result = up->join != NULL ? join_cluster(ctl, dir, up->join, wish.cluster_port) : 0;
     if (up->join != NULL) {
         /* Overwrite the token: everybody can read the arguments of a process in /proc. */
@@ -614,6 +618,8 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
          "become a node of the cluster that made this token (`adminctl cluster token`)"},
         {"cluster-port", 0, OPTION_TEXT, &up.cluster_port, "PORT",
          "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
+        {"peer", 0, OPTION_TEXT, &up.peer, "HOST[:PORT]",
+         "where another node of the cluster is now, after all addresses have changed"},
         {"detach", 'D', OPTION_FLAG, &up.detach, NULL,
          "run in the background; return when the node is ready"},
         {"timeout", 0, OPTION_DURATION, &up.timeout_ms, "TIME",
@@ -622,7 +628,7 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
         "[--join TOKEN] "
-        "[--cluster-port PORT] [--detach] [--timeout TIME]",
+        "[--cluster-port PORT] [--peer HOST] [--detach] [--timeout TIME]",
         "Start a node on this machine: frontd, routerd, logd, tierd, raftd. Daemons that die are "
         "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "
         "DIR/etc once; edit them as you like.\nOn a running node, --frontd and --routerd change "
@@ -661,7 +667,7 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
         lock_fd = dirlock_take(dir, &owner);
     }
     if (lock_fd == ERR_LOCKED && (up.frontd != NULL || up.routerd != NULL) && up.port == NULL &&
-        up.join == NULL && up.cluster_port == NULL && up.listen == NULL) {
+        up.join == NULL && up.cluster_port == NULL && up.listen == NULL && up.peer == NULL) {
         return scale_running(ctl, dir, &asked);
     }
     if (lock_fd == ERR_LOCKED) {

@@ -201,8 +201,7 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
  * message has another type. */
 static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_RAFT && !message->is_request) {
-        neighbours_receive(self->neighbours, message);
+    if (neighbours_receive(self->neighbours, link, message)) {
         return true;
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FETCH && message->is_request) {
@@ -332,6 +331,7 @@ void logd_on_message(void *ud, struct bus_link *link, struct bus_message *messag
 void logd_on_up(void *ud, struct bus_link *link)
 {
     struct logd *self = ud;
+    neighbours_on_up(self->neighbours, link);
     catalog_client_on_up(self->catalog, link);
     leads_on_up(self->leads, link);
     fitness_on_up(self->fitness, link);

@@ -88,7 +88,7 @@ void logd_options_default(struct logd_options *self)
 
 void logd_became_ready(struct logd *self)
 {
-    if (self->ready) {
+    if (self->ready || !neighbours_let_begin(self->neighbours)) {
         return;
     }
     self->ready = true;
@@ -638,6 +638,7 @@ static int logd_open_data(struct logd *self)
     if (error == 0) {
         error = recovery_run(self);
     }
+    error = error == 0 ? neighbours_open(self->neighbours) : error;
     if (error == 0) {
         stopped_begin(self);
         logd_start_clock(self, has_clock);

@@ -18,12 +18,14 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/cluster/finder.h"
 #include "raftd/cluster/hosts.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/joining.h"
+#include "raftd/quorum.h"
 #include "raftd/raftd.h"
 
-enum { FORGET_MS = 100 };
+enum { FORGET_MS = 100, LOOK_MS = 1000 };
 
 struct membership {
     struct membership_options options;
@@ -31,6 +33,8 @@ struct membership {
     uint32_t refuses_us;              /* a node that does not know this node's key; 0: none */
     size_t known_count;               /* number of nodes that the bus knows */
     struct wheel_timer forget;
+    struct finder *finder;
+    struct wheel_timer look; /* for addresses that have changed */
 };
 
 static const struct catalog *catalog_of(const struct membership *self)
@@ -56,8 +60,8 @@ bool membership_is_refused_by(const struct membership *self, uint32_t node)
 
 /* --- the identity --- */
 
-/* Set name, address and port as they are now. A node that joined keeps the address from which it
- * reached its contact. */
+/* Set name, address and port as they are now. A node keeps the address that it had until it sees
+ * from where it reaches the others: its network may not be up yet. */
 static void identity_locate(struct membership *self)
 {
     char hosts[INVITATION_HOSTS_MAX][CLUSTER_HOST_SIZE];
@@ -67,7 +71,7 @@ static void identity_locate(struct membership *self)
     node->port = self->options.cluster_port;
     if (advertise[0] != '\0') {
         (void) snprintf(node->host, sizeof(node->host), "%s", advertise);
-    } else if (self->identity.contact.node == 0) {
+    } else if (node->host[0] == '\0') {
         (void) hosts_list(hosts); /* finds at least one name or address */
         (void) snprintf(node->host, sizeof(node->host), "%s", hosts[0]);
     }
@@ -113,6 +117,9 @@ void membership_announce(struct membership *self)
     struct raftd *raftd = self->options.raftd;
     const struct cluster_table *table = catalog_nodes(catalog_of(self));
     struct cluster_node *node = &self->identity.self;
+    if (quorum_old_copy(raftd_quorum(raftd)) != WITNESS_SOUND) {
+        return; /* its incarnation has ended */
+    }
     node->incarnation = raftd_incarnation(raftd);
     const struct cluster_node *known = table != NULL ? cluster_table_find(table, node->node) : NULL;
     uint64_t drained = known != NULL ? known->drained : 0;
@@ -148,6 +155,52 @@ void membership_on_node(struct membership *self, uint32_t sender, struct span me
         (void) node_propose(self, message);
     }
 }
+
+/* --- addresses --- */
+
+/* If clients were told this node's former address or name, tell them the new one. */
+static void client_follow(struct cluster_node *node, const char *former, const char *host)
+{
+    char port[8];
+    const char *colon = strrchr(node->client, ':');
+    const char *told = node->client + (node->client[0] == '[');
+    size_t size = strlen(former);
+    if (colon != NULL && size != 0 && !hosts_is_loopback(former) &&
+        strncmp(told, former, size) == 0 && (told + size == colon || told[size] == ']') &&
+        str_copy(port, sizeof(port), span_of(colon)) == 0) {
+        /* the text fits */
+        (void) snprintf(node->client, sizeof(node->client),
+                        strchr(host, ':') != NULL ? "[%s]%s" : "%s%s", host, port);
+    }
+}
+
+static void on_look(struct wheel_timer *timer, void *ud)
+{
+    struct membership *self = ud;
+    struct raftd *raftd = self->options.raftd;
+    const struct cluster_table *table = catalog_nodes(catalog_of(self));
+    struct cluster_node *node = &self->identity.self;
+    const struct cluster_node former = *node;
+    finder_look(self->finder, node, table,
+                raftd_leads(raftd) || leader_link(raftd_leader(raftd)) != NULL);
+    hosts_name(node->name);
+    if (strcmp(node->name, former.name) != 0) {
+        client_follow(node, former.name, node->name);
+    }
+    if (self->options.advertise[0] == '\0' && finder_locate(self->finder, node, table)) {
+        log_info("this node has another address", "host=%s former=%s", node->host, former.host);
+        client_follow(node, former.host, node->host);
+        (void) identity_save(self); /* if this fails, the next start finds the address again */
+    }
+    loop_timer_start(self->options.loop, timer, LOOK_MS);
+}
+
+void membership_give_addresses(const struct membership *self, uint64_t ticket)
+{
+    finder_answer(self->finder, ticket);
+}
+
+/* --- the other nodes --- */
 
 /* Keep a session with the raftd of another node. */
 static void connect_to(struct membership *self, uint32_t node)
@@ -235,6 +288,7 @@ static int identity_found(struct membership *self, struct buf *detail)
         buf_printf(detail, "the key of this node cannot be written");
     } else {
         membership_announce(self);
+        loop_timer_start(self->options.loop, &self->look, LOOK_MS);
     }
     if (error != 0) {
         joining_close_port(self->options.joining);
@@ -274,10 +328,10 @@ static int membership_resume(struct membership *self)
         return error;
     }
     if (contact->node != 0) { /* begin with the contact, because the catalogue may be empty */
-        know_nodes(self, &(struct cluster_table){
-                             .nodes = {*contact}, .node_count = 1, .next_node = contact->node + 1});
+        know_nodes(self, &(struct cluster_table){.nodes = {*contact}, .node_count = 1});
     }
     membership_nodes_changed(self);
+    loop_timer_start(self->options.loop, &self->look, 0);
     return 0;
 }
 
@@ -286,6 +340,9 @@ int membership_open(const struct membership_options *options, struct membership 
     struct membership *self = MEM_NEW(struct membership);
     self->options = *options;
     wheel_timer_init(&self->forget, on_forget, self);
+    wheel_timer_init(&self->look, on_look, self);
+    self->finder = finder_new(options->loop, raftd_bus(options->raftd), options->seeds,
+                              options->peers, options->cluster_port);
     *ret_membership = self;
     if (options->identity == NULL) {
         if (catalog_nodes(catalog_of(self)) != NULL) {
@@ -306,6 +363,8 @@ void membership_close(struct membership **self)
 {
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->options.loop), &(*self)->forget);
+        wheel_cancel(loop_wheel((*self)->options.loop), &(*self)->look);
+        finder_destroy(&(*self)->finder);
     }
     MEM_FREE(*self);
 }

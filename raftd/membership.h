@@ -21,6 +21,8 @@ struct membership_options {
     const char *run_dir;
     uint16_t cluster_port;
     const char *advertise; /* address for other nodes; "": determined automatically */
+    const char *seeds;     /* cluster.seeds */
+    const char *peers;     /* cluster.peers */
     /* the identity in the data directory; NULL: this node is in no cluster */
     const struct cluster_identity *identity;
 };
@@ -45,6 +47,9 @@ void membership_set_disk(struct membership *self, const struct uuid *disk);
 
 /* Where clients reach this node. */
 void membership_set_client(struct membership *self, const char *address);
+
+/* Answer BUS_ADDRESSES. */
+void membership_give_addresses(const struct membership *self, uint64_t ticket);
 
 /* If this node's entry in the catalogue is out of date, correct it. */
 void membership_announce(struct membership *self);

@@ -1,32 +1,28 @@
 /* quorum: see the header. Must never let a node vote with an old copy of its data directory: the
- * copy lacks later votes of this node, and entries that the other nodes count as stored here. So
- * each node remembers how far the logs of the others reached, and tells them when a session begins,
- * before any message of Raft. */
+ * copy lacks later votes of this node, and entries that the other nodes count as stored here. The
+ * witness finds such a copy. It then takes no part, but keeps its log, which may be the best that
+ * is left, until the others have shown that they are a majority without it. */
 #include "raftd/quorum.h"
+
+#include <inttypes.h>
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/raft/message.h"
+#include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "raftd/cluster/voters.h"
+#include "raftd/generation.h"
 #include "raftd/membership.h"
 #include "raftd/raftd.h"
 
 enum {
     QUORUM_LOOK_MS = 250,
-    QUORUM_COPY_MS = 60000,
-    QUORUM_RETURN_MS = 5000, /* how long the founder must be back before it leads again */
+    QUORUM_COPY_MS = 600000, /* a large catalogue on a slow link */
+    /* a leader that lasts this long has a majority, because it would have stepped down */
+    QUORUM_LASTS_US = 2000000,
 };
-
-/* How far another node's log certainly reached. */
-struct mark {
-    struct raft_id id;
-    raft_term term;
-    raft_index index;
-};
-
-enum { MARK_BYTES = 20, SUBJECT_RAFT = 0, SUBJECT_MARK = 1 };
 
 struct quorum {
     struct raftd *raftd;
@@ -36,11 +32,75 @@ struct quorum {
     struct wheel_timer due;  /* the next deadline of the log */
     struct wheel_timer look; /* when to check the members next */
     uint64_t due_us;
-    uint64_t founder_up_ms; /* since when the founder is up, as this leader sees it; 0: it is not */
     struct voters_away away;
     bool is_copying;
-    struct mark marks[RAFT_MEMBERS_MAX]; /* in no particular order */
+    struct witness *witness;
+    /* for an old copy: the term of the leader that it hears, and since when by that leader's clock */
+    raft_term heard_term;
+    raft_time heard_since;
 };
+
+/* --- an old copy --- */
+
+/* A log never outlives its incarnation, so that serves as the ID of the disk. */
+static struct uuid quorum_disk(const struct quorum *self)
+{
+    struct uuid disk = {{0}};
+    bytes_put_u32(disk.bytes, catalog_log_id(self->log).incarnation);
+    return disk;
+}
+
+static struct witness *quorum_witness(const struct quorum *self)
+{
+    struct uuid disk = quorum_disk(self);
+    witness_set_disk(self->witness, &disk);
+    return self->witness;
+}
+
+enum witness_verdict quorum_old_copy(const struct quorum *self)
+{
+    bool is_alone = self == NULL || catalog_log_id(self->log).node == 0;
+    return is_alone ? WITNESS_SOUND : witness_verdict(quorum_witness(self));
+}
+
+static uint64_t quorum_position(void *ud)
+{
+    const struct quorum *self = ud;
+    return catalog_log_position(self->log);
+}
+
+static void quorum_on_old(void *ud)
+{
+    struct quorum *self = ud;
+    leader_set(self->leader, 0, false);
+}
+
+static void quorum_on_conflict(void *ud, uint32_t node)
+{
+    (void) node;
+    struct quorum *self = ud;
+    witness_condemn(self->witness, WITNESS_CONFLICT);
+    quorum_on_old(self);
+}
+
+/* An old copy only listens for a leader that does without it. */
+static void quorum_overhear(struct quorum *self, const struct raft_message *message)
+{
+    bool is_leader = message->type == RAFT_MESSAGE_APPEND || message->type == RAFT_MESSAGE_SNAPSHOT;
+    if (!is_leader || message->sent == 0) {
+        return;
+    }
+    if (message->term != self->heard_term) {
+        self->heard_term = message->term;
+        self->heard_since = message->sent;
+    } else if (message->sent >= self->heard_since + QUORUM_LASTS_US) {
+        log_info("the old copy of the catalogue is given up",
+                 "leader=%" PRIu32 " action=\"this node begins anew with the leader's\"",
+                 message->from.node);
+        self->heard_term = 0;
+        generation_rejoin(raftd_generation(self->raftd), message->from.node);
+    }
+}
 
 /* --- members --- */
 
@@ -67,25 +127,6 @@ static bool quorum_is_drained(const struct quorum *self, uint32_t number)
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self->raftd));
     const struct cluster_node *node = nodes != NULL ? cluster_table_find(nodes, number) : NULL;
     return node != NULL && node->drained != 0;
-}
-
-/* Let the founder lead again, because it has the streams. */
-static void quorum_return_lead(struct quorum *self, const struct raft_members *members)
-{
-    uint64_t now_ms = loop_now_ms(self->loop);
-    if (!quorum_is_up(self, CLUSTER_FOUNDER) || quorum_is_drained(self, CLUSTER_FOUNDER)) {
-        self->founder_up_ms = 0;
-        return;
-    }
-    self->founder_up_ms = self->founder_up_ms == 0 ? now_ms : self->founder_up_ms;
-    for (unsigned i = 0; i < members->count; i++) {
-        const struct raft_member *member = &members->member[i];
-        if (member->id.node == CLUSTER_FOUNDER && (member->set & RAFT_VOTER) != 0 &&
-            now_ms >= self->founder_up_ms + QUORUM_RETURN_MS) {
-            self->founder_up_ms = now_ms; /* if this fails, it is tried again */
-            (void) replica_transfer(catalog_log_replica(self->log), member->id);
-        }
-    }
 }
 
 /* Ask one of these voters to lead; drained ones last, if at all. Returns false if none is up. */
@@ -123,14 +164,14 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
     struct raft_members now;
     struct raft_members target;
     if (own.node == 0) {
+        uint32_t node = (uint32_t) catalog_node(raftd_catalog(self->raftd));
         /* if this fails, it is tried again */
-        if (quorum_has_others(self, nodes) && catalog_log_grow(self->log, CLUSTER_FOUNDER) == 0) {
+        if (quorum_has_others(self, nodes) && catalog_log_grow(self->log, node) == 0) {
             leader_set(self->leader, 0, false); /* requests wait until this node leads the group */
         }
         return;
     }
     if (!replica_leads(replica)) {
-        self->founder_up_ms = 0;
         self->away.count = 0;
         return;
     }
@@ -148,8 +189,6 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
     const struct raft_member *member = raft_members_find(&target, own);
     if (quorum_is_drained(self, own.node)) {
         (void) quorum_hand_over_to(self, &now, false); /* if this fails, it is tried again */
-    } else if (own.node != CLUSTER_FOUNDER) {
-        quorum_return_lead(self, &now);
     }
     if (member != NULL && (member->set & RAFT_VOTER) != 0) {
         /* changes the members by one step at a time */
@@ -164,7 +203,7 @@ static void quorum_on_look(struct wheel_timer *timer, void *ud)
     struct quorum *self = ud;
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self->raftd));
     membership_announce(raftd_membership(self->raftd));
-    if (nodes != NULL) {
+    if (nodes != NULL && quorum_old_copy(self) == WITNESS_SOUND) {
         quorum_look_at_members(self, nodes);
     }
     if (nodes != NULL || catalog_log_id(self->log).node != 0) {
@@ -204,6 +243,7 @@ void quorum_wait(struct quorum *self)
 {
     uint64_t due_us = catalog_log_deadline(self->log);
     uint64_t now_us = loop_now_us(self->loop);
+    witness_turn(quorum_witness(self));
     if (due_us != UINT64_MAX && due_us != self->due_us) {
         self->due_us = due_us;
         loop_timer_start(self->loop, &self->due,
@@ -211,95 +251,53 @@ void quorum_wait(struct quorum *self)
     }
 }
 
+/* Two raftds have two sessions. Each asks and sends in the one that it has opened. So the copy of
+ * the catalogue, which is an answer, never holds up messages of Raft. */
+static struct bus_link *quorum_link(const struct quorum *self, uint32_t node)
+{
+    struct bus *bus = raftd_bus(self->raftd);
+    struct bus_link *link = bus_peer_link(bus_connect_node(bus, node, "raftd-0"));
+    return link != NULL ? link : leader_link_to(bus, node);
+}
+
 void quorum_send(struct quorum *self, uint32_t node, struct span message)
 {
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT, .meta = message};
-    struct bus_link *link = leader_link_to(raftd_bus(self->raftd), node);
-    if (link != NULL) {
-        (void) bus_event(link, &out); /* Raft sends again what is lost */
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT,
+                               .subject = catalog_log_position(self->log),
+                               .meta = message};
+    /* an earlier incarnation of this node may still be a member */
+    if (quorum_old_copy(self) == WITNESS_SOUND && node != catalog_log_id(self->log).node) {
+        (void) bus_event(quorum_link(self, node), &out); /* Raft sends again what is lost */
     }
 }
 
-static struct mark *mark_of(struct quorum *self, uint32_t node)
+void quorum_on_up(struct quorum *self, struct bus_link *link)
 {
-    unsigned at = 0;
-    while (at < RAFT_MEMBERS_MAX - 1 && !raft_id_is_none(self->marks[at].id) &&
-           self->marks[at].id.node != node) {
-        at++;
-    }
-    return &self->marks[at];
+    witness_on_up(quorum_witness(self), link);
 }
 
-/* Remember what the sender has on disk. */
-static void marks_learn(struct quorum *self, const struct raft_message *message)
+void quorum_on_down(struct quorum *self, const struct bus_link *link)
 {
-    struct mark *mark = mark_of(self, message->from.node);
-    bool is_stored =
-        message->type == RAFT_MESSAGE_APPEND ||
-        ((message->flags & RAFT_FLAG_REJECT) == 0 &&
-         (message->type == RAFT_MESSAGE_APPEND_REPLY || message->type == RAFT_MESSAGE_VOTE_REPLY));
-    if (!is_stored) {
-        return;
-    }
-    if (!raft_id_equal(mark->id, message->from)) {
-        *mark = (struct mark){.id = message->from};
-    }
-    mark->term = message->term > mark->term ? message->term : mark->term;
-    if (message->type == RAFT_MESSAGE_APPEND_REPLY) {
-        /* Count only committed entries, because uncommitted ones may be replaced. */
-        raft_index commit = replica_commit_index(catalog_log_replica(self->log));
-        raft_index index = message->index < commit ? message->index : commit;
-        mark->index = index > mark->index ? index : mark->index;
-    }
+    witness_on_down(self->witness, link);
 }
 
-void quorum_greet(struct quorum *self, struct bus_link *link)
+bool quorum_admits(struct quorum *self, const struct bus_link *link)
 {
-    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        const struct mark *mark = &self->marks[i];
-        uint8_t bytes[MARK_BYTES];
-        if (raft_id_is_none(mark->id) || mark->id.node != bus_link_node(link)) {
-            continue;
-        }
-        bytes_put_u32(bytes, mark->id.incarnation);
-        bytes_put_u64(bytes + 4, mark->term);
-        bytes_put_u64(bytes + 12, mark->index);
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT,
-                                   .subject = SUBJECT_MARK,
-                                   .meta = span_make(bytes, sizeof(bytes))};
-        (void) bus_event(link, &out); /* cannot fail: a new session has credit */
-    }
+    return witness_admits(self->witness, link, 0);
 }
 
-/* Is this log older than what another node has seen of it? */
-static bool is_old_copy(const struct quorum *self, struct span mark)
-{
-    const struct replica *replica = catalog_log_replica(self->log);
-    struct raft_id own = catalog_log_id(self->log);
-    struct raft_members members;
-    if (own.node == 0) {
-        return true; /* according to its log, this node was never in a cluster */
-    }
-    (void) replica_members(replica, &members);
-    if (mark.size != MARK_BYTES || members.count == 0) {
-        /* Without members in its log, this node will continue from a copy of the catalogue. */
-        return false;
-    }
-    return own.incarnation == bytes_get_u32(mark.data) &&
-           (replica_term(replica) < bytes_get_u64(mark.data + 4) ||
-            replica_last_index(replica) < bytes_get_u64(mark.data + 12));
-}
-
-void quorum_receive(struct quorum *self, const struct bus_message *message)
+void quorum_receive(struct quorum *self, struct bus_link *link, const struct bus_message *message)
 {
     struct raft_message header;
-    if (message->subject == SUBJECT_MARK) {
-        if (is_old_copy(self, message->meta)) {
-            raftd_fail_old(self->raftd);
-        }
-    } else if (raft_message_decode(message->meta.data, message->meta.size, &header) == 0) {
-        marks_learn(self, &header);
+    if (message->type == RAILGUN__BUS_TYPE__BUS_STARTS) {
+        witness_receive(quorum_witness(self), link, message);
+    } else if (!witness_admits(self->witness, link, message->subject) ||
+               raft_message_decode(message->meta.data, message->meta.size, &header) != 0) {
+        return;
+    } else if (quorum_old_copy(self) == WITNESS_SOUND) {
         catalog_log_receive(self->log, loop_now_us(self->loop), message->meta);
+    } else {
+        quorum_overhear(self, &header);
     }
 }
 
@@ -317,9 +315,10 @@ static void quorum_on_copy(void *ud, enum bus_outcome outcome, const struct bus_
 void quorum_catch_up(struct quorum *self)
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_COPY};
-    if (!self->is_copying) {
-        self->is_copying = bus_request(leader_link(self->leader), &out, QUORUM_COPY_MS,
-                                       quorum_on_copy, self, NULL) == 0;
+    const struct bus_link *leader = leader_link(self->leader);
+    if (!self->is_copying && leader != NULL) {
+        self->is_copying = bus_request(quorum_link(self, bus_link_node(leader)), &out,
+                                       QUORUM_COPY_MS, quorum_on_copy, self, NULL) == 0;
     }
 }
 
@@ -342,13 +341,33 @@ void quorum_give_copy(struct quorum *self, uint64_t ticket)
 /* --- life --- */
 
 struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                          struct leader *leader)
+                          struct leader *leader, const char *data_dir)
 {
     struct quorum *self = MEM_NEW(struct quorum);
+    const struct witness_options options = {.loop = loop,
+                                            .bus = raftd_bus(raftd),
+                                            .data_dir = data_dir,
+                                            .peer = "raftd-0",
+                                            .position = quorum_position,
+                                            .on_old = quorum_on_old,
+                                            .on_conflict = quorum_on_conflict,
+                                            .ud = self};
     self->raftd = raftd;
     self->loop = loop;
     self->log = log;
     self->leader = leader;
+    struct uuid disk = quorum_disk(self);
+    if (witness_open(&options, &disk, &self->witness) != 0) {
+        mem_free(self);
+        return NULL;
+    }
+    if (quorum_old_copy(self) != WITNESS_SOUND) {
+        log_warn("the catalogue of this node takes no part",
+                 "dir=\"%s\" reason=\"it is an old copy, or has followed one\" remedy=\"none if "
+                 "the other nodes have a majority; else adminctl cluster recover\"",
+                 data_dir);
+        quorum_on_old(self);
+    }
     wheel_timer_init(&self->due, quorum_on_due, self);
     wheel_timer_init(&self->look, quorum_on_look, self);
     quorum_look(self);
@@ -360,6 +379,7 @@ void quorum_destroy(struct quorum **self)
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->loop), &(*self)->due);
         wheel_cancel(loop_wheel((*self)->loop), &(*self)->look);
+        witness_close(&(*self)->witness);
         MEM_FREE(*self);
     }
 }

@@ -5,6 +5,7 @@
 #define RAFTD_QUORUM_H
 
 #include "common/bus/bus.h"
+#include "common/daemon/witness.h"
 #include "raftd/catalog/catalog.h"
 #include "raftd/catalog/log.h"
 #include "raftd/cluster/leader.h"
@@ -12,9 +13,9 @@
 struct raftd;
 struct quorum;
 
-/* Borrows everything. */
+/* Borrows everything. Returns NULL after an error that has been logged. */
 struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                          struct leader *leader);
+                          struct leader *leader, const char *data_dir);
 void quorum_destroy(struct quorum **self); /* accepts NULL */
 
 /* The nodes of the catalogue have changed. */
@@ -25,11 +26,19 @@ bool quorum_hand_over(struct quorum *self);
 /* Can the other nodes still decide without `node`? */
 bool quorum_can_spare(const struct quorum *self, uint32_t node);
 
-/* A message of Raft to or from another node. */
+/* Is this node's log an old copy, or has it followed one? Then it neither votes nor leads, until it
+ * has a new incarnation. Accepts NULL. */
+enum witness_verdict quorum_old_copy(const struct quorum *self);
+/* Is the raftd at the other end no old copy? */
+bool quorum_admits(struct quorum *self, const struct bus_link *link);
+
+/* A message of Raft to another node. */
 void quorum_send(struct quorum *self, uint32_t node, struct span message);
-void quorum_receive(struct quorum *self, const struct bus_message *message);
-/* A session with the raftd of another node begins. */
-void quorum_greet(struct quorum *self, struct bus_link *link);
+/* BUS_CATALOG_RAFT or BUS_STARTS from another node. */
+void quorum_receive(struct quorum *self, struct bus_link *link, const struct bus_message *message);
+/* A session begins or ends. Call quorum_on_up before anything else is sent. */
+void quorum_on_up(struct quorum *self, struct bus_link *link);
+void quorum_on_down(struct quorum *self, const struct bus_link *link);
 
 /* Set the timer for the log's next deadline. Call it at the end of each turn. */
 void quorum_wait(struct quorum *self);

@@ -108,7 +108,8 @@ bool raftd_is_pending(const struct raftd *self, struct span key)
 
 bool raftd_leads(const struct raftd *self)
 {
-    return replica_leads(catalog_log_replica(self->parts.log));
+    return replica_leads(catalog_log_replica(self->parts.log)) &&
+           quorum_old_copy(self->quorum) == WITNESS_SOUND;
 }
 
 struct authorities *raftd_authorities(const struct raftd *self)
@@ -406,8 +407,8 @@ static void raftd_on_lead(void *ud)
     struct raftd *self = (struct raftd *) ud;
     log_info("this node leads the catalogue", "revision=%" PRIu64,
              catalog_revision(self->parts.catalog));
-    leader_set(self->leader, 0, true);
     survey_look(self->survey);
+    leader_set(self->leader, 0, raftd_leads(self));
     reaper_look(self->reaper);
     placer_look(self->placer);
 }
@@ -444,15 +445,6 @@ static void raftd_on_cut(void *ud, uint64_t from)
 static void raftd_on_behind(void *ud)
 {
     quorum_catch_up(((struct raftd *) ud)->quorum);
-}
-
-void raftd_fail_old(struct raftd *self)
-{
-    self->is_failed = true;
-    daemon_fail(self->context, "raftd's data are an old copy",
-                "with three nodes or more, remove journal and catalogue-copy, but not db, from "
-                "raftd's data directory; if logd's data directory is an old copy, too, remove it, "
-                "unless it has a stream's only replica; the others then send the data");
 }
 
 static int raftd_bind(struct raftd *self);
@@ -540,7 +532,7 @@ static void raftd_on_up(void *ud, struct bus_link *link)
 {
     if (bus_link_node(link) != 0) {
         generation_on_up(((struct raftd *) ud)->generation, link);
-        quorum_greet(((struct raftd *) ud)->quorum, link);
+        quorum_on_up(((struct raftd *) ud)->quorum, link);
         membership_greet(((struct raftd *) ud)->membership, link);
         membership_on_session(((struct raftd *) ud)->membership, bus_link_node(link), 0);
     }
@@ -553,6 +545,7 @@ static void raftd_on_down(void *ud, struct bus_link *link)
 {
     watch_remove(((struct raftd *) ud)->watch, link);
     survey_on_down(((struct raftd *) ud)->survey);
+    quorum_on_down(((struct raftd *) ud)->quorum, link);
 }
 
 static void raftd_on_refused(void *ud, struct bus_peer *peer, int error)
@@ -568,9 +561,12 @@ static void raftd_on_credit(void *ud, struct bus_link *link)
 static void raftd_on_event(struct raftd *self, struct bus_link *link,
                            const struct bus_message *message)
 {
-    if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT && bus_link_node(link) != 0) {
-        quorum_receive(self->quorum, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_NODE && raftd_leads(self)) {
+    if ((message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT ||
+         message->type == RAILGUN__BUS_TYPE__BUS_STARTS) &&
+        bus_link_node(link) != 0) {
+        quorum_receive(self->quorum, link, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_NODE && raftd_leads(self) &&
+               quorum_admits(self->quorum, link)) {
         membership_on_node(self->membership, bus_link_node(link), message->meta);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_AUTHORITIES) {
         authorities_on_message(self->authorities, link, message->meta);
@@ -592,6 +588,9 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
         return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_COPY:
         quorum_give_copy(self->quorum, message->ticket);
+        return true;
+    case RAILGUN__BUS_TYPE__BUS_ADDRESSES:
+        membership_give_addresses(self->membership, message->ticket);
         return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN:
         return handle_sign(self, message);
@@ -733,6 +732,8 @@ static int raftd_open_membership(struct raftd *self)
         .run_dir = self->conf->daemon.run_dir,
         .cluster_port = (uint16_t) self->conf->cluster_port,
         .advertise = self->conf->cluster_advertise,
+        .seeds = self->conf->cluster_seeds,
+        .peers = self->conf->cluster_peers,
         .identity = self->has_identity ? &self->identity : NULL,
     };
     int error = membership_open(&options, &self->membership);
@@ -755,8 +756,12 @@ static int raftd_open_log(struct raftd *self)
     /* Until the leader has added a new node to the group, that node knows only its contact. */
     leader_set(self->leader, self->has_identity ? self->identity.contact.node : 0,
                raftd_leads(self));
-    self->quorum = quorum_new(self, daemon_loop(self->context), self->parts.log, self->leader);
     self->resign = resign_new(daemon_loop(self->context), catalog_log_replica(self->parts.log));
+    self->quorum = quorum_new(self, daemon_loop(self->context), self->parts.log, self->leader,
+                              self->conf->daemon.data_dir);
+    if (self->quorum == NULL) {
+        return ERR_IO;
+    }
     self->reaper = reaper_new(self, daemon_loop(self->context));
     self->placer = placer_new(self, daemon_loop(self->context));
     self->log_fd = loop_fd_add(daemon_loop(self->context), catalog_log_fd(self->parts.log),

@@ -51,9 +51,6 @@ uint32_t raftd_incarnation(const struct raftd *self);
 /* Continue from the leader's copy of the catalogue. */
 void raftd_take_copy(struct raftd *self, struct span copy);
 
-/* The data directory is an old copy: end the process. */
-void raftd_fail_old(struct raftd *self);
-
 struct membership *raftd_membership(const struct raftd *self);
 struct joining *raftd_joining(const struct raftd *self);
 struct quorum *raftd_quorum(const struct raftd *self);

@@ -38,6 +38,9 @@ static const struct conf_key raftd_keys[] = {
         "The nodes that form a cluster by themselves, separated by commas, the same list on all of "
         "them: HOST or HOST:PORT, with its cluster.port; or srv:NAME for the hosts of an SRV "
         "record. Needs cluster.secret_file."),
+    KEY("cluster.peers", CONF_STRING, cluster_peers, "", 0, 4000, false,
+        "Where other nodes are after all addresses have changed: one is enough. Written like "
+        "cluster.seeds, which serve the same purpose. `adminctl up --peer` sets it for one start."),
     KEY("cluster.expect", CONF_NUMBER, cluster_expect, "3", 1, SEEDS_MAX, false,
         "How many empty nodes must see each other before one of them founds the cluster. Give the "
         "number of nodes that you start with."),
@@ -57,6 +60,12 @@ int settings_check(const void *values, struct buf *problem)
 {
     const struct raftd_conf *conf = values;
     struct seeds seeds;
+    if (seeds_read(conf->cluster_peers, (uint16_t) conf->cluster_port, &seeds) != 0) {
+        buf_append_text(
+            problem,
+            "cluster.peers: must be HOST, HOST:PORT or srv:NAME, separated by commas, at most 15");
+        return ERR_BAD_CONFIG;
+    }
     if (conf->cluster_seeds[0] == '\0') {
         return 0;
     }

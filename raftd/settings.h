@@ -16,6 +16,7 @@ struct raftd_conf {
     char *cluster_advertise;
     char *cluster_join_token;
     char *cluster_seeds;
+    char *cluster_peers;
     uint64_t cluster_expect;
     char *cluster_secret_file;
 };

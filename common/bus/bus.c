@@ -28,11 +28,15 @@ void *bus_socket(const struct bus *self, int type, bool is_tcp)
     }
     /* Heartbeats are rare, because each one wakes threads in two processes. They are needed to
      * notice a process that hangs. When a process dies, its connections close. When another node
-     * cannot be reached, TCP notices it after something was sent (ZMQ_TCP_MAXRT). */
-    int silence_ms = is_tcp ? 1000 : 6000;
+     * cannot be reached, TCP notices it after something was sent (ZMQ_TCP_MAXRT).
+     *
+     * On a slow link, a node's heartbeat waits behind its data, and so gets no answer in time. But
+     * whatever arrives counts as an answer. So each side sends its own heartbeats more often than
+     * the other one expects something. */
+    int silence_ms = is_tcp ? 2000 : 6000;
     int64_t message_max = (int64_t) self->message_bytes_max;
     int failed = zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &message_max, sizeof(message_max));
-    failed |= socket_set(socket, ZMQ_HEARTBEAT_IVL, 2000);
+    failed |= socket_set(socket, ZMQ_HEARTBEAT_IVL, is_tcp ? 1000 : 2000);
     failed |= socket_set(socket, ZMQ_HEARTBEAT_TIMEOUT, silence_ms);
     failed |= socket_set(socket, ZMQ_HEARTBEAT_TTL, 6000);
     failed |= socket_set(socket, ZMQ_TCP_MAXRT, is_tcp ? 1000 : 0);
@@ -45,6 +49,7 @@ void *bus_socket(const struct bus *self, int type, bool is_tcp)
         failed |= socket_set(socket, ZMQ_ROUTER_MANDATORY, 1);
     } else {
         failed |= socket_set(socket, ZMQ_IMMEDIATE, 1);
+        failed |= socket_set(socket, ZMQ_CONNECT_TIMEOUT, is_tcp ? BUS_CONNECT_MS : 0);
         failed |= socket_set(socket, ZMQ_RECONNECT_IVL, BUS_RETRY_MS_MIN);
         failed |= socket_set(socket, ZMQ_RECONNECT_IVL_MAX, BUS_RETRY_MS_MAX);
     }

@@ -66,6 +66,7 @@ void bus_peer_is_up(struct bus_peer *peer, struct bus_link *link)
 {
     wheel_cancel(loop_wheel(peer->bus->loop), &peer->timer);
     peer->link = link;
+    peer->stays = true;
     peer->up_ms = loop_now_ms(peer->bus->loop);
     sm_move(&peer->sm, BUS_PEER_UP);
 }
@@ -172,20 +173,27 @@ static void peer_on_resolved(void *ud, const struct resolved *addresses)
     char endpoint[RESOLVE_TEXT_SIZE + 16];
 
     peer->lookup = NULL;
-    if (addresses->count != 0) {
-        peer->addresses = *addresses;
-    }
     if (peer->restart || known == NULL) {
         return;
     }
-    if (peer->addresses.count == 0) {
+    if (peer->next == 0 && addresses->count != 0) {
+        peer->resolved = *addresses;
+    } else if (peer->next == 0) {
+        addresses = &peer->resolved; /* the name server may be down */
+    }
+    if (addresses->count == 0) {
         bus_peer_restart(peer, BUS_RETRY_MS_MAX);
-        bus_peer_refused(peer, ERR_NOT_FOUND);
+        if (peer->next == 0) {
+            bus_peer_refused(peer, ERR_NOT_FOUND);
+        }
         return;
     }
-    (void) snprintf(endpoint, sizeof(endpoint), "tcp://%s:%u",
-                    peer->addresses.text[peer->tries++ % peer->addresses.count],
-                    (unsigned) bus_port(known->cluster_port, peer->name)); /* the text fits */
+    const char *text = addresses->text[peer->round % addresses->count];
+    const char *bare = text + (text[0] == '[');
+    (void) snprintf(peer->numeric, sizeof(peer->numeric), "%.*s", (int) strcspn(bare, "]"),
+                    bare); /* the text fits */
+    (void) snprintf(endpoint, sizeof(endpoint), "tcp://%s:%u", text,
+                    (unsigned) bus_port(peer->tried.cluster_port, peer->name)); /* the text fits */
     peer_connect(peer, known, endpoint);
 }
 
@@ -207,7 +215,10 @@ static void peer_open(struct bus_peer *peer)
     }
     sm_move(&peer->sm, BUS_PEER_CONNECTING);
     loop_timer_start(self->loop, &peer->timer, BUS_HELLO_MS);
-    peer->lookup = resolve_start(self->loop, known->host, peer_on_resolved, peer);
+    peer->stays = false;
+    peer->next = peer->next < known->address_count ? peer->next : 0;
+    peer->tried = known->addresses[peer->next];
+    peer->lookup = resolve_start(self->loop, peer->tried.host, peer_on_resolved, peer);
     if (peer->lookup == NULL) {
         bus_peer_restart(peer, BUS_RETRY_MS_MAX);
         bus_peer_refused(peer, ERR_IO);
@@ -225,11 +236,30 @@ static void peer_on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
+/* Choose the address for the next attempt. Returns false if it was not tried in this round yet. */
+static bool peer_ends_round(struct bus_peer *peer)
+{
+    const struct bus_known *known = bus_node_find(peer->bus, peer->number);
+    if (known == NULL || peer->stays) {
+        return true;
+    }
+    if (++peer->next < known->address_count) {
+        return false;
+    }
+    peer->next = 0;
+    peer->round++;
+    return true;
+}
+
 void bus_peer_wait(struct bus_peer *peer)
 {
     peer->restart = false;
     peer_close(peer, 0);
     sm_move(&peer->sm, BUS_PEER_WAITING);
+    if (!peer_ends_round(peer)) {
+        loop_timer_start(peer->bus->loop, &peer->timer, BUS_RETRY_MS_MIN);
+        return;
+    }
     loop_timer_start(peer->bus->loop, &peer->timer, peer->delay_ms);
     peer->delay_ms *= 2;
     if (peer->delay_ms > BUS_RETRY_MS_MAX) {
@@ -237,10 +267,16 @@ void bus_peer_wait(struct bus_peer *peer)
     }
 }
 
-void bus_peer_wake(struct bus_peer *peer)
+void bus_peer_wake(struct bus_peer *peer, unsigned address)
 {
+    const struct bus_known *known = bus_node_find(peer->bus, peer->number);
+    if (known == NULL || (address == 0 && peer->next == 0 &&
+                          strcmp(known->addresses[0].host, peer->tried.host) != 0)) {
+        peer->resolved.count = 0; /* forget the addresses of the old host */
+    }
+    peer->next = address;
+    peer->stays = true;
     if (peer->sm.state != BUS_PEER_UP) {
-        peer->addresses.count = 0; /* forget the addresses of the old host */
         peer->delay_ms = BUS_RETRY_MS_MIN;
         bus_peer_restart(peer, BUS_RETRY_MS_MIN);
     }

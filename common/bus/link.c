@@ -20,6 +20,7 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
     (void) str_copy(link->name, sizeof(link->name), span_of(hello->name));
     (void) str_copy(link->version, sizeof(link->version), span_of(hello->version));
     link->level = bus_hello_level(hello);
+    link->path.splits_meta = path->is_tcp && link->level >= BUS_LEVEL_META_IN_PIECES;
     link->cluster = hello->cluster;
     link->id = ++bus->last_link_id;
     link->epoch = hello->epoch;
@@ -129,6 +130,7 @@ int bus_link_send(struct bus_link *link, struct bus_head *head, struct span meta
         return rc;
     }
     link->told = link->released;
+    link->sent_bytes += BUS_HEAD_SIZE + head->meta_size + head->body_size;
     return 0;
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/bus/private.h"
 
@@ -66,13 +67,13 @@ static void nodes_end_sessions(struct bus *self, uint32_t node)
     }
 }
 
-/* For each unconnected peer on `node`: connect at once, with the node's present address. */
-static void nodes_wake_peers(struct bus *self, uint32_t node)
+/* For each unconnected peer on `node`: connect at once, beginning with this address. */
+static void nodes_wake_peers(struct bus *self, uint32_t node, unsigned address)
 {
     LIST_FOREACH (&self->peers, at) {
         struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
         if (peer->number == node) {
-            bus_peer_wake(peer);
+            bus_peer_wake(peer, address);
         }
     }
 }
@@ -102,9 +103,21 @@ int bus_set_identity(struct bus *self, const struct bus_identity *identity)
      * others. */
     bus_forget_node(self, identity->node);
     LIST_FOREACH (&self->nodes, at) {
-        nodes_wake_peers(self, LIST_ENTRY(at, struct bus_known, link)->node);
+        nodes_wake_peers(self, LIST_ENTRY(at, struct bus_known, link)->node, 0);
     }
     return 0;
+}
+
+static struct bus_address address_make(const char *host, uint16_t cluster_port)
+{
+    struct bus_address address = {.cluster_port = cluster_port};
+    (void) str_copy(address.host, sizeof(address.host), span_of(host)); /* its size was checked */
+    return address;
+}
+
+static bool address_is(const struct bus_address *self, const char *host, uint16_t cluster_port)
+{
+    return strcmp(self->host, host) == 0 && self->cluster_port == cluster_port;
 }
 
 int bus_know_node(struct bus *self, const struct bus_node *node)
@@ -115,7 +128,7 @@ int bus_know_node(struct bus *self, const struct bus_node *node)
     struct bus_known *known = bus_node_find(self, node->node);
     const struct bus_known *owner = bus_node_of_key(self, node->public_key);
     if (node->node == 0 || node->host == NULL || node->host[0] == '\0' ||
-        (owner != NULL && owner != known)) {
+        strlen(node->host) > RESOLVE_HOST_MAX || (owner != NULL && owner != known)) {
         return ERR_BAD_REQUEST;
     }
     bool is_new_key = false;
@@ -125,27 +138,79 @@ int bus_know_node(struct bus *self, const struct bus_node *node)
         list_push_back(&self->nodes, &known->link);
     } else {
         is_new_key = owner == NULL;
-        if (!is_new_key && strcmp(known->host, node->host) == 0 &&
-            known->cluster_port == node->cluster_port) {
+        if (!is_new_key && address_is(&known->addresses[0], node->host, node->cluster_port)) {
             return 0;
         }
     }
     memcpy(known->public_key, node->public_key, BUS_KEY_SIZE);
-    char *host = mem_strdup(node->host); /* copy the host first: it may point to our old copy */
-    mem_free(known->host);
-    known->host = host;
-    known->cluster_port = node->cluster_port;
+    known->addresses[0] = address_make(node->host, node->cluster_port);
+    known->address_count = 1;
     if (is_new_key) {
         nodes_end_sessions(self, node->node);
     }
-    nodes_wake_peers(self, node->node);
+    nodes_wake_peers(self, node->node, 0);
+    if (self->connects_all[0] != '\0') {
+        (void) bus_connect_node(self, node->node, self->connects_all); /* the bus owns the peer */
+    }
     return 0;
+}
+
+void bus_connect_all(struct bus *self, const char *daemon)
+{
+    int error = str_copy(self->connects_all, sizeof(self->connects_all), span_of(daemon));
+    INVARIANT(error == 0);
+    for (uint32_t node = 0; (node = bus_next_node(self, node)) != 0;) {
+        (void) bus_connect_node(self, node, daemon); /* the bus owns the peer */
+    }
+}
+
+void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint16_t cluster_port,
+                         bool is_likely)
+{
+    struct bus_known *known = bus_node_find(self, node);
+    if (known == NULL || host[0] == '\0' || strlen(host) > RESOLVE_HOST_MAX) {
+        return;
+    }
+    uint16_t port = cluster_port != 0 ? cluster_port : known->addresses[0].cluster_port;
+    unsigned at = 0;
+    while (at < known->address_count && !address_is(&known->addresses[at], host, port)) {
+        at++;
+    }
+    if (at > BUS_SUGGESTIONS_MAX) { /* the oldest suggestion goes */
+        memmove(&known->addresses[1], &known->addresses[2],
+                (BUS_SUGGESTIONS_MAX - 1) * sizeof(known->addresses[0]));
+        at = --known->address_count;
+    }
+    if (at == known->address_count) {
+        known->addresses[known->address_count++] = address_make(host, port);
+    }
+    LIST_FOREACH (&self->peers, item) {
+        struct bus_peer *peer = LIST_ENTRY(item, struct bus_peer, node);
+        bool is_under_way = peer->sm.state == BUS_PEER_GREETING ||
+                            (peer->sm.state == BUS_PEER_CONNECTING && peer->next == at);
+        if (is_likely && peer->number == node && !is_under_way) {
+            bus_peer_wake(peer, at);
+        }
+    }
+}
+
+void bus_link_adopt_address(const struct bus_link *link)
+{
+    bus_suggest_address(link->bus, link->number, link->source, 0, true);
+}
+
+const char *bus_link_address(const struct bus_link *link, uint16_t *ret_cluster_port)
+{
+    if (link->peer == NULL || link->number == 0) {
+        return NULL;
+    }
+    *ret_cluster_port = link->peer->tried.cluster_port;
+    return link->peer->numeric;
 }
 
 static void node_free(struct bus_known *known)
 {
     list_remove(&known->link);
-    mem_free(known->host);
     mem_free(known);
 }
 
@@ -155,8 +220,24 @@ void bus_forget_node(struct bus *self, uint32_t node)
     if (known != NULL) {
         node_free(known);
         nodes_end_sessions(self, node);
-        nodes_wake_peers(self, node); /* they notice that the node is unknown, and wait */
+        nodes_wake_peers(self, node, 0); /* they notice that the node is unknown, and wait */
     }
+}
+
+void bus_set_next_node(struct bus *self, uint32_t next)
+{
+    self->next_node = next;
+}
+
+bool bus_node_is_removed(const struct bus *self, uint32_t node)
+{
+    return node != 0 && node < self->next_node && node != self->identity.node &&
+           bus_node_find(self, node) == NULL;
+}
+
+uint32_t bus_own_node(const struct bus *self)
+{
+    return self->identity.node;
 }
 
 uint32_t bus_next_node(const struct bus *self, uint32_t after)
@@ -180,4 +261,26 @@ void bus_nodes_release(struct bus *self)
 uint32_t bus_link_node(const struct bus_link *link)
 {
     return link->number;
+}
+
+struct bus_link *bus_accepted_link(const struct bus *self, uint32_t node, const char *daemon)
+{
+    struct bus_link *link;
+    size_t cursor = 0;
+    while ((link = hash64_next(self->tcp.routes, &cursor)) != NULL) {
+        if (link->number == node && !link->dying && strcmp(link->name, daemon) == 0) {
+            return link;
+        }
+    }
+    return NULL;
+}
+
+void bus_admit_only(struct bus *self, const char *daemon)
+{
+    self->admits_only = daemon;
+}
+
+uint64_t bus_link_sent_bytes(const struct bus_link *link)
+{
+    return link->sent_bytes;
 }

@@ -45,12 +45,38 @@ int bus_know_node(struct bus *self, const struct bus_node *node);
 /* End all sessions with this node and refuse it from now on. */
 void bus_forget_node(struct bus *self, uint32_t node);
 
+/* The catalogue has given out all numbers below `next`. Nodes with such a number that are not known
+ * were removed. */
+void bus_set_next_node(struct bus *self, uint32_t next);
+bool bus_node_is_removed(const struct bus *self, uint32_t node);
+uint32_t bus_own_node(const struct bus *self); /* 0: no identity */
+
+/* A known node may be at this address, too: it is tried when the node's own address fails. A wrong
+ * one does no harm, because only the node has its key. `cluster_port` 0: as known. `is_likely`: try
+ * it at once. Suggestions end when the node gets a new address. */
+void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint16_t cluster_port,
+                         bool is_likely);
+/* If the other node has opened this session, suggest the address from which it came. */
+void bus_link_adopt_address(const struct bus_link *link);
+/* The IP address at which this process has reached the other node. Returns NULL if that node has
+ * opened the session. Valid until the session ends. */
+const char *bus_link_address(const struct bus_link *link, uint16_t *ret_cluster_port);
+
 /* The known node with the next higher number; 0: there is none. */
 uint32_t bus_next_node(const struct bus *self, uint32_t after);
 
 /* Like bus_connect, to a daemon of any node; 0 is this node. The peer waits until the other node is
  * known and this one has an identity. */
 struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *daemon);
+/* Keep a session to this daemon on every node, also on those that become known later. */
+void bus_connect_all(struct bus *self, const char *daemon);
+/* The session that this daemon of another node has opened to us; NULL: there is none. */
+struct bus_link *bus_accepted_link(const struct bus *self, uint32_t node, const char *daemon);
+/* While `daemon` is not NULL, all other daemons of other nodes are told to try again in a moment.
+ * The name is borrowed. */
+void bus_admit_only(struct bus *self, const char *daemon);
+/* All bytes that were sent in this session, replies too. */
+uint64_t bus_link_sent_bytes(const struct bus_link *link);
 /* Returns the node at the other end; 0: this node. */
 uint32_t bus_link_node(const struct bus_link *link);
 uint32_t bus_peer_node(const struct bus_peer *peer);

@@ -26,8 +26,12 @@ enum {
     BUS_READ_MAX = 64,     /* messages read per socket and turn */
     BUS_INLINE_MAX = 4096, /* bodies up to this size are copied after the meta */
     /* Between nodes, a large body is sent in frames of this size, because ZeroMQ ends a connection
-     * on which no whole frame arrives for a second. */
-    BUS_PIECE_BYTES = 256 << 10,
+     * on which no whole frame arrives for two seconds. */
+    BUS_PIECE_BYTES = 64 << 10,
+    BUS_LEVEL_META_IN_PIECES = 3, /* from this level on, peers take a large meta in pieces, too */
+    BUS_CONNECT_MS = 2000,        /* time limit for opening a TCP connection */
+    BUS_ADMIT_AGAIN_MS = 100,     /* pause after a peer has said ERR_AGAIN */
+    BUS_SUGGESTIONS_MAX = 24,     /* for one node */
     /* time limit for the answer to HELLO, and for connecting to another node */
     BUS_HELLO_MS = 5000,
     BUS_RETRY_MS_MIN = 10, /* pause between two sessions; doubles each time */
@@ -56,7 +60,13 @@ struct bus_path {
     struct loop_socket *watch;
     struct bus_listener *listener; /* NULL: a DEALER */
     bool is_tcp;                   /* large bodies are sent in pieces */
+    bool splits_meta;              /* ... and so is a large meta */
     uint32_t route;                /* the number in an automatic routing id */
+};
+
+struct bus_address {
+    char host[RESOLVE_HOST_MAX + 1];
+    uint16_t cluster_port;
 };
 
 /* Another node of the cluster that this process knows. */
@@ -64,8 +74,9 @@ struct bus_known {
     struct list link; /* member of bus.nodes */
     uint32_t node;
     uint8_t public_key[BUS_KEY_SIZE];
-    char *host;
-    uint16_t cluster_port;
+    /* the node's own address, then the suggested ones */
+    struct bus_address addresses[1 + BUS_SUGGESTIONS_MAX];
+    unsigned address_count;
 };
 
 /* The connecting side:
@@ -83,9 +94,12 @@ struct bus_peer {
     struct bus *bus;
     uint32_t number; /* number of the peer's node; 0: this node */
     char name[BUS_NAME_MAX + 1];
-    struct resolve *lookup; /* the open lookup of another node's host; NULL: none */
-    struct resolved addresses;
-    unsigned tries; /* number of tries: selects the next address */
+    struct resolve *lookup;          /* the open lookup of another node's host; NULL: none */
+    struct resolved resolved;        /* the last result for the node's own address */
+    struct bus_address tried;        /* the address of the present attempt or session */
+    char numeric[RESOLVE_TEXT_SIZE]; /* ... as it was resolved, without brackets */
+    unsigned next;  /* which of the node's addresses is tried; after a session the same again */
+    unsigned round; /* how often all were tried: selects one of a name's addresses */
     struct sm sm;
     void *socket; /* ZeroMQ's socket; NULL while waiting */
     struct loop_socket *watch;
@@ -94,6 +108,7 @@ struct bus_peer {
     uint64_t session;      /* the session in the last HELLO that was sent */
     uint64_t up_ms;
     uint64_t delay_ms; /* pause before the next attempt */
+    bool stays;        /* the next attempt uses the same address */
     bool restart;      /* replace the socket at the end of the turn */
     struct wheel_timer timer;
 };
@@ -113,6 +128,8 @@ struct bus_link {
     char name[BUS_NAME_MAX + 1];
     char version[BUS_RELEASE_MAX + 1];
     uint32_t level;
+    char source[RESOLVE_TEXT_SIZE]; /* the address from which another node has connected, or "" */
+    uint64_t sent_bytes;
     struct uuid cluster;
     uint64_t id;
     uint64_t epoch;
@@ -180,6 +197,9 @@ struct bus {
     struct bus_listener tcp;   /* accepts daemons of other nodes */
     struct bus_identity identity;
     struct list nodes;
+    uint32_t next_node;
+    char connects_all[BUS_NAME_MAX + 1]; /* see bus_connect_all; "": no daemon */
+    const char *admits_only;
     /* ZeroMQ's context for TCP; NULL: no identity. Local sockets have another context, because
      * encryption must not delay their messages. zap.c needs a context for each bus. */
     void *context;
@@ -211,8 +231,8 @@ struct bus_path bus_peer_path(const struct bus_peer *peer);
 void bus_peer_restart(struct bus_peer *peer, uint64_t delay_ms_min);
 /* Replace the socket. Called at the end of the turn. */
 void bus_peer_wait(struct bus_peer *peer);
-/* Unless the peer has a session, connect again now, with the present address of its node. */
-void bus_peer_wake(struct bus_peer *peer);
+/* Unless the peer has a session, connect again now, beginning with this address of its node. */
+void bus_peer_wake(struct bus_peer *peer, unsigned address);
 /* This daemon has connected to us, so it runs: do not wait any longer to connect to it. */
 void bus_peer_greeted_us(const struct bus *self, uint32_t node, const char *name);
 void bus_peer_is_up(struct bus_peer *peer, struct bus_link *link);

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 
 /* An automatic routing id: a zero, then the connection's number. */
 enum { BUS_ROUTE_SIZE = 5 };
@@ -22,6 +23,7 @@ struct bus_incoming {
     zmq_msg_t second;
     bool has_second;
     struct payload *joined; /* the whole body, if it came in pieces */
+    bool has_joined_meta;   /* the meta came in pieces, too, and is before the body */
 };
 
 /* @thread any: whoever drops the last reference. */
@@ -34,6 +36,9 @@ static void incoming_free_body(void *hint)
 
 static struct span incoming_meta(struct bus_incoming *in)
 {
+    if (in->has_joined_meta) {
+        return span_make(payload_span(in->joined).data, in->head.meta_size);
+    }
     return span_make((const uint8_t *) zmq_msg_data(&in->first) + BUS_HEAD_SIZE,
                      in->head.meta_size);
 }
@@ -47,9 +52,12 @@ static int incoming_body(struct bus_incoming *in, struct slice *ret_body)
         return 0;
     }
     if (in->joined != NULL) {
-        ret_body->owner = in->joined;
-        in->joined = NULL;
-    } else if (!in->has_second) {
+        struct span all = payload_span(in->joined);
+        size_t size = (size_t) in->head.body_size;
+        *ret_body = slice_make(in->joined, span_make(all.data + all.size - size, size));
+        return 0;
+    }
+    if (!in->has_second) {
         const uint8_t *at = (const uint8_t *) zmq_msg_data(&in->first) + BUS_HEAD_SIZE;
         ret_body->owner =
             payload_copy(span_make(at + in->head.meta_size, (size_t) in->head.body_size));
@@ -152,6 +160,18 @@ static bool hello_is_copy(const struct bus_incoming *in, uint32_t node,
     return false;
 }
 
+static void link_note_source(struct bus_link *link, const struct bus_incoming *in)
+{
+    static const char ipv4[] = "::ffff:";
+    const char *source = zmq_msg_gets(&in->first, "Peer-Address");
+    if (source != NULL && strncmp(source, ipv4, sizeof(ipv4) - 1) == 0) {
+        source += sizeof(ipv4) - 1;
+    }
+    if (source == NULL || str_copy(link->source, sizeof(link->source), span_of(source)) != 0) {
+        link->source[0] = '\0';
+    }
+}
+
 static void receive_hello(struct bus *self, struct bus_incoming *in)
 {
     struct bus_hello hello;
@@ -176,6 +196,10 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
         receive_refuse(self, in, rc);
         return;
     }
+    if (node != 0 && self->admits_only != NULL && strcmp(hello.name, self->admits_only) != 0) {
+        receive_answer(self, in, BUS_KIND_REFUSE, ERR_AGAIN);
+        return;
+    }
     receive_end_older(in, node, hello.name);
     struct hash64 *routes = in->path.listener->routes;
     if (hash64_count(routes) >= BUS_LINKS_MAX) {
@@ -184,6 +208,9 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     }
     struct bus_link *link = bus_link_new(self, &in->path, node, &hello, in->head.session);
     (void) hash64_put(routes, in->path.route, link);
+    if (node != 0) {
+        link_note_source(link, in);
+    }
     struct bus_hello ours;
     bus_hello_fill(self, &ours);
     bus_hello_write(&ours, &meta);
@@ -220,6 +247,12 @@ static void receive_hello_answer(struct bus *self, struct bus_incoming *in)
     if (error < 0 || in->head.kind == BUS_KIND_REFUSE) {
         if (in->head.kind == BUS_KIND_HELLO_OK) {
             receive_answer(self, in, BUS_KIND_BYE, 0);
+        }
+        peer->stays = true; /* the node is at this address */
+        if (error == ERR_AGAIN) {
+            peer->delay_ms = BUS_ADMIT_AGAIN_MS;
+            bus_peer_restart(peer, BUS_ADMIT_AGAIN_MS);
+            return;
         }
         bus_peer_restart(peer, BUS_RETRY_MS_MAX);
         bus_peer_refused(peer, error < 0 ? error : ERR_PROTOCOL);
@@ -294,6 +327,9 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
 static bool incoming_is_whole(struct bus_incoming *in)
 {
     uint64_t room = zmq_msg_size(&in->first) - BUS_HEAD_SIZE;
+    if (in->has_joined_meta) {
+        return true; /* receive_pieces has compared the sizes */
+    }
     if (in->head.meta_size > room) {
         return false;
     }
@@ -371,7 +407,7 @@ static int receive_route(void *handle, uint32_t *ret_route)
     return rc;
 }
 
-/* Join the pieces of a body. The first piece was received before. Returns 0, or ERR_PROTOCOL: the
+/* Join the pieces of a body, or of meta and body. The first piece was received before. Returns 0, or ERR_PROTOCOL: the
  * pieces do not match the head, or memory is short. After an error, all pieces have been read and
  * dropped. */
 static int receive_pieces(struct bus_incoming *in, uint64_t size_max)
@@ -379,13 +415,16 @@ static int receive_pieces(struct bus_incoming *in, uint64_t size_max)
     struct bus_head head = {0};
     struct span first = span_make(zmq_msg_data(&in->first), zmq_msg_size(&in->first));
 
-    if (!in->path.is_tcp || bus_head_read(first, &head) < 0 || head.body_size > size_max ||
-        (in->joined = payload_new((size_t) head.body_size)) == NULL) {
+    bool is_good = in->path.is_tcp && bus_head_read(first, &head) == 0;
+    in->has_joined_meta = first.size == BUS_HEAD_SIZE && head.meta_size != 0;
+    uint64_t meta_size = in->has_joined_meta ? head.meta_size : 0;
+    if (!is_good || head.body_size > size_max || meta_size > size_max - head.body_size ||
+        (in->joined = payload_new((size_t) (meta_size + head.body_size))) == NULL) {
         receive_skip(in->path.handle);
         return ERR_PROTOCOL;
     }
     uint8_t *to = payload_data(in->joined);
-    size_t room = (size_t) head.body_size;
+    size_t room = (size_t) (meta_size + head.body_size);
     size_t size = zmq_msg_size(&in->second);
     while (size <= room) {
         memcpy(to, zmq_msg_data(&in->second), size);

@@ -50,8 +50,8 @@ static int send_route(void *handle, uint32_t route)
     return send_frame(handle, &frame, ZMQ_SNDMORE);
 }
 
-/* Send the body by reference, after its head. */
-static int send_body(const struct bus_path *path, const struct slice *body)
+/* Send the body by reference, after its head. `flags`: for its last frame. */
+static int send_body(const struct bus_path *path, const struct slice *body, int flags)
 {
     struct span rest = body->bytes;
     int rc = 0;
@@ -72,24 +72,18 @@ static int send_body(const struct bus_path *path, const struct slice *body)
             (void) send_frame(path->handle, &frame, 0);
             return ERR_NO_MEMORY;
         }
-        rc = send_frame(path->handle, &frame, is_last ? 0 : ZMQ_SNDMORE);
+        rc = send_frame(path->handle, &frame, is_last ? flags : ZMQ_SNDMORE);
         rest = span_make(rest.data + size, rest.size - size);
     }
     return rc;
 }
 
-int bus_send(struct bus *self, const struct bus_path *path, struct bus_head *head, struct span meta,
-             const struct slice *body)
+/* Send the head with this meta, and the body if it is small. */
+static int send_first(const struct bus_path *path, const struct bus_head *head, struct span meta,
+                      struct span body, int flags)
 {
     zmq_msg_t first;
-    struct span bytes = body != NULL ? body->bytes : span_make(NULL, 0);
-    bool is_inline = bytes.size <= BUS_INLINE_MAX;
-    size_t size = BUS_HEAD_SIZE + meta.size + (is_inline ? bytes.size : 0);
-
-    loop_socket_used(path->watch);
-    head->meta_size = (uint32_t) meta.size;
-    head->body_size = bytes.size;
-    if (zmq_msg_init_size(&first, size) != 0) {
+    if (zmq_msg_init_size(&first, BUS_HEAD_SIZE + meta.size + body.size) != 0) {
         return ERR_NO_MEMORY;
     }
     uint8_t *at = zmq_msg_data(&first);
@@ -97,21 +91,52 @@ int bus_send(struct bus *self, const struct bus_path *path, struct bus_head *hea
     if (meta.size != 0) {
         memcpy(at + BUS_HEAD_SIZE, meta.data, meta.size);
     }
-    if (is_inline && bytes.size != 0) {
-        memcpy(at + BUS_HEAD_SIZE + meta.size, bytes.data, bytes.size);
+    if (body.size != 0) {
+        memcpy(at + BUS_HEAD_SIZE + meta.size, body.data, body.size);
     }
     int rc = path->listener != NULL ? send_route(path->handle, path->route) : 0;
     if (rc < 0) {
         (void) zmq_msg_close(&first);
-    } else {
-        rc = send_frame(path->handle, &first, is_inline ? 0 : ZMQ_SNDMORE);
+        return rc;
     }
+    return send_frame(path->handle, &first, flags);
+}
+
+/* Send the head alone, then the meta in at least two pieces. */
+static int send_split(const struct bus_path *path, const struct bus_head *head, struct span meta,
+                      bool has_body)
+{
+    struct payload *copy = payload_copy(meta);
+    if (copy == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    int rc = send_first(path, head, (struct span){0}, (struct span){0}, ZMQ_SNDMORE);
+    if (rc == 0) {
+        rc = send_body(path, &(struct slice){copy, payload_span(copy)}, has_body ? ZMQ_SNDMORE : 0);
+    }
+    payload_unref(&copy);
+    return rc;
+}
+
+int bus_send(struct bus *self, const struct bus_path *path, struct bus_head *head, struct span meta,
+             const struct slice *body)
+{
+    struct span bytes = body != NULL ? body->bytes : span_make(NULL, 0);
+    bool is_split = path->splits_meta && meta.size > BUS_PIECE_BYTES;
+    bool is_inline = bytes.size <= (is_split ? 0 : BUS_INLINE_MAX);
+
+    loop_socket_used(path->watch);
+    head->meta_size = (uint32_t) meta.size;
+    head->body_size = bytes.size;
+    int rc = is_split    ? send_split(path, head, meta, !is_inline)
+             : is_inline ? send_first(path, head, meta, bytes, 0)
+                         : send_first(path, head, meta, (struct span){0}, ZMQ_SNDMORE);
     if (rc == 0 && !is_inline) {
-        rc = send_body(path, body);
+        rc = send_body(path, body, 0);
     }
     if (rc == 0) {
         self->stats.sent++;
-        self->stats.sent_bytes += size + (is_inline ? 0 : bytes.size);
+        self->stats.sent_bytes += BUS_HEAD_SIZE + meta.size + bytes.size;
     }
     return rc;
 }

@@ -59,22 +59,25 @@ int nodes_begin(struct bus *bus, const struct cluster_identity *identity)
 void nodes_tell(struct bus *bus, const struct cluster_identity *identity,
                 const struct cluster_table *table)
 {
-    for (uint32_t number = 1; number < table->next_node; number++) {
-        const struct cluster_node *node = cluster_table_find(table, number);
-        if (node == NULL) {
+    for (uint32_t number = 0; (number = bus_next_node(bus, number)) != 0;) {
+        if (number < table->next_node && cluster_table_find(table, number) == NULL) {
             bus_forget_node(bus, number);
-            continue;
         }
-        /* Use the address through which we joined: it can be reached from this node. */
-        const char *host = number == identity->contact.node ? identity->contact.host : node->host;
-        struct bus_node known = {.node = number, .host = host, .cluster_port = node->port};
+    }
+    bus_set_next_node(bus, table->next_node);
+    for (size_t i = 0; i < table->node_count; i++) {
+        const struct cluster_node *node = &table->nodes[i];
+        struct bus_node known = {
+            .node = node->node, .host = node->host, .cluster_port = node->port};
         memcpy(known.public_key, node->public_key, BUS_KEY_SIZE);
         int error = bus_know_node(bus, &known);
         if (error != 0) {
-            log_error("a node of the catalogue cannot be used", "node=%" PRIu32 " error=%s", number,
-                      err_name(error));
+            log_error("a node of the catalogue cannot be used", "node=%" PRIu32 " error=%s",
+                      node->node, err_name(error));
         }
     }
+    /* The address through which we joined may be the only one that can be reached from here. */
+    bus_suggest_address(bus, identity->contact.node, identity->contact.host, 0, false);
 }
 
 void nodes_learn(struct bus *bus, struct span changes)

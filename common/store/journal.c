@@ -143,6 +143,7 @@ int journal_open(const struct journal_options *options, const struct journal_vis
         atomic_store(&self->is_full, !self->reserve_ready || !self->preparer.is_room_ok);
         atomic_store(&self->durable_upto,
                      journal_position(self->writer.file.header.seq, self->writer.end));
+        self->opened_upto = atomic_load(&self->durable_upto);
         journal_writer_show_room(self);
         error = start_threads(self);
     }
@@ -522,6 +523,12 @@ void journal_release_before(struct journal *self, uint64_t position)
 }
 
 /* --- state --- */
+
+uint64_t journal_written_upto(const struct journal *self)
+{
+    uint64_t upto = atomic_load(&self->durable_upto);
+    return upto != self->opened_upto ? upto : self->recovered_upto;
+}
 
 uint64_t journal_durable_upto(const struct journal *self)
 {

@@ -210,6 +210,9 @@ int journal_use_version_2(struct journal *self);
 
 /* The first position that may not be durable. */
 uint64_t journal_durable_upto(const struct journal *self);
+/* The end of what is durable; no later start finds less. It differs from journal_durable_upto while
+ * nothing was written to a file that recovery has begun. */
+uint64_t journal_written_upto(const struct journal *self);
 uint64_t journal_queued_bytes(const struct journal *self);
 bool journal_is_full(const struct journal *self); /* true: data entries are refused */
 /* May a payload of this size be appended? */

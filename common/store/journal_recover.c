@@ -590,6 +590,11 @@ static int recover_files(struct recovery *self)
         report_one(self, &self->files[i]);
         journal_files_add(self->journal, &self->files[i].header);
     }
+    if (self->count != 0) {
+        const struct recovered *last = &self->files[self->count - 1];
+        self->journal->recovered_upto = journal_position(
+            last->header.seq, last->is_unreadable ? last->header.file_bytes : last->scan.end);
+    }
     return self->journal->read_only ? 0 : take_over(self);
 }
 

@@ -21,7 +21,7 @@ enum {
     ACTIVE_MAX = 8,
     STEP_MS = 1,
     PAUSE_US = 10000,
-    TIMEOUT_MS = 10000,
+    TIMEOUT_MS = 60000, /* several pieces may share a slow link */
     /* call replica_copy_end after this many bytes: a restart reads all entries since the last call
      * into memory */
     CLOSE_BYTES = 32 << 20,
@@ -233,8 +233,8 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
                                .subject = self->log_group,
                                .meta = buf_span(&meta)};
-    int error = bus_request(neighbours_link(logd->neighbours, node), &out, TIMEOUT_MS, take, self,
-                            &self->request);
+    int error = bus_request(neighbours_link_for_data(logd->neighbours, node), &out, TIMEOUT_MS,
+                            take, self, &self->request);
     buf_release(&meta);
     /* There is no session with the other node yet. It is being opened for the next copy. */
     if (error == ERR_CLOSED && self->other != 0) {
@@ -449,8 +449,8 @@ void fetch_ask_snapshot(const struct stream *stream)
                                .subject = stream->log_group,
                                .meta = buf_span(&meta)};
     if (leader != 0) { /* after an error, the next call tries again */
-        (void) bus_request(neighbours_link(stream->logd->neighbours, leader), &out, TIMEOUT_MS,
-                           on_asked, NULL, NULL);
+        (void) bus_request(neighbours_link_for_data(stream->logd->neighbours, leader), &out,
+                           TIMEOUT_MS, on_asked, NULL, NULL);
     }
     buf_release(&meta);
 }

@@ -1,5 +1,6 @@
 /* neighbours: see the header. Owns the sessions to the logds of other nodes. All Raft messages for
- * a node in one turn are sent as one bus message, each after its size (u32). */
+ * a node in one turn are sent as one bus message, each after its size (u32). Its subject is the
+ * position of the journal, for the witnesses. */
 #include "logd/cluster/neighbours.h"
 
 #include <inttypes.h>
@@ -9,12 +10,15 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
+#include "common/daemon/witness.h"
 #include "common/replica/replica.h"
 #include "common/store/steady.h"
 #include "common/wire/bus.pb-c.h"
+#include "logd/cluster/backlog.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/handover.h"
+#include "logd/cluster/old_copy.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
@@ -35,13 +39,17 @@ enum {
 struct neighbour {
     uint32_t node;
     struct bus_peer *peer;
-    struct buf out; /* messages of this turn */
+    struct buf out;       /* messages of this turn */
+    uint64_t small_bytes; /* size of those without entries */
+    struct backlog backlog;
+    struct buf copies; /* messages that overtake the backlog */
 };
 
 struct neighbours {
     struct logd *logd;
     struct hash64 *nodes; /* struct neighbour by number */
     struct wheel_timer timer;
+    struct old_copy *old_copy;
     /* Messages for streams that the catalogue has not named here yet. They are kept, because a new
      * stream would have to wait for an election timeout without them. */
     struct buf early;
@@ -72,13 +80,26 @@ void neighbours_destroy(struct neighbours **self)
     struct neighbour *neighbour;
     while ((neighbour = hash64_next((*self)->nodes, &cursor)) != NULL) {
         (void) hash64_remove((*self)->nodes, neighbour->node);
+        backlog_release(&neighbour->backlog, (*self)->logd->bus);
         buf_release(&neighbour->out);
+        buf_release(&neighbour->copies);
         mem_free(neighbour);
     }
     hash64_destroy(&(*self)->nodes);
+    old_copy_close(&(*self)->old_copy);
     buf_release(&(*self)->early);
     wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
     MEM_FREE(*self);
+}
+
+int neighbours_open(struct neighbours *self)
+{
+    return old_copy_open(self->logd, &self->old_copy);
+}
+
+bool neighbours_let_begin(struct neighbours *self)
+{
+    return old_copy_lets_begin(self->old_copy);
 }
 
 /* --- messages --- */
@@ -100,19 +121,38 @@ struct bus_link *neighbours_link(struct neighbours *self, uint32_t node)
     return bus_peer_link(neighbour_get(self, node)->peer);
 }
 
-static void neighbour_flush(struct neighbour *self)
+struct bus_link *neighbours_link_for_data(struct neighbours *self, uint32_t node)
 {
-    if (self->out.size == 0 || (bus_peer_link(self->peer) == NULL && self->out.size < KEPT_BYTES)) {
-        return; /* the messages are sent when there is a session */
-    }
-    struct payload *copy = payload_copy(buf_span(&self->out));
+    struct bus_link *accepted = bus_accepted_link(self->logd->bus, node, "logd-0");
+    return accepted != NULL ? accepted : neighbours_link(self, node); /* see backlog.h */
+}
+
+/* Send the messages, and forget them. */
+static void send_batch(const struct logd *logd, struct bus_link *link, struct buf *messages)
+{
+    struct payload *copy = payload_copy(buf_span(messages));
     if (copy != NULL) {
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
+                                   .subject = journal_written_upto(logd->journal),
                                    .body = {copy, payload_span(copy)}};
-        (void) bus_event(bus_peer_link(self->peer), &out); /* if this fails, the message is lost */
+        (void) bus_event(link, &out); /* if this fails, the message is lost */
         payload_unref(&copy);
     }
-    buf_reset(&self->out);
+    buf_reset(messages);
+}
+
+static void neighbour_flush(struct neighbour *self, const struct logd *logd)
+{
+    struct bus_link *link = bus_peer_link(self->peer);
+    if (self->copies.size != 0) {
+        send_batch(logd, bus_accepted_link(logd->bus, self->node, "logd-0"), &self->copies);
+    }
+    /* without a session, the messages are kept until there is one */
+    if (self->out.size != 0 && (link != NULL || self->out.size >= KEPT_BYTES)) {
+        send_batch(logd, link, &self->out);
+    }
+    backlog_watch(&self->backlog, logd->loop, link, self->small_bytes);
+    self->small_bytes = 0;
 }
 
 static void put_message(struct buf *out, struct span message)
@@ -130,8 +170,16 @@ static void on_send(void *set_ud, uint32_t node, struct span message)
     }
     struct neighbour *to = neighbour_get(logd->neighbours, node);
     put_message(&to->out, message);
+    to->small_bytes += message.size <= RAFT_HEADER_BYTES ? SIZE_BYTES + message.size : 0;
+    if (backlog_exists(&to->backlog) && to->copies.size < KEPT_BYTES) {
+        uint8_t copy[RAFT_HEADER_BYTES];
+        size_t size = backlog_copy(message, copy);
+        if (size != 0) {
+            put_message(&to->copies, span_make(copy, size));
+        }
+    }
     if (to->out.size >= SEND_BYTES) {
-        neighbour_flush(to);
+        neighbour_flush(to, logd);
     }
 }
 
@@ -158,11 +206,29 @@ static bool is_logd(const struct bus_link *link)
     return strcmp(bus_link_name(link), "logd-0") == 0;
 }
 
-void neighbours_receive(struct neighbours *self, const struct bus_message *message)
+bool neighbours_receive(struct neighbours *self, struct bus_link *link,
+                        const struct bus_message *message)
 {
-    if (!receive(self, message->body.bytes)) {
-        (*self->logd->count.unknown_events)++;
+    struct witness *witness = old_copy_witness(self->old_copy);
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_RAFT && !message->is_request) {
+        if (witness_admits(witness, link, message->subject) &&
+            !receive(self, message->body.bytes)) {
+            (*self->logd->count.unknown_events)++;
+        }
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_STARTS && !message->is_request) {
+        witness_receive(witness, link, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_ECHO && message->is_request) {
+        struct bus_outgoing out = {.type = message->type};
+        (void) bus_reply(self->logd->bus, message->ticket, &out); /* the sender may be gone */
+    } else {
+        return false;
     }
+    return true;
+}
+
+void neighbours_on_up(struct neighbours *self, struct bus_link *link)
+{
+    witness_on_up(old_copy_witness(self->old_copy), link);
 }
 
 /* Two logds have a connection in each direction. When a process ends, both close. If only one
@@ -171,6 +237,7 @@ void neighbours_on_down(struct neighbours *self, const struct bus_link *link)
 {
     const struct bus_link *other;
     size_t cursor = 0;
+    witness_on_down(old_copy_witness(self->old_copy), link);
     if (hash64_get(self->nodes, bus_link_node(link)) == NULL || !is_logd(link)) {
         return;
     }
@@ -197,8 +264,9 @@ bool neighbours_turn(struct neighbours *self)
     size_t cursor = 0;
     struct neighbour *neighbour;
     while ((neighbour = hash64_next(self->nodes, &cursor)) != NULL) {
-        neighbour_flush(neighbour);
+        neighbour_flush(neighbour, logd);
     }
+    witness_turn(old_copy_witness(self->old_copy));
     raft_time deadline = replica_set_deadline(logd->replicas);
     if (deadline == UINT64_MAX) {
         wheel_cancel(loop_wheel(logd->loop), &self->timer);

@@ -20,16 +20,24 @@ void neighbours_destroy(struct neighbours **self); /* accepts NULL */
 void neighbours_handlers(struct replica_handlers *handlers);
 /* Call it after replica_set_new. */
 void neighbours_begin(struct neighbours *self);
+/* Call it after recovery, before the first turn. Returns 0, or an error that has been logged. */
+int neighbours_open(struct neighbours *self);
+/* May logd become ready? See old_copy.h. */
+bool neighbours_let_begin(struct neighbours *self);
 
 /* At the end of each turn, before the journal is submitted: apply what is committed, and send the
  * messages for other nodes. Returns false if there are no other nodes. */
 bool neighbours_turn(struct neighbours *self);
+void neighbours_on_up(struct neighbours *self, struct bus_link *link);
 void neighbours_on_down(struct neighbours *self, const struct bus_link *link);
 /* Call this when the replica of a new stream was opened here. */
 void neighbours_opened(struct neighbours *self);
 /* The session with the logd of this node; NULL: there is none now. */
 struct bus_link *neighbours_link(struct neighbours *self, uint32_t node);
-/* Handle BUS_LOG_RAFT. */
-void neighbours_receive(struct neighbours *self, const struct bus_message *message);
+/* The same for a request whose answer is large, so that it holds up no heartbeat. */
+struct bus_link *neighbours_link_for_data(struct neighbours *self, uint32_t node);
+/* Handle BUS_LOG_RAFT, BUS_STARTS or BUS_ECHO. Returns false for other messages. */
+bool neighbours_receive(struct neighbours *self, struct bus_link *link,
+                        const struct bus_message *message);
 
 #endif

@@ -182,7 +182,7 @@ static void ask(struct repairer *self, struct stream *stream)
                                .meta = buf_span(&meta)};
     self->is_new = (members.member[self->member].set & RAFT_VOTER) == 0;
     self->asked_node = members.member[self->member].id.node;
-    struct bus_link *link = neighbours_link(self->logd->neighbours, self->asked_node);
+    struct bus_link *link = neighbours_link_for_data(self->logd->neighbours, self->asked_node);
     if (bus_request(link, &out, TIMEOUT_MS, on_records, self, &self->request) != 0) {
         self->request = 0;
         self->is_unsure = true;

@@ -386,6 +386,11 @@ int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t 
     return error;
 }
 
+uint64_t catalog_log_position(const struct catalog_log *self)
+{
+    return journal_written_upto(self->journal);
+}
+
 int catalog_log_fd(const struct catalog_log *self)
 {
     return journal_fd(self->journal);

@@ -69,6 +69,7 @@ int catalog_log_first(struct catalog_log *self, struct buf *out);
 int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t *ret_index);
 
 /* These call the functions of the journal with the same names. */
+uint64_t catalog_log_position(const struct catalog_log *self); /* journal_written_upto */
 int catalog_log_fd(const struct catalog_log *self);
 int catalog_log_use_version_2(struct catalog_log *self);
 void catalog_log_poll(struct catalog_log *self);

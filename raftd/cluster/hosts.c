@@ -4,10 +4,13 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <net/if.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "common/run/address.h"
 
 void hosts_name(char ret_name[CLUSTER_NAME_SIZE])
 {
@@ -56,4 +59,36 @@ size_t hosts_list(char ret_hosts[INVITATION_HOSTS_MAX][CLUSTER_HOST_SIZE])
         count = 1;
     }
     return count;
+}
+
+bool hosts_is_loopback(const char *host)
+{
+    union address address;
+    socklen_t size;
+    return address_parse(host, 0, &address, &size) == 0 && address_is_loopback(&address);
+}
+
+bool hosts_source(const char *to, char ret_source[CLUSTER_HOST_SIZE])
+{
+    union address address;
+    socklen_t size;
+    if (address_parse(to, CLUSTER_PORT_DEFAULT, &address, &size) != 0) {
+        return false;
+    }
+    int fd = socket(address.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return false;
+    }
+    bool is_found =
+        connect(fd, &address.any, size) == 0 && getsockname(fd, &address.any, &size) == 0 &&
+        getnameinfo(&address.any, size, ret_source, CLUSTER_HOST_SIZE, NULL, 0, NI_NUMERICHOST) ==
+            0;
+    (void) close(fd); /* a failed close loses nothing */
+    return is_found;
+}
+
+bool hosts_is_own(const char *host)
+{
+    char source[CLUSTER_HOST_SIZE];
+    return hosts_is_loopback(host) || (hosts_source(host, source) && strcmp(source, host) == 0);
 }

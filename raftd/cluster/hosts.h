@@ -10,4 +10,11 @@ void hosts_name(char ret_name[CLUSTER_NAME_SIZE]);
  * interface. Returns their number, 1 to INVITATION_HOSTS_MAX. */
 size_t hosts_list(char ret_hosts[INVITATION_HOSTS_MAX][CLUSTER_HOST_SIZE]);
 
+bool hosts_is_loopback(const char *host);
+/* Find the address of this machine from which it sends to an IP address. Returns false if there is
+ * no route, or `to` is a name. Sends nothing. */
+bool hosts_source(const char *to, char ret_source[CLUSTER_HOST_SIZE]);
+/* Is this an IP address of this machine? */
+bool hosts_is_own(const char *host);
+
 #endif

@@ -40,7 +40,7 @@ int seeds_read(const char *text, uint16_t port, struct seeds *ret_seeds);
 struct seeds_round;
 typedef void seeds_fn(void *ud, const struct seeds *seeds);
 /* Ask all of them, in a thread. `done` is called once, in a later turn; the round is then freed.
- * Returns NULL if the system refused. */
+ * `secret` NULL: only replace SRV records by their hosts. Returns NULL if the system refused. */
 struct seeds_round *seeds_ask(struct loop *loop, const struct seeds *seeds,
                               const struct secret *secret, seeds_fn *done, void *ud);
 /* Stop asking: `done` is not called any more. Waits for the seed that is being asked, for at most

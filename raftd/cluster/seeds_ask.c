@@ -23,7 +23,7 @@ enum { ANSWER_MS_MAX = 2000 };
 
 struct seeds_round {
     struct seeds seeds;
-    struct secret secret;
+    struct secret secret; /* not set: only find the hosts */
     seeds_fn *done;
     void *ud;
     struct loop_fd *watch;
@@ -112,7 +112,7 @@ static void *run(void *ud)
     struct seeds_round *self = ud;
     find_hosts(&self->seeds);
     for (size_t i = 0; i < self->seeds.count && !atomic_load(&self->is_cancelled); i++) {
-        if (self->seeds.items[i].problem[0] == '\0') {
+        if (self->secret.is_set && self->seeds.items[i].problem[0] == '\0') {
             ask(&self->secret, &self->seeds.items[i]);
         }
     }
@@ -149,7 +149,7 @@ struct seeds_round *seeds_ask(struct loop *loop, const struct seeds *seeds,
     }
     struct seeds_round *self = MEM_NEW(struct seeds_round);
     self->seeds = *seeds;
-    self->secret = *secret;
+    self->secret = secret != NULL ? *secret : (struct secret){0};
     self->done = done;
     self->ud = ud;
     self->event_fd = fd;

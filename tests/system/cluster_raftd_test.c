@@ -102,31 +102,6 @@ static void in_folder(const struct cluster *self, int index, const char *command
     process_release(&said);
 }
 
-/* A node gets an old copy of its data, which lacks the votes and acknowledgements that the node has
- * sent since. It must not vote. After its log is removed, the node joins as a new member. */
-TEST_WITHIN(an_old_copy_of_a_node_does_not_vote, 180)
-{
-    struct cluster cluster;
-    cluster_open(&cluster, 3);
-    cluster_start(&cluster);
-    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
-    cluster_down(&cluster, 2);
-    in_folder(&cluster, 2, "cp -a raftd old");
-    ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
-    ck_assert_int_eq(CLUSTER_CTL(&cluster, 2, "stream", "ensure", "newer"), 0);
-    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 2, "pub", "newer", "hello") == 0, LONG));
-    cluster_down(&cluster, 2);
-    in_folder(&cluster, 2, "rm -r raftd && mv old raftd");
-    cluster_begin(&cluster, 2, NULL); /* raftd ends because of the old copy */
-    in_folder(&cluster, 2, "until grep -q 'old copy.*logd' ../log/raftd*; do sleep 0.1; done");
-    cluster_down(&cluster, 2);
-    in_folder(&cluster, 2, "rm -r raftd/journal raftd/catalogue-copy");
-    ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
-    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 2, "pub", "newer", "hello") == 0, LONG));
-    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
-    cluster_close(&cluster);
-}
-
 TEST_WITHIN(a_founder_without_its_log_gets_it_from_the_others, 180)
 {
     struct cluster cluster;

@@ -168,7 +168,7 @@ TEST(a_node_cannot_use_the_number_of_another)
 
 static bool peer_tried_twice(void *ud)
 {
-    return ((struct bus_peer *) ud)->tries >= 2;
+    return ((struct bus_peer *) ud)->round >= 2;
 }
 
 TEST(a_server_without_the_key_of_its_node_gets_no_session)
@@ -291,6 +291,52 @@ TEST(a_session_continues_at_the_new_address_of_a_node)
     ck_assert_int_eq(node_know(&two.client, &two.server, "localhost"), 0);
     run_until(two.loop, two_are_up, &two);
     ck_assert_uint_ne(bus_link_epoch(two.client.side.link), epoch);
+    two_close(&two);
+}
+
+TEST(a_node_is_found_at_a_suggested_address_among_wrong_ones)
+{
+    struct two two = {0};
+    struct node other = {0};
+    uint16_t port = 0;
+    two.loop = loop_new();
+    node_open(&two.server, two.loop, 1, "raftd-0");
+    node_open(&two.client, two.loop, 2, "logd-0");
+    node_open(&other, two.loop, 3, "raftd-0");
+    node_listen(&two.server);
+    node_listen(&other);
+    struct node before = {.identity = two.server.identity, .cluster_port = other.cluster_port};
+    ck_assert_int_eq(node_know(&two.server, &two.client, "127.0.0.1"), 0);
+    ck_assert_int_eq(node_know(&other, &two.client, "127.0.0.1"), 0);
+    ck_assert_int_eq(node_know(&two.client, &before, "127.0.0.1"), 0);
+    bus_connect_all(two.client.side.bus, "raftd-0");
+    bus_suggest_address(two.client.side.bus, 1, "127.0.0.2", 0, true);
+    bus_suggest_address(two.client.side.bus, 1, "127.0.0.3", two.server.cluster_port, false);
+    run_until(two.loop, two_are_up, &two);
+    ck_assert_str_eq(bus_link_address(two.client.side.link, &port), "127.0.0.3");
+    ck_assert_uint_eq(port, two.server.cluster_port);
+    ck_assert_str_eq(two.server.side.link->source, "127.0.0.1");
+    ck_assert_uint_eq(other.side.ups, 0);
+    side_close(&other.side);
+    two_close(&two);
+}
+
+static bool peer_was_put_off(void *ud)
+{
+    return ((struct bus_peer *) ud)->delay_ms == (uint64_t) 2 * BUS_ADMIT_AGAIN_MS;
+}
+
+TEST(a_daemon_that_is_not_admitted_yet_tries_again_without_an_error)
+{
+    struct two two = {0};
+    two_open(&two, "127.0.0.1");
+    bus_admit_only(two.server.side.bus, "raftd-0");
+    bus_link_close(two.client.side.link);
+    run_until(two.loop, peer_was_put_off, two.peer);
+    ck_assert_uint_eq(two.server.side.ups, 1);
+    bus_admit_only(two.server.side.bus, NULL);
+    run_until(two.loop, two_are_up, &two);
+    ck_assert_uint_eq(two.client.side.refusals, 0);
     two_close(&two);
 }
 
@@ -437,7 +483,7 @@ TEST(connections_between_nodes_end_when_nothing_that_was_sent_arrives_for_a_seco
     two_close(&two);
 }
 
-TEST(both_ends_of_a_connection_between_nodes_send_a_heartbeat_every_two_seconds)
+TEST(both_ends_of_a_connection_between_nodes_send_a_heartbeat_more_often_than_the_other_expects_one)
 {
     struct two two = {0};
     two_open(&two, "127.0.0.1");
@@ -450,8 +496,8 @@ TEST(both_ends_of_a_connection_between_nodes_send_a_heartbeat_every_two_seconds)
         ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_IVL, &every_ms, &size), 0);
         ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_TIMEOUT, &timeout_ms, &size), 0);
         ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_TTL, &keep_ms, &size), 0);
-        ck_assert_int_eq(every_ms, 2000);
-        ck_assert_int_eq(timeout_ms, 1000);
+        ck_assert_int_eq(every_ms, 1000);
+        ck_assert_int_eq(timeout_ms, 2000);
         /* the peer must not give up before the next heartbeat */
         ck_assert_int_gt(keep_ms, every_ms + timeout_ms);
     }
@@ -664,6 +710,40 @@ static void count_bytes(struct side *side, struct bus_link *link, struct bus_mes
 {
     (void) link;
     *(uint64_t *) side->ud += message->body.bytes.size;
+}
+
+static void check_parts(struct side *side, struct bus_link *link, struct bus_message *message)
+{
+    const struct span *sent = side->ud;
+    (void) link;
+    if (message->type == 7) {
+        ck_assert(span_equal(message->meta, sent[0]));
+        ck_assert(span_equal(message->body.bytes, sent[1]));
+    }
+}
+
+TEST(a_large_meta_arrives_in_pieces_with_any_body)
+{
+    static const size_t sizes[] = {0, 1, BUS_PIECE_BYTES, BUS_PIECE_BYTES + 1, 300000};
+    enum { SIZES = sizeof(sizes) / sizeof(sizes[0]) };
+    struct two two = {0};
+    struct span sent[2];
+    two.server.side.on_message = check_parts;
+    two.server.side.ud = sent;
+    two_open(&two, "127.0.0.1");
+    ck_assert(two.client.side.link->path.splits_meta);
+    struct payload *payload = payload_new(300001);
+    entropy_fill(payload_data(payload), 300001);
+    for (size_t i = 0; i < (size_t) SIZES * SIZES; i++) {
+        sent[0] = span_make(payload_data(payload), sizes[i / SIZES]);
+        sent[1] = span_make(payload_data(payload) + 1, sizes[i % SIZES]);
+        struct bus_outgoing out = {.type = 7, .meta = sent[0], .body = {payload, sent[1]}};
+        ck_assert_int_eq(bus_event(two.client.side.link, &out), 0);
+        run_through(two.loop, &two.client.side);
+    }
+    ck_assert_uint_eq(two.server.side.downs, 0);
+    payload_unref(&payload);
+    two_close(&two);
 }
 
 TEST(large_messages_and_credit_work_as_within_a_node)

@@ -1,0 +1,77 @@
+/* saver: see the header. Owns the content and the thread, which lives for one write. */
+#include "common/store/saver.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+
+#include "common/base/buf.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/store/fs.h"
+
+struct saver {
+    int dir_fd;
+    const char *name;
+    struct buf content;
+    pthread_t thread;
+    bool has_thread;
+    atomic_int result;
+};
+
+struct saver *saver_new(int dir_fd, const char *name)
+{
+    struct saver *self = MEM_NEW(struct saver);
+    self->dir_fd = dir_fd;
+    self->name = name;
+    atomic_init(&self->result, 0);
+    return self;
+}
+
+static void saver_wait(struct saver *self)
+{
+    if (self->has_thread) {
+        (void) pthread_join(self->thread, NULL); /* cannot fail: nobody else joins it */
+        self->has_thread = false;
+    }
+}
+
+void saver_destroy(struct saver **self)
+{
+    if (*self != NULL) {
+        saver_wait(*self);
+        buf_release(&(*self)->content);
+        MEM_FREE(*self);
+    }
+}
+
+/* @thread any */
+static void *saver_write(void *ud)
+{
+    struct saver *self = ud;
+    int error = fs_write_file(NULL, self->dir_fd, self->name, buf_span(&self->content));
+    atomic_store(&self->result, error != ERR_AGAIN ? error : ERR_IO);
+    return NULL;
+}
+
+void saver_begin(struct saver *self, struct span content)
+{
+    sigset_t all;
+    sigset_t before;
+    saver_wait(self);
+    buf_reset(&self->content);
+    buf_append(&self->content, content);
+    atomic_store(&self->result, ERR_AGAIN);
+    (void) sigfillset(&all);                            /* cannot fail */
+    (void) pthread_sigmask(SIG_SETMASK, &all, &before); /* signals belong to the loop */
+    self->has_thread = pthread_create(&self->thread, NULL, saver_write, self) == 0;
+    (void) pthread_sigmask(SIG_SETMASK, &before, NULL); /* cannot fail */
+    if (!self->has_thread) {
+        (void) saver_write(self); /* returns NULL */
+    }
+}
+
+int saver_result(const struct saver *self)
+{
+    return atomic_load(&self->result);
+}
