@@ -18,6 +18,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/scan.h"
 #include "raftd/asks.h"
+#include "raftd/barrier.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/quorum.h"
@@ -54,6 +55,7 @@ struct raftd {
     struct recovery parts; /* catalogue, database and log */
     struct watch *watch;
     struct asks *asks;
+    struct barrier *barrier;
     struct steady *steady;
     struct reaper *reaper;
     struct placer *placer;
@@ -418,6 +420,7 @@ static void raftd_on_follow(void *ud, uint32_t leader)
     struct raftd *self = (struct raftd *) ud;
     log_info("the leader of the catalogue has changed", "node=%" PRIu32, leader);
     leader_set(self->leader, leader, false);
+    barrier_give_up(self->barrier);
     survey_look(self->survey);
     joining_end(self->joining);
 }
@@ -440,6 +443,11 @@ static void raftd_forget_asks(struct raftd *self, uint64_t first, uint64_t last)
 static void raftd_on_cut(void *ud, uint64_t from)
 {
     raftd_forget_asks((struct raftd *) ud, from, UINT64_MAX);
+}
+
+static void raftd_on_confirmed(void *ud, uint64_t round)
+{
+    barrier_confirmed(((struct raftd *) ud)->barrier, round);
 }
 
 static void raftd_on_behind(void *ud)
@@ -607,11 +615,24 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
     }
 }
 
+static void raftd_pass_request(void *ud, struct bus_message *message, bool is_confirmed)
+{
+    struct raftd *self = (struct raftd *) ud;
+    if (is_confirmed) {
+        *self->ensures += message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE;
+        handle_request(self, message);
+    } else if (self->is_draining) {
+        /* the sender may be gone */
+        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_GOING_AWAY, NULL);
+    } else {
+        leader_pass(self->leader, message);
+    }
+}
+
 static void raftd_lead_request(void *ud, struct bus_message *message)
 {
     struct raftd *self = (struct raftd *) ud;
-    *self->ensures += message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE;
-    handle_request(self, message);
+    barrier_enter(self->barrier, catalog_log_replica(self->parts.log), message);
 }
 
 static void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
@@ -651,6 +672,7 @@ static void raftd_stop(void *ud)
     loop_fd_remove(&self->log_fd);
     wheel_cancel(loop_wheel(daemon_loop(self->context)), &self->commit_timer);
     survey_destroy(&self->survey);
+    barrier_destroy(&self->barrier);
     quorum_destroy(&self->quorum);
     generation_close(&self->generation);
     resign_destroy(&self->resign);
@@ -751,6 +773,7 @@ static int raftd_open_membership(struct raftd *self)
 
 static int raftd_open_log(struct raftd *self)
 {
+    self->barrier = barrier_new(daemon_loop(self->context), raftd_pass_request, self);
     self->leader =
         leader_new(raftd_bus(self), daemon_loop(self->context), raftd_lead_request, self);
     /* Until the leader has added a new node to the group, that node knows only its contact. */
@@ -793,7 +816,8 @@ static int raftd_open(struct raftd *self)
                      .lead = raftd_on_lead,
                      .follow = raftd_on_follow,
                      .cut = raftd_on_cut,
-                     .behind = raftd_on_behind},
+                     .behind = raftd_on_behind,
+                     .confirmed = raftd_on_confirmed},
         .on_change = raftd_on_change,
         .on_change_ud = self,
         .time = timesource_system(),
@@ -916,6 +940,7 @@ static void raftd_drain(void *ud)
         daemon_drained(self->context);
     }
     self->is_draining = true; /* checked at the end of each turn */
+    barrier_give_up(self->barrier);
     self->hand_over_until_ms = loop_now_ms(daemon_loop(self->context)) + RAFTD_HAND_OVER_MS;
 }
 

@@ -28,6 +28,7 @@ struct to_raftd {
     struct upstream *upstream;
     struct wheel_timer watch_timer;
     bool is_watch_open; /* the watch was sent, but not answered yet */
+    uint64_t nodes_ms;  /* when the list of nodes last arrived */
     bool has_others;    /* other nodes may change the catalogue */
     /* Requests for the leader's latest revision are numbered. `refresh_asked` is the last one that
      * was sent, `refresh_wanted` the last one that somebody waits for. `refresh_done` is the last
@@ -119,6 +120,11 @@ void to_raftd_destroy(struct to_raftd **self)
 struct upstream *to_raftd_upstream(const struct to_raftd *self)
 {
     return self->upstream;
+}
+
+uint64_t to_raftd_nodes_ms(const struct to_raftd *self)
+{
+    return self->nodes_ms;
 }
 
 bool to_raftd_has_room(struct to_raftd *self)
@@ -317,6 +323,7 @@ static void nodes_keep(struct frontd *frontd, struct span changes)
     struct pb_field field;
     while (pb_next(&changes, &field) == 1) {
         if (field.number == CATALOG_CHANGES__CLUSTER && field.type == PB_BYTES) {
+            frontd->raftd->nodes_ms = loop_now_ms(frontd->loop);
             frontd->has_new_nodes = true;
             buf_reset(&frontd->nodes);
             pb_append_bytes(&frontd->nodes, CATALOG_CHANGES__CLUSTER, field.bytes);

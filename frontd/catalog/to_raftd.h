@@ -16,6 +16,8 @@ void to_raftd_destroy(struct to_raftd **self);
 
 struct upstream *to_raftd_upstream(const struct to_raftd *self);
 bool to_raftd_has_room(struct to_raftd *self);
+/* When the list of nodes last arrived, by the loop's clock; 0: never. */
+uint64_t to_raftd_nodes_ms(const struct to_raftd *self);
 
 /* Send a request to raftd. Takes the request. */
 void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type, struct span meta);

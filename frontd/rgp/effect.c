@@ -21,6 +21,9 @@
 
 enum {
     EFFECT_WAIT_MS = 2 * FRESHNESS_GRACE_MS, /* for the logds, and again if they have to relay */
+    /* After this frontd has started, or the nodes have changed, sessions may be about to begin. */
+    EFFECT_CONNECT_MS = 1500,
+    EFFECT_LOOK_MS = 20,
     /* fields in the `keep` of the client's request */
     KEPT_REPLICA = 1, /* the node of each replica of the guarded stream */
     KEPT_ANSWER = 2,
@@ -52,6 +55,8 @@ struct effect {
     struct node *nodes;      /* the first one is this node */
     size_t count;
     unsigned open;
+    bool is_connecting; /* nobody was asked yet */
+    uint64_t connect_until_ms;
     bool is_relaying;
     struct wheel_timer timer;
 };
@@ -223,20 +228,46 @@ static void ask(struct effect *self)
     loop_timer_start(frontd->loop, &self->timer, EFFECT_WAIT_MS);
 }
 
-/* No question is open. */
-static void go_on(struct effect *self)
+static bool waits_for_sessions(const struct effect *self)
 {
+    const struct frontd *frontd = self->request->frontd;
+    bool has_all = true;
+    for (size_t i = 0; i < self->count; i++) {
+        has_all = has_all && upstream_link(self->nodes[i].logd) != NULL;
+    }
+    return !has_all && self->count > 1 && loop_now_ms(frontd->loop) < self->connect_until_ms;
+}
+
+/* No question is open: take the next step. Returns false if there is none, and frees the effect. */
+static bool step(struct effect *self)
+{
+    if (self->is_connecting && waits_for_sessions(self)) {
+        loop_timer_start(self->request->frontd->loop, &self->timer, EFFECT_LOOK_MS);
+        return true;
+    }
+    if (self->is_connecting) {
+        self->is_connecting = false;
+        ask(self);
+    }
     bool has_unreached = false;
     for (size_t i = 0; i < self->count; i++) {
         has_unreached = has_unreached || self->nodes[i].state == UNREACHED;
     }
-    if (has_unreached && !self->is_relaying && self->request->session != NULL) {
+    if (self->open == 0 && has_unreached && !self->is_relaying && self->request->session != NULL) {
         self->is_relaying = true;
         ask(self);
     }
-    if (self->open == 0) {
-        struct request *request = self->request;
-        finish(self);
+    if (self->open != 0) {
+        return true;
+    }
+    finish(self);
+    return false;
+}
+
+static void go_on(struct effect *self)
+{
+    struct request *request = self->request;
+    if (!step(self)) {
         frontd_request_end(request->frontd, request);
     }
 }
@@ -251,6 +282,8 @@ static void begin(struct request *request)
     }
     struct effect *self = MEM_NEW(struct effect);
     self->request = request;
+    self->is_connecting = true;
+    self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
     wheel_timer_init(&self->timer, on_timer, self);
     for (size_t cursor = 0; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
         uint32_t number = upstream_node(logd);
@@ -263,10 +296,7 @@ static void begin(struct request *request)
             };
         }
     }
-    ask(self);
-    if (self->open == 0) {
-        finish(self);
-    } else {
+    if (step(self)) {
         request_hold(request);
     }
 }

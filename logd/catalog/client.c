@@ -22,6 +22,7 @@
 #include "logd/consumers/elsewhere.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
+#include "logd/catalog/deleted.h"
 #include "logd/catalog/parking.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
@@ -35,6 +36,7 @@ enum { CATALOG_WATCH_TIMEOUT_MS = 10000, CATALOG_RETRY_MS = 500 };
 
 struct catalog_client {
     struct logd *logd;
+    struct deleted *deleted;
     struct bus_peer *peer;
     struct bus_link *link; /* NULL: no session */
     uint64_t request;      /* the watch request in flight */
@@ -98,6 +100,7 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
         .on_change = catalog_on_freshness,
         .ud = logd,
     });
+    self->deleted = deleted_new(logd);
     self->peer = bus_connect(logd->bus, peer);
     return self;
 }
@@ -112,6 +115,7 @@ void catalog_client_destroy(struct catalog_client **self)
         bus_request_cancel(client->logd->bus, client->request);
     }
     wheel_cancel(loop_wheel(client->logd->loop), &client->retry);
+    deleted_destroy(&client->deleted);
     freshness_destroy(&client->logd->freshness);
     hash64_destroy(&client->named_streams);
     hash64_destroy(&client->named_groups);
@@ -346,7 +350,7 @@ static int catalog_read_stream(struct span bytes, uint8_t room[NAME_PATH_SIZE_MA
     return is_good ? 0 : ERR_BAD_FORMAT;
 }
 
-static void config_pack(struct buf *out, const struct catalog_stream *stream, bool deleted)
+static void config_pack(struct buf *out, const struct catalog_stream *stream)
 {
     buf_reset(out);
     pb_append_bytes(out, ENTRY_CONFIG__STREAM_ID, stream->id);
@@ -358,9 +362,6 @@ static void config_pack(struct buf *out, const struct catalog_stream *stream, bo
                         pb_find_bytes(stream->repair, CATALOG_REPAIR__SENDER_ID));
         pb_append_varint(out, ENTRY_CONFIG__REPAIRS,
                          pb_find_varint(stream->repair, CATALOG_REPAIR__COUNT));
-    }
-    if (deleted) {
-        pb_append_varint(out, ENTRY_CONFIG__DELETED, 1);
     }
 }
 
@@ -414,7 +415,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     place_begin(stream, bytes, self->node);
     survivors_take(logd->survivors, stream, bytes, self->node);
     struct buf packed = {0};
-    config_pack(&packed, &told, false);
+    config_pack(&packed, &told);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
     if (told.version < stream->version) {
         log_error("the catalogue's configuration of a stream is older than the stream's own",
@@ -434,27 +435,13 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     }
 }
 
-/* Propose the current configuration, marked as deleted. */
 static void catalog_delete_stream(struct catalog_client *self, uint64_t log_group)
 {
     elsewhere_remove(deadletter_elsewheres(self->logd->deadletter), log_group);
     struct stream *stream = streams_find(self->logd, log_group);
-    if (stream == NULL || stream->deleted || stream->deleting) {
-        return;
+    if (stream != NULL) {
+        deleted_add(self->deleted, stream);
     }
-    if (stream->is_damaged ||
-        stream->is_stopped) { /* it never applies the deletion, so its files would stay */
-        place_give_up(stream);
-        return;
-    }
-    const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
-    struct buf packed = {0};
-    buf_append(&packed, buf_span(current));
-    pb_append_varint(&packed, ENTRY_CONFIG__DELETED, 1);
-    log_info("stream deleted for good", "log_group=%" PRIu64 " next_offset=%" PRIu64, log_group,
-             stream->next_offset);
-    stream_want_config(stream, buf_span(&packed));
-    buf_release(&packed);
 }
 
 /* --- consumer groups --- */

@@ -318,8 +318,8 @@ void place_clean(struct logd *logd, struct span id, uint64_t log_group)
 
 void place_give_up(struct stream *stream)
 {
-    if (!stream->is_removed) {
-        removed_add(stream->logd, stream->log_group, UINT32_MAX);
+    if (removed_upto(stream->logd, stream->log_group) != REMOVED_ALL) {
+        removed_add(stream->logd, stream->log_group, REMOVED_ALL);
         stream->is_removed = true;
         logd_start_saving(stream->logd); /* calls place_end */
     }

@@ -80,7 +80,7 @@ void place_end(struct logd *logd);
  * interrupted or the disk failed. The list of removed replicas on this disk decides; the catalogue
  * only tells the stream's id. */
 void place_clean(struct logd *logd, struct span id, uint64_t log_group);
-/* The stream was deleted for good, and its replica cannot apply that: remove it soon. */
+/* The stream was deleted for good: remove its replica soon. */
 void place_give_up(struct stream *stream);
 
 #endif

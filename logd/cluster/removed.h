@@ -10,6 +10,8 @@
 
 struct logd;
 
+#define REMOVED_ALL UINT32_MAX /* as an incarnation: the stream was deleted for good */
+
 /* Read the lists. Call it before the database is loaded. Returns 0, or an error that has been
  * logged. */
 int removed_read(struct logd *logd);

@@ -224,11 +224,13 @@ int state_decode_stream(struct stream *stream, struct span value)
     return error;
 }
 
-/* Is this the state of a replica that this disk has removed? */
+/* Is this the state of a replica that this disk has removed? That of a deleted stream is still
+ * needed, to erase its objects in the store. */
 static bool is_removed(const struct logd *logd, uint64_t log_group, struct span value)
 {
     uint32_t removed = removed_upto(logd, log_group);
-    return removed != 0 && pb_find_varint(value, STREAM_STATE__INCARNATION) <= removed;
+    return removed != 0 && pb_find_varint(value, STREAM_STATE__INCARNATION) <= removed &&
+           pb_find_varint(pb_find_bytes(value, STREAM_STATE__CONFIG), ENTRY_CONFIG__DELETED) == 0;
 }
 
 static int state_visit_stream(void *ud, struct span key, struct span value)

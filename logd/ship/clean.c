@@ -330,6 +330,14 @@ static void find_head(struct cleaner *self, const struct uuid *id)
     list(self, on_heads);
 }
 
+/* Would has_successor have found out if this stream uses the objects? Not from a replica that has
+ * yet to catch up. */
+static bool is_known_here(const struct logd *logd, uint64_t log_group)
+{
+    const struct stream *stream = streams_find(logd, log_group);
+    return stream != NULL && (stream_leads(stream) || stream->shipped.count != 0);
+}
+
 /* Streams with the same name may have replicas on other nodes only. Look at one after the other,
  * also at deleted ones: they may be undeleted. Then delete the objects. */
 static void look_for_successor(struct cleaner *self, const struct stream *stream)
@@ -340,7 +348,7 @@ static void look_for_successor(struct cleaner *self, const struct stream *stream
         successor = elsewhere_next(all, stream_path(stream), self->successor);
         self->successor = successor != NULL ? successor->log_group : 0;
     } while (successor != NULL && successor->is_deleted &&
-             streams_find(self->logd, self->successor) != NULL);
+             is_known_here(self->logd, self->successor));
     if (successor != NULL) {
         find_head(self, &successor->id);
     } else {

@@ -159,7 +159,7 @@ int stream_take_config(struct stream *self, struct span packed)
 {
     struct config_fields fields;
     int error = config_read(packed, &fields);
-    if (error != 0) {
+    if (error != 0 || self->deleted) { /* the deletion may be ahead of the log: catalog/deleted.h */
         return error;
     }
     buf_reset(&self->config);

@@ -118,6 +118,12 @@ static void catalog_log_on_behind(void *ud, uint64_t index)
     self->handlers.behind(self->handlers.ud);
 }
 
+static void catalog_log_on_confirmed(void *ud, uint64_t round)
+{
+    struct catalog_log *self = (struct catalog_log *) ud;
+    self->handlers.confirmed(self->handlers.ud, round);
+}
+
 /* --- opening --- */
 
 uint64_t catalog_log_last_index(const struct catalog_log *self)
@@ -178,6 +184,7 @@ int catalog_log_open(const struct journal_options *options, uint32_t joined,
             .follow = catalog_log_on_follow,
             .cut = catalog_log_on_cut,
             .behind = catalog_log_on_behind,
+            .confirmed = catalog_log_on_confirmed,
         };
         struct raft_config config;
         raft_config_init(&config);

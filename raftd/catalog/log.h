@@ -34,6 +34,7 @@ struct catalog_log_handlers {
     void (*follow)(void *ud, uint32_t leader);
     void (*cut)(void *ud, uint64_t from);
     void (*behind)(void *ud);
+    void (*confirmed)(void *ud, uint64_t round);
 };
 
 /* `joined`: the number of this node if it has joined a cluster; the other nodes then fill an empty
