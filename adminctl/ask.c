@@ -183,6 +183,8 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
 {
     char after[600] = "";
     bool more = true;
+    bool wants_counts = request->counts;
+    bool lacks_counts = false;
     struct output *out = output_new(ctl->format);
     output_list(out, NULL);
     request->has_kind = true;
@@ -203,6 +205,7 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
             output_object(out, NULL);
             put(out, item);
             output_end(out);
+            lacks_counts = lacks_counts || (wants_counts && !item->has_next_offset);
             request->counts = request->counts || item->has_lag || item->has_records;
             (void) snprintf(after, sizeof(after), "%s%s%s", item->name != NULL ? item->name : "",
                             item->group != NULL ? "/" : "", item->group != NULL ? item->group : "");
@@ -213,6 +216,10 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
             more = false;
         }
         SCAN_FREE(&answer);
+    }
+    if (lacks_counts && !request->deleted) {
+        ctl_note("some numbers are unknown, because no leader of their stream answers: see "
+                 "`adminctl cluster status`");
     }
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;

@@ -131,7 +131,7 @@ static void draw(const struct ctl *ctl, const struct top_sample *sample, bool is
     size_t lines = size.ws_row != 0 ? size.ws_row : 24;
     size_t columns = size.ws_col != 0 ? size.ws_col : 80;
     /* streams and groups share the lines: if one list needs fewer, the other gets more */
-    size_t heads = 1 + 2 * HEAD_LINES + (lines >= DAEMON_SCREEN ? DAEMON_LINES : 0);
+    size_t heads = 2 + 2 * HEAD_LINES + (lines >= DAEMON_SCREEN ? DAEMON_LINES : 0);
     size_t room = lines > heads + 2 ? lines - heads : 2;
     size_t groups = sample->lists[TOP_GROUPS].count;
     groups = groups < room / 2 ? groups : room / 2;

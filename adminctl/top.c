@@ -46,8 +46,22 @@ static uint64_t sum(const Railgun__DaemonInfo *daemon, const char *one, const ch
     return value;
 }
 
+/* raftd's status has the state of the cluster as a number. */
+static void take_health(struct top_sample *self, const Railgun__DaemonInfo *daemon)
+{
+    static const char *const states[] = {"ok", "degraded", "no quorum"};
+    for (size_t i = 0; i < daemon->n_counters; i++) {
+        const Railgun__Counter *counter = daemon->counters[i];
+        if (counter->name != NULL && strcmp(counter->name, "railgun_health") == 0 &&
+            counter->value < sizeof(states) / sizeof(states[0])) {
+            self->health = states[counter->value];
+        }
+    }
+}
+
 void top_add_daemon(struct top_sample *self, const Railgun__DaemonInfo *daemon)
 {
+    take_health(self, daemon);
     struct top_row *row = add(self, TOP_DAEMONS, daemon->daemon);
     row->state = mem_strdup(daemon->state != NULL ? daemon->state : "unknown");
     row->is_known = daemon->n_counters != 0;
@@ -153,8 +167,12 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
         put_rate(self, row, out, "bytes_in_per_s", row->rate);
         put_rate(self, row, out, "bytes_out_per_s", row->rate_out);
     }
-    output_number_as(out, kind == TOP_STREAMS ? "bytes" : "rss_bytes", row->size,
-                     output_bytes(row->size, human));
+    const char *size = kind == TOP_STREAMS ? "bytes" : "rss_bytes";
+    if (row->is_known) {
+        output_number_as(out, size, row->size, output_bytes(row->size, human));
+    } else {
+        output_unknown(out, size);
+    }
     output_text(out, kind == TOP_STREAMS ? "name" : "daemon", span_of(row->name));
     if (kind == TOP_DAEMONS) {
         output_text(out, "state", span_of(row->state));
@@ -164,6 +182,11 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
 void top_put(const struct top_sample *self, struct output *out, const size_t rows_max[TOP_KINDS])
 {
     static const char *const names[TOP_KINDS] = {"streams", "groups", "daemons"};
+    if (self->health != NULL) {
+        output_text(out, "health", span_of(self->health));
+    } else {
+        output_unknown(out, "health");
+    }
     for (size_t kind = 0; kind < TOP_KINDS; kind++) {
         const struct top_list *list = &self->lists[kind];
         output_list(out, names[kind]);

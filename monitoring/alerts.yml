@@ -16,6 +16,31 @@ groups:
         annotations:
           summary: "The daemon at {{ $labels.instance }} runs, but is not ready"
 
+      # Each raftd reports the state of the whole cluster.
+      - alert: RailgunNoQuorum
+        expr: max without (instance) (railgun_health) == 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A stream or the catalogue has no leader: see adminctl cluster status"
+
+      - alert: RailgunDegraded
+        expr: max without (instance) (railgun_health) >= 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is not healthy: see adminctl cluster status"
+
+      # The cluster renews its own certificates long before this, if tls.lifetime is at least a week.
+      - alert: RailgunCertificateExpires
+        expr: >
+          (railgun_certificate_own_expiry_seconds > 0) - time() < 14 * 86400
+          or (railgun_certificate_expiry_seconds > 0) - time() < 2 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires soon"
+
       - alert: RailgunRestarts
         expr: changes(railgun_start_time_seconds[15m]) > 2
         labels: {severity: warning}

@@ -245,7 +245,7 @@ static int decide(struct raftd *self, const struct reports *reports,
         return ERR_NO_QUORUM;
     }
     if (removes && !is_forced && request->can_wait && raftd_leads(self) &&
-        reports_find(reports, request->node) != NULL &&
+        !catalog_is_on_hold(raftd_catalog(self)) && reports_find(reports, request->node) != NULL &&
         moves_first(self, reports, request->node, message->ticket)) {
         return 0;
     }

@@ -129,6 +129,11 @@ struct claim *raftd_claim(const struct raftd *self)
     return self->claim;
 }
 
+const struct resign *raftd_resign(const struct raftd *self)
+{
+    return self->resign;
+}
+
 struct survey *raftd_survey(const struct raftd *self)
 {
     return self->survey;

@@ -21,6 +21,7 @@ struct leader;
 struct membership;
 struct quorum;
 struct replica;
+struct resign;
 struct steady;
 struct survey;
 
@@ -57,6 +58,7 @@ struct quorum *raftd_quorum(const struct raftd *self);
 struct authorities *raftd_authorities(const struct raftd *self);
 struct generation *raftd_generation(const struct raftd *self);
 struct claim *raftd_claim(const struct raftd *self);
+const struct resign *raftd_resign(const struct raftd *self);
 struct survey *raftd_survey(const struct raftd *self);
 const struct replica *raftd_replica(const struct raftd *self); /* of the catalogue's log */
 

@@ -11,13 +11,16 @@
 #include "common/bus/presence.h"
 #include "common/daemon/report.h"
 #include "common/daemon/waiting.h"
+#include "common/replica/replica.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/claim.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/cluster/object_store.h"
+#include "raftd/generation.h"
 #include "raftd/raftd.h"
+#include "raftd/resign.h"
 
 enum { NAME_SIZE = 16 };
 
@@ -178,4 +181,10 @@ void reporter_write_own(void *ud, struct span ask, struct buf *out)
     }
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE,
                           claim_has_problem(raftd_claim(raftd)));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,
+                          journal_is_full(replica_journal(raftd_replica(raftd))));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
+                          resign_disk_is_slow(raftd_resign(raftd)));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING,
+                          generation_awaited(raftd_generation(raftd)) != 0);
 }

@@ -75,3 +75,8 @@ void resign_turn(struct resign *self)
         offer(self); /* a leader's heartbeats cause the next turns */
     }
 }
+
+bool resign_disk_is_slow(const struct resign *self)
+{
+    return self->is_slow;
+}

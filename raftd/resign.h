@@ -17,4 +17,6 @@ void resign_destroy(struct resign **self); /* accepts NULL */
 /* Call it at the end of each turn, before the log is submitted. */
 void resign_turn(struct resign *self);
 
+bool resign_disk_is_slow(const struct resign *self);
+
 #endif

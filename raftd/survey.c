@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -45,6 +46,7 @@ struct survey {
     struct health_memory memory;
     struct buf verdict;
     uint64_t told_until_ms; /* until then, the leader's verdict is valid */
+    uint64_t started_ms;
     bool has_caught_up;
     bool is_removed;
 };
@@ -136,7 +138,11 @@ static void log_change(struct span before, struct span after)
 
 static void take_verdict(struct survey *self, struct span verdict, bool is_removed)
 {
-    bool has_caught_up = self->has_caught_up || !is_catching_up(verdict, own_node(self));
+    /* Right after the start, this node may only not have found the leaders yet. */
+    bool knows_leaders = pb_find_varint(verdict, VERDICT__LEADERLESS) == 0 ||
+                         loop_now_ms(self->loop) >= self->started_ms + HEALTH_ELECTION_MS;
+    bool has_caught_up =
+        self->has_caught_up || (knows_leaders && !is_catching_up(verdict, own_node(self)));
     struct bus_link *link;
     log_change(buf_span(&self->verdict), verdict);
     buf_reset(&self->verdict);
@@ -486,6 +492,7 @@ struct survey *survey_new(struct raftd *raftd, struct daemon_context *context)
     self->context = context;
     self->loop = daemon_loop(context);
     self->bus = daemon_bus(context);
+    self->started_ms = timesource_monotonic_ms(timesource_system());
     list_init(&self->rounds);
     list_init(&self->waiters);
     wheel_timer_init(&self->next, on_next, self);

@@ -123,6 +123,8 @@ static const ProtobufCMessageDescriptor *answer_type(uint32_t field)
         return &railgun__describe_ok__descriptor;
     case RAILGUN__FRAME__BODY_LIST_OK:
         return &railgun__list_ok__descriptor;
+    case RAILGUN__FRAME__BODY_CLUSTER_OK:
+        return &railgun__cluster_ok__descriptor;
     case RAILGUN__FRAME__BODY_READ_OK:
         return &railgun__read_ok__descriptor;
     case RAILGUN__FRAME__BODY_GROUP_CONTROL_OK:
@@ -295,6 +297,15 @@ static void handle_node(void *ud, struct http_request *request)
     describe(ud, request, RAILGUN__KIND__KIND_NODE, NULL, NULL);
 }
 
+static void handle_health(void *ud, struct http_request *request)
+{
+    Railgun__Cluster status = RAILGUN__CLUSTER__INIT;
+    status.has_op = true;
+    status.op = RAILGUN__CLUSTER__OP__STATUS;
+    (void) ask(ud, request, RAILGUN__FRAME__BODY_CLUSTER, &status.base,
+               RAILGUN__FRAME__BODY_CLUSTER_OK);
+}
+
 static void handle_group(void *ud, struct http_request *request)
 {
     describe(ud, request, RAILGUN__KIND__KIND_GROUP, http_argument(request, "stream"),
@@ -465,6 +476,7 @@ struct dashboard *dashboard_new(struct frontd *frontd, listener_accepted_fn *acc
     list_init(&self->asks);
     page_handle(http);
     http_handle(http, "/api/node", handle_node, self);
+    http_handle(http, "/api/cluster", handle_health, self);
     http_handle(http, "/api/streams", handle_streams, self);
     http_handle(http, "/api/groups", handle_groups, self);
     http_handle(http, "/api/group", handle_group, self);

@@ -7,6 +7,8 @@ const EXCHANGES_ASKED = 10;
 const at = id => document.getElementById(id);
 
 const count = value => (value ?? 0).toLocaleString("en");
+// Numbers of streams and groups are missing while they have no leader.
+const known = (value, show) => value === undefined ? "–" : show(value);
 function rate(value) {
   if (value === undefined) return "–";
   return value >= 10 ? count(Math.round(value)) : value.toFixed(value > 0 ? 1 : 0);
@@ -28,6 +30,7 @@ function duration(ms) {
 // How much a number has risen per second since the last request.
 const last = new Map();
 function speed(name, value) {
+  if (value === undefined) return undefined;
   const now = performance.now(), before = last.get(name);
   last.set(name, { value, now });
   if (!before || now <= before.now) return undefined;
@@ -80,9 +83,11 @@ const post = (path, values) =>
   get(path, values, { method: "POST", headers: { "X-Railgun": "1" } });
 
 function counterSum(node, name) {
-  let sum = 0;
+  let sum; // stays undefined if no daemon that has the counter answers
   for (const daemon of node.daemons) {
-    for (const counter of daemon.counters) if (counter.name === name) sum += counter.value;
+    for (const counter of daemon.counters) {
+      if (counter.name === name) sum = (sum ?? 0) + counter.value;
+    }
   }
   return sum;
 }
@@ -97,7 +102,7 @@ function showNode(node) {
     ["messages by topic / s", counterRate(node, "railgun_es_published_total")],
     ["connections", count(counterSum(node, "railgun_connections"))],
     ["streams", count(node.streams)],
-    ["journal on disk", size(counterSum(node, "railgun_journal_disk_bytes"))],
+    ["journal on disk", known(counterSum(node, "railgun_journal_disk_bytes"), size)],
   ];
   at("tiles").replaceChildren(...tiles.map(([name, value]) => {
     const tile = element("div", undefined, "tile");
@@ -109,14 +114,43 @@ function showNode(node) {
     ["name", "", d => d.daemon],
     ["state", d => d.state === "ready" ? "good" : "bad",
       d => d.state + (d.detail ? ": " + d.detail : "")],
-    ["up", "number", d => duration(d.uptime_ms)],
-    ["memory", "number", d => size(d.rss_bytes)],
+    ["up", "number", d => known(d.uptime_ms, duration)],
+    ["memory", "number", d => known(d.rss_bytes, size)],
     ["version", "", d => d.version ?? "–"],
     ["metrics", "", d => d.http ?? "–"],
   ], daemons, "no daemons");
-  const down = daemons.filter(d => d.state !== "ready").length;
-  at("state").textContent = down ? down + " not ready" : "live";
-  at("state").classList.toggle("bad", down > 0);
+}
+
+function showState(text, isBad) {
+  at("state").textContent = text;
+  at("state").classList.toggle("bad", isBad);
+}
+
+function problem(reason) {
+  if (!reason.streams.length) return reason.text;
+  const rest = reason.stream_count > reason.streams.length ? ", …" : "";
+  return reason.text + ": " + reason.streams.join(", ") + rest;
+}
+
+function showCluster(cluster) {
+  const { state, reasons } = cluster.health;
+  showState(state, state !== "ok");
+  at("problems").hidden = !reasons.length;
+  table("reasons", [
+    ["state", () => "bad", r => r.state],
+    ["problem", () => "prose", problem],
+    ["remedy", () => "prose", r => r.remedy],
+  ], reasons, "");
+  const leads = new Map(cluster.leads.map(item => [item.node, item.streams]));
+  table("nodes", [
+    ["node", "number", n => n.node],
+    ["name", "", n => n.name ?? ""],
+    ["state", n => n.state === "up" && !n.drained ? "good" : "bad",
+      n => n.state + (n.drained ? ", drained" : "")],
+    ["catalogue", "", n => n.leads_catalog ? "leads" : n.votes ? "votes" : ""],
+    ["replicated streams led", "number", n => count(leads.get(n.node))],
+    ["version", "", n => n.version ?? "–"],
+  ], cluster.nodes, "No nodes.");
 }
 
 function more(list) {
@@ -126,6 +160,7 @@ function more(list) {
 // A list of groups does not say which are paused or have dead letters, so ask about the first ones.
 async function addDetails(groups) {
   await Promise.all(groups.items.slice(0, GROUPS_ASKED).map(async item => {
+    if (item.lag === undefined) return; // the request would wait for a leader
     const answer = await get("group", { stream: item.name, group: item.group }).catch(() => ({}));
     item.details = answer.group;
   }));
@@ -163,7 +198,8 @@ function groupButtons(item) {
 function showStreams(streams, groups, mayManage) {
   const lag = new Map();
   for (const group of groups.items) {
-    lag.set(group.name, Math.max(lag.get(group.name) ?? 0, group.lag ?? 0));
+    if (group.lag === undefined) continue;
+    lag.set(group.name, Math.max(lag.get(group.name) ?? 0, group.lag));
   }
   table("streams", [
     ["name" + more(streams), "", s => {
@@ -171,19 +207,19 @@ function showStreams(streams, groups, mayManage) {
       link.href = "#" + s.name; // hashchange shows its records
       return link;
     }],
-    ["records", "number", s => count(s.records)],
-    ["size", "number", s => size(s.bytes)],
-    ["new / s", "number", s => rate(speed("stream " + s.name, s.next_offset ?? 0))],
-    ["largest lag", "number", s => lag.has(s.name) ? count(lag.get(s.name)) : "–"],
+    ["records", "number", s => known(s.records, count)],
+    ["size", "number", s => known(s.bytes, size)],
+    ["new / s", "number", s => rate(speed("stream " + s.name, s.next_offset))],
+    ["largest lag", "number", s => known(lag.get(s.name), count)],
     ["description", "", s => s.description ?? ""],
   ], streams.items, "No streams. Create one: adminctl stream ensure NAME");
   table("groups", [
     ["stream" + more(groups), "", g => g.name],
     ["group", "", g => g.group],
-    ["lag", "number", g => count(g.lag)],
-    ["pending", "number", g => count(g.in_flight)],
+    ["lag", "number", g => known(g.lag, count)],
+    ["pending", "number", g => known(g.in_flight, count)],
     ["dead letters", "number", g => g.details ? count(g.details.dead) : "–"],
-    ["members", "number", g => count(g.members)],
+    ["members", "number", g => known(g.members, count)],
     ["paused by", "", g => g.details?.paused ? g.details.pause_reason ?? "?" : ""],
     ...(mayManage ? [["", "", groupButtons]] : []),
   ], groups.items, "No consumer groups.");
@@ -241,6 +277,23 @@ function showEvents(events) {
   ], events, "Nothing has happened.");
 }
 
+// Why the last look at streams and daemons has failed; "": it has not.
+let failure = "";
+
+// The state is asked for separately, so that it is shown while other requests wait or fail.
+async function lookAtCluster() {
+  if (!document.hidden) {
+    try {
+      const cluster = await get("cluster");
+      showCluster(cluster);
+      if (failure) showState(cluster.health.state + ", trying again: " + failure, true);
+    } catch (error) {
+      showState("trying again: " + error.message, true);
+    }
+  }
+  setTimeout(lookAtCluster, PERIOD_MS);
+}
+
 async function look() {
   if (!document.hidden) {
     try {
@@ -254,9 +307,10 @@ async function look() {
       showStreams(streams, groups, access.allowed);
       await showTopics();
       showEvents((await get("events")).events);
+      failure = "";
     } catch (error) {
-      at("state").textContent = "trying again: " + error.message;
-      at("state").classList.add("bad");
+      failure = error.message;
+      showState("trying again: " + failure, true);
     }
   }
   setTimeout(look, PERIOD_MS);
@@ -277,4 +331,5 @@ at("namespace").addEventListener("change", event => {
   location.search = new URLSearchParams({ namespace: event.target.value });
 });
 followHash();
+lookAtCluster();
 look();

@@ -139,6 +139,8 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
          "has stopped replicas, because two copies of a data directory have run", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG, REASON_CATALOG_BEHIND,
          "cannot tell whether its catalogue is current", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING, REASON_RECOVERY_OPEN,
+         "waits for a recovery of the catalogue that was not finished", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, REASON_RECORDS_DAMAGED, "has",
          "damaged records of which there is no other copy"},
         {RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, REASON_CLOCK_WRONG, "has a clock that is",

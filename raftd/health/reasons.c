@@ -23,6 +23,7 @@ static const struct {
     [REASON_NO_CATALOG_LEADER] = {"no_catalog_leader", true,
                                   "start the voters that are down, and check the network between "
                                   "them; if most are lost for good: adminctl cluster recover"},
+    [REASON_RECOVERY_OPEN] = {"recovery_open", false, "run adminctl cluster recover again"},
     [REASON_NODE_DOWN] = {"node_down", false,
                           "start it, and check the network; if it is lost for good: adminctl node "
                           "remove #"},

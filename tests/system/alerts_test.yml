@@ -258,3 +258,63 @@ tests:
               summary: "Group shop of stream orders has dead letters"
       - eval_time: 2m
         alertname: RailgunDeadLetters
+
+  - name: a minute without a quorum on any node is critical, an election is not
+    interval: 30s
+    input_series:
+      - series: 'railgun_health{job="railgun",instance="a:8472"}'
+        values: '0 0 2 0x5 2x6 0x5'
+      - series: 'railgun_health{job="railgun",instance="b:8472"}'
+        values: '0x21'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RailgunNoQuorum
+      - eval_time: 6m
+        alertname: RailgunNoQuorum
+        exp_alerts:
+          - exp_labels: {severity: critical, job: railgun}
+            exp_annotations:
+              summary: "A stream or the catalogue has no leader: see adminctl cluster status"
+      - eval_time: 9m
+        alertname: RailgunNoQuorum
+
+  - name: ten minutes that are not ok are reported once, the restart of a node is not
+    interval: 1m
+    input_series:
+      - series: 'railgun_health{job="railgun",instance="a:8472"}'
+        values: '0 1x5 0x2 1x5 2 1x6 0x5'
+      - series: 'railgun_health{job="railgun",instance="b:8472"}'
+        values: '0 1x5 0x2 1x13 0x5'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RailgunDegraded
+      - eval_time: 21m
+        alertname: RailgunDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: railgun}
+            exp_annotations:
+              summary: "The cluster is not healthy: see adminctl cluster status"
+      - eval_time: 26m
+        alertname: RailgunDegraded
+
+  - name: certificates that expire soon are reported, missing ones are not
+    interval: 1m
+    input_series:
+      - series: 'railgun_certificate_own_expiry_seconds{job="railgun",instance="a:8470"}'
+        values: '864000x20'
+      - series: 'railgun_certificate_expiry_seconds{job="railgun",instance="b:8470"}'
+        values: '86400x20'
+      - series: 'railgun_certificate_own_expiry_seconds{job="railgun",instance="c:8470"}'
+        values: '0x20'
+      - series: 'railgun_certificate_expiry_seconds{job="railgun",instance="c:8470"}'
+        values: '864000x20'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RailgunCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: railgun, instance: "a:8470"}
+            exp_annotations:
+              summary: "A certificate of a:8470 expires soon"
+          - exp_labels: {severity: warning, job: railgun, instance: "b:8470"}
+            exp_annotations:
+              summary: "A certificate of b:8470 expires soon"

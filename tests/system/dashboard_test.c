@@ -46,6 +46,7 @@ TEST_WITHIN(the_dashboard_reads_streams_groups_records_and_events, 120)
     ck_assert(shows(node, "/", "<title>Railgun</title>"));
     ck_assert(shows(node, "/page.js", "fetch("));
     ck_assert(shows(node, "/api/node", "\"daemon\": \"frontd-0\""));
+    ck_assert(WAIT_FOR(shows(node, "/api/cluster", "\"health\": {\"state\": \"ok\""), 60));
     ck_assert(shows(node, "/api/streams", "\"name\": \"orders\""));
     ck_assert(shows(node, "/api/groups", "\"group\": \"shop\""));
     ck_assert(shows(node, "/api/group?stream=orders&group=shop", "\"dead\": 0"));

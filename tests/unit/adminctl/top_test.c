@@ -84,5 +84,6 @@ TEST(what_logd_did_not_say_is_unknown)
     ck_assert(strstr(buf_text(&text), "{\"new_per_s\": 0.0,") != NULL);
     top_compare(&before, &now);
     render(&before, all, &text);
-    ck_assert(strstr(buf_text(&text), "{\"new_per_s\": null, \"records\": null,") != NULL);
+    ck_assert(strstr(buf_text(&text),
+                     "{\"new_per_s\": null, \"records\": null, \"bytes\": null,") != NULL);
 }

@@ -1,0 +1,338 @@
+/* What follows from the reports of the nodes: the health, and which node may stop. */
+#include "tests/lib/test.h"
+
+#include <string.h>
+
+#include "common/daemon/report.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "common/wire/scan.h"
+#include "raftd/health/health.h"
+#include "raftd/health/spare.h"
+#include "tests/unit/raftd/catalog_lib.h"
+
+enum { NODES = 4, ALL = 7, GROUP = CATALOG_LOG_GROUP_FIRST };
+enum { RAFTD, LOGD, FRONTD, DAEMONS };
+static const char *const names[DAEMONS] = {"raftd-0", "logd-0", "frontd-0"};
+
+/* Four nodes. The first three vote on the catalogue, and have the stream "orders". */
+struct world {
+    struct catalog *catalog;
+    struct reports *reports;
+    struct health_memory memory;
+    uint64_t now_ms;
+    uint32_t catalog_leader;
+    struct fake {
+        bool is_down;
+        bool is_old;
+        bool is_drained;
+        const char *states[DAEMONS]; /* NULL: ready */
+        struct buf more[DAEMONS];    /* further fields of the DaemonReport */
+    } nodes[NODES + 1];
+    uint32_t reporter; /* the node that reports the stream; 0: none */
+    uint32_t leader;   /* the leader that it names; 0: itself */
+    uint32_t caught_up;
+    struct buf text;
+};
+
+static void put_node(struct catalog *catalog, uint32_t number)
+{
+    struct cluster_node node = {.node = number, .port = 7480, .name = "name", .host = "192.0.2.1"};
+    struct buf command CLOSED_BY(buf_release) = {0};
+    memset(node.public_key, (int) number, sizeof(node.public_key));
+    memset(node.disk.bytes, (int) number, sizeof(node.disk.bytes));
+    size_t cluster = pb_begin(&command, CATALOG_COMMAND__CLUSTER);
+    size_t put = pb_begin(&command, CLUSTER_COMMAND__PUT_NODE);
+    cluster_node_write(&node, &command);
+    pb_end(&command, put);
+    pb_end(&command, cluster);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+static void place(struct catalog *catalog, uint32_t third)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    size_t replicas = pb_begin(&command, CATALOG_COMMAND__REPLICAS);
+    pb_append_varint(&command, CATALOG_REPLICAS__LOG_GROUP, GROUP);
+    pb_append_varint(&command, CATALOG_REPLICAS__NODES, 1);
+    pb_append_varint(&command, CATALOG_REPLICAS__NODES, 2);
+    pb_append_varint(&command, CATALOG_REPLICAS__NODES, third);
+    pb_end(&command, replicas);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+static void world_begin(struct world *self)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    *self = (struct world){
+        .catalog = catalog_new(NULL, NULL), .catalog_leader = 1, .reporter = 2, .caught_up = ALL};
+    command_bootstrap(&command, 1);
+    ck_assert_int_eq(apply(self->catalog, &command), 0);
+    buf_reset(&command);
+    command_ensure_stream(&command, "orders", 1, "", 1);
+    ck_assert_int_eq(apply(self->catalog, &command), 0);
+    for (uint32_t node = 1; node <= NODES; node++) {
+        put_node(self->catalog, node);
+    }
+    place(self->catalog, 3);
+}
+
+static void world_end(struct world *self)
+{
+    for (unsigned node = 1; node <= NODES; node++) {
+        for (unsigned daemon = 0; daemon < DAEMONS; daemon++) {
+            buf_release(&self->nodes[node].more[daemon]);
+        }
+    }
+    buf_release(&self->text);
+    health_memory_release(&self->memory);
+    reports_destroy(&self->reports);
+    catalog_destroy(&self->catalog);
+}
+
+static void put_stream(const struct world *self, struct buf *out)
+{
+    size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
+    size_t stream = pb_begin(out, STREAM_REPORTS__STREAMS);
+    pb_append_varint(out, STREAM_REPORT__LOG_GROUP, GROUP);
+    for (uint32_t node = 1; node <= 3; node++) {
+        pb_append_varint(out, STREAM_REPORT__VOTERS, node);
+    }
+    pb_append_varint(out, STREAM_REPORT__CAUGHT_UP, self->caught_up);
+    if (self->leader != 0) {
+        pb_append_varint(out, STREAM_REPORT__LEADER, self->leader);
+    }
+    pb_end(out, stream);
+    pb_end(out, streams);
+}
+
+static void put_report(const struct world *self, uint32_t node, struct buf *out)
+{
+    const struct fake *fake = &self->nodes[node];
+    for (unsigned daemon = 0; daemon < DAEMONS; daemon++) {
+        const char *state = fake->states[daemon] != NULL ? fake->states[daemon] : "ready";
+        size_t item = pb_begin(out, NODE_REPORT__DAEMONS);
+        pb_append_bytes(out, DAEMON_REPORT__DAEMON, span_of(names[daemon]));
+        pb_append_bytes(out, DAEMON_REPORT__VERSION, span_of("1"));
+        pb_append_bytes(out, DAEMON_REPORT__STATE, span_of(state));
+        buf_append(out, buf_span(&fake->more[daemon]));
+        if (daemon == LOGD && node == self->reporter) {
+            put_stream(self, out);
+        }
+        pb_end(out, item);
+    }
+}
+
+static void collect(struct world *self)
+{
+    reports_destroy(&self->reports);
+    self->reports = reports_new(NODES);
+    self->reports->own = 1;
+    self->reports->leader = self->catalog_leader;
+    self->reports->voters =
+        (struct replica_voters){.nodes = {1, 2, 3}, .count = 3, .caught_up = ALL};
+    for (uint32_t node = 1; node <= NODES; node++) {
+        struct report *report = &self->reports->nodes[node - 1];
+        report->node = node;
+        report->is_up = !self->nodes[node].is_down;
+        report->is_drained = self->nodes[node].is_drained;
+        if (report->is_up && !self->nodes[node].is_old) {
+            put_report(self, node, &report->message);
+        }
+    }
+    reports_seal(self->reports);
+}
+
+/* No other node reaches this daemon. */
+static void lose(struct world *self, uint32_t node, unsigned daemon)
+{
+    for (uint32_t other = 1; other <= NODES; other++) {
+        if (other != node) {
+            daemon_report_unreachable(&self->nodes[other].more[daemon == RAFTD ? RAFTD : FRONTD],
+                                      node, names[daemon]);
+        }
+    }
+    self->nodes[node].is_down |= daemon == RAFTD;
+}
+
+static void lose_node(struct world *self, uint32_t node)
+{
+    for (unsigned daemon = 0; daemon < DAEMONS; daemon++) {
+        lose(self, node, daemon);
+    }
+}
+
+/* The state, then the kind and node of each reason: "degraded node_down:3". */
+static const char *health(struct world *self)
+{
+    struct buf verdict CLOSED_BY(buf_release) = {0};
+    Railgun__Health *message = NULL;
+    collect(self);
+    const struct health_input input = {
+        .catalog = self->catalog, .reports = self->reports, .now_ms = self->now_ms};
+    health_decide(&input, &self->memory, &verdict);
+    struct span packed = pb_find_bytes(buf_span(&verdict), VERDICT__HEALTH);
+    ck_assert_int_eq(SCAN_UNPACK(packed, railgun__health, &message), 0);
+    buf_reset(&self->text);
+    buf_append_text(&self->text, message->state);
+    for (size_t i = 0; i < message->n_reasons; i++) {
+        const Railgun__HealthReason *reason = message->reasons[i];
+        ck_assert(reason->text[0] != '\0' && reason->remedy[0] != '\0');
+        ck_assert(reason->n_streams == 0 || strcmp(reason->streams[0], "default/orders") == 0);
+        buf_printf(&self->text, " %s:%u", reason->kind, reason->node);
+    }
+    SCAN_FREE(&message);
+    return buf_text(&self->text);
+}
+
+static enum spare spare(struct world *self, uint32_t node)
+{
+    collect(self);
+    buf_reset(&self->text);
+    return spare_node(self->catalog, self->reports, node, false, &self->text);
+}
+
+TEST_WITH(world, a_cluster_without_faults_is_ok_also_while_a_stream_moves)
+{
+    ck_assert_str_eq(health(world), "ok");
+    place(world->catalog, 4);
+    ck_assert_str_eq(health(world), "ok");
+}
+
+TEST_WITH(world, a_hung_logd_counts_as_down_whatever_the_leader_says)
+{
+    world->nodes[3].states[LOGD] = "hung";
+    lose(world, 3, LOGD);
+    ck_assert_str_eq(health(world), "degraded daemon_down:3 replica_missing:3");
+    ck_assert(!reports_can_take_replicas(world->reports, 3));
+    ck_assert(reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, a_stream_without_a_leader_means_no_quorum_only_after_the_time_of_an_election)
+{
+    world->reporter = 0;
+    ck_assert_str_eq(health(world), "degraded no_stream_leader:0");
+    world->now_ms += HEALTH_ELECTION_MS;
+    ck_assert_str_eq(health(world), "no quorum no_stream_leader:0");
+    world->reporter = 1;
+    ck_assert_str_eq(health(world), "ok");
+    world->reporter = 0;
+    ck_assert_str_eq(health(world), "degraded no_stream_leader:0");
+}
+
+TEST_WITH(world, a_leader_whose_followers_are_down_does_not_count)
+{
+    world->reporter = 1;
+    lose_node(world, 2);
+    lose_node(world, 3);
+    ck_assert_str_eq(health(world),
+                     "no quorum no_catalog_leader:0 node_down:2 node_down:3 no_stream_leader:0");
+}
+
+TEST_WITH(world, an_election_of_the_catalogue_is_not_an_outage_at_first)
+{
+    world->catalog_leader = 0;
+    ck_assert_str_eq(health(world), "degraded no_catalog_leader:0");
+    world->now_ms += HEALTH_ELECTION_MS;
+    ck_assert_str_eq(health(world), "no quorum no_catalog_leader:0");
+}
+
+TEST_WITH(world, a_link_that_is_cut_for_one_daemon_in_one_direction_is_a_reason)
+{
+    daemon_report_unreachable(&world->nodes[4].more[LOGD], 9, "logd-0"); /* a removed node */
+    ck_assert_str_eq(health(world), "ok");
+    daemon_report_unreachable(&world->nodes[4].more[FRONTD], 3, "logd-0");
+    ck_assert_str_eq(health(world), "degraded link_cut:4");
+}
+
+TEST_WITH(world, problems_of_disks_and_drained_nodes_are_reasons)
+{
+    daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
+    daemon_report_problem(&world->nodes[2].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, 7);
+    world->nodes[3].is_drained = true;
+    ck_assert_str_eq(health(world), "degraded disk_full:4 records_damaged:2 node_drained:3");
+    ck_assert(!reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, a_stream_goes_on_while_only_the_raftd_of_its_leader_is_down)
+{
+    lose(world, 2, RAFTD);
+    world->reporter = 1;
+    world->leader = 2;
+    world->caught_up = 1;
+    world->nodes[3].is_old = true;
+    ck_assert_str_eq(health(world), "degraded daemon_down:2");
+}
+
+TEST_WITH(world, nodes_of_an_older_release_are_healthy_while_others_reach_their_daemons)
+{
+    world->nodes[2].is_old = world->nodes[3].is_old = true;
+    world->reporter = 1;
+    world->leader = 2;
+    world->caught_up = 1;
+    ck_assert_str_eq(health(world), "ok");
+    world->caught_up = 0;
+    ck_assert_str_eq(health(world), "degraded replica_behind:1");
+    world->caught_up = 1;
+    lose(world, 3, LOGD);
+    ck_assert_str_eq(health(world), "degraded daemon_down:3 replica_missing:3");
+}
+
+TEST_WITH(world, a_node_may_stop_only_if_the_other_voters_are_caught_up)
+{
+    ck_assert_int_eq(spare(world, 1), SPARE_YES);
+    world->caught_up = 3;
+    ck_assert_int_eq(spare(world, 3), SPARE_YES);
+    ck_assert_int_eq(spare(world, 4), SPARE_YES);
+    ck_assert_int_eq(spare(world, 1), SPARE_SOON);
+    ck_assert_str_eq(buf_text(&world->text), "1 stream (default/orders) would have no majority, "
+                                             "because node 3 is not caught up");
+    world->nodes[3].states[LOGD] = "hung";
+    ck_assert_int_eq(spare(world, 1), SPARE_NO);
+}
+
+TEST_WITH(world, a_drained_node_counts_as_stopped)
+{
+    world->nodes[3].is_drained = true;
+    ck_assert_int_eq(spare(world, 2), SPARE_NO);
+    ck_assert_ptr_nonnull(strstr(buf_text(&world->text), "node 3 is drained"));
+    ck_assert_int_eq(spare(world, 3), SPARE_YES);
+}
+
+TEST_WITH(world, a_voter_that_the_catalogue_needs_may_not_stop)
+{
+    lose(world, 3, RAFTD);
+    ck_assert_int_eq(spare(world, 2), SPARE_NO);
+    ck_assert_ptr_nonnull(strstr(buf_text(&world->text), "the catalogue would have no majority"));
+    ck_assert_int_eq(spare(world, 4), SPARE_YES);
+}
+
+TEST_WITH(world, a_replica_moves_only_to_a_node_that_can_take_it)
+{
+    const struct catalog_stream *stream = find_stream(world->catalog, "orders");
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    collect(world);
+    ck_assert_uint_eq(spare_replace(world->reports, stream, 4, nodes), 0);
+    ck_assert_uint_eq(spare_replace(world->reports, stream, 2, nodes), 3);
+    ck_assert(nodes[0] == 1 && nodes[1] == 4 && nodes[2] == 3);
+    daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, 1);
+    collect(world);
+    ck_assert_uint_eq(spare_replace(world->reports, stream, 2, nodes), 0);
+}
+
+TEST_WITH(world, a_damaged_report_still_gives_a_verdict_that_clients_can_read)
+{
+    struct prng prng;
+    prng_init(&prng, 1);
+    for (unsigned round = 0; round < 2000; round++) {
+        struct buf *more = &world->nodes[2].more[LOGD];
+        buf_reset(more);
+        pb_append_bytes(more, DAEMON_REPORT__STATE, span_of("starting"));
+        pb_append_bytes(more, DAEMON_REPORT__DETAIL, span_of("for a while"));
+        daemon_report_unreachable(more, 3, "logd-0");
+        put_stream(world, more);
+        more->data[prng_below(&prng, more->size)] = (uint8_t) prng_below(&prng, 256);
+        ck_assert_str_ne(health(world), "");
+    }
+}
