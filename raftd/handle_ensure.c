@@ -4,13 +4,15 @@
 
 #include <inttypes.h>
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/rand.h"
 #include "common/base/uuid.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/cluster/placement.h"
+#include "raftd/level.h"
 #include "raftd/raftd.h"
+#include "raftd/survey.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
 
@@ -95,39 +97,72 @@ void handle_ensure_reply(struct raftd *self, uint64_t ticket,
     }
 }
 
-static bool is_up(void *ud, uint32_t node)
+static enum placement_state state_of(void *ud, uint32_t node)
 {
     struct raftd *self = ud;
-    return node == catalog_node(raftd_catalog(self)) || leader_link_to(raftd_bus(self), node);
+    const struct reports *reports = survey_reports(raftd_survey(self));
+    if (survey_can_take_replicas(raftd_survey(self), node)) {
+        return PLACEMENT_WELL;
+    }
+    bool is_up =
+        reports != NULL && reports_logd_is_up(reports, node) &&
+        (node == catalog_node(raftd_catalog(self)) || leader_link_to(raftd_bus(self), node));
+    return is_up ? PLACEMENT_UNWELL : PLACEMENT_DOWN;
 }
 
-/* Choose the replicas of the stream that this request may create. If the result is empty, the new
- * stream gets one replica, on node 1. A request about a group may create the group's dead-letter
- * stream. */
-static void handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure,
-                                const struct uuid *fresh, struct catalog_replicas *ret_replicas)
+/* The first replicas of a new stream, as in catalog_stream. Without founders, it is on node 1. */
+struct founding {
+    struct catalog_replicas founders;
+    bool grows;
+};
+
+/* Choose the node of a single replica. Returns 0, or an error with the reason in `problem`. */
+static int handle_ensure_place_one(struct raftd *self, const struct cluster_table *nodes,
+                                   bool grows, struct founding *ret_founding, struct buf *problem)
+{
+    const struct cluster_node *first = cluster_table_find(nodes, CLUSTER_FOUNDER);
+    *ret_founding = (struct founding){0};
+    if (first != NULL && catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST) {
+        /* older releases look for a single replica only there */
+        ret_founding->founders.items[0] = (struct catalog_replica){first->node, 1, first->disk};
+        ret_founding->founders.count = !grows && !uuid_is_nil(&first->disk);
+        return 0;
+    }
+    int error = level_need(self, "without node 1, a stream with one replica", problem);
+    placement_choose_one(nodes, state_of, self, &ret_founding->founders);
+    ret_founding->grows = grows && ret_founding->founders.count != 0;
+    if (error == 0 && ret_founding->founders.count == 0 && first == NULL) {
+        buf_append_text(problem, "no logd has started yet");
+        error = ERR_NO_QUORUM;
+    }
+    return error;
+}
+
+/* Choose the replicas of the stream that this request may create. A request about a group may create
+ * the group's dead-letter stream. Returns 0, or an error with the reason in `problem`. */
+static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure,
+                               struct founding *ret_founding, struct buf *problem)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    bool wants_one =
-        ensure->stream != NULL && ensure->stream->has_replicas && ensure->stream->replicas == 1;
-    *ret_replicas = (struct catalog_replicas){0};
-    if (nodes != NULL) {
-        placement_choose(nodes, is_up, self, bytes_get_u64(fresh->bytes), ret_replicas);
+    uint32_t wanted = ensure->stream != NULL ? ensure->stream->replicas : 0;
+    *ret_founding = (struct founding){0};
+    if (nodes == NULL) {
+        return 0;
     }
-    /* If the user wants one replica, store on which node it is. A stream without this information
-     * would get more replicas when the cluster grows. */
-    if (wants_one && ret_replicas->count != 0) {
-        const struct cluster_node *first = cluster_table_find(nodes, CLUSTER_FOUNDER);
-        *ret_replicas = (struct catalog_replicas){0};
-        if (first != NULL && !uuid_is_nil(&first->disk)) {
-            ret_replicas->items[ret_replicas->count++] =
-                (struct catalog_replica){first->node, 1, first->disk};
-        }
+    placement_choose(nodes, state_of, self, entropy_u64(), &ret_founding->founders);
+    bool has_three = ret_founding->founders.count != 0;
+    if (!has_three && wanted == CATALOG_REPLICAS_MAX) {
+        buf_append_text(problem, "replicas: 3 given, but logd has not started on three nodes yet; "
+                                 "`adminctl cluster status` says where");
+        return ERR_NO_QUORUM;
     }
+    return has_three && wanted != 1
+               ? 0
+               : handle_ensure_place_one(self, nodes, !has_three, ret_founding, problem);
 }
 
 static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *ensure,
-                                  uint64_t ticket, struct span key)
+                                  struct founding *founding, uint64_t ticket, struct span key)
 {
     struct uuid fresh = uuid_random();
     struct uuid fresh_dlq = uuid_random();
@@ -137,11 +172,11 @@ static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *en
     command.fresh_id = (ProtobufCBinaryData){sizeof(fresh.bytes), fresh.bytes};
     command.has_fresh_dlq_id = ensure->ensure->kind == RAILGUN__KIND__KIND_GROUP;
     command.fresh_dlq_id = (ProtobufCBinaryData){sizeof(fresh_dlq.bytes), fresh_dlq.bytes};
-    struct catalog_replicas founders;
     struct catalog_replica_messages packed;
-    handle_ensure_place(self, ensure->ensure, &fresh, &founders);
-    catalog_replicas_pack(&founders, &packed);
-    command.n_founders = founders.count;
+    catalog_replicas_pack(&founding->founders, &packed);
+    command.has_grows = founding->grows;
+    command.grows = founding->grows;
+    command.n_founders = founding->founders.count;
     command.founders = packed.pointers;
     raftd_propose(self, &command, ticket, key);
 }
@@ -164,21 +199,34 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     return ERR_BAD_CONFIG;
 }
 
-static void handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensure,
-                                 const struct ensure_request *request, uint64_t ticket)
+/* Returns an error, with the reason in `problem`, if the request was not answered or proposed. */
+static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensure,
+                                const struct ensure_request *request, uint64_t ticket,
+                                struct buf *problem)
 {
+    struct founding founding = {0};
+    int error = 0;
     struct buf key = {0};
     catalog_stream_key(&key, request->namespace_, request->name);
     struct ensure_decision decision;
     catalog_decide(raftd_catalog(self), request, &decision);
     catalog_dead_decide(raftd_catalog(self), request, &decision);
-    if (decision.action != ENSURE_DO_NOTHING || raftd_is_pending(self, buf_span(&key))) {
-        handle_ensure_propose(self, ensure, ticket, buf_span(&key));
-    } else {
+    bool is_pending = raftd_is_pending(self, buf_span(&key));
+    if (decision.action == ENSURE_DO_NOTHING && !is_pending) {
         handle_ensure_reply(self, ticket, &decision);
+    } else {
+        bool may_create =
+            request->kind == SPEC_STREAM
+                ? decision.action == ENSURE_DO_CREATE || is_pending
+                : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(&decision));
+        error = may_create ? handle_ensure_place(self, ensure->ensure, &founding, problem) : 0;
+        if (error == 0) {
+            handle_ensure_propose(self, ensure, &founding, ticket, buf_span(&key));
+        }
     }
     ensure_decision_release(&decision);
     buf_release(&key);
+    return error;
 }
 
 void handle_ensure(struct raftd *self, const struct bus_message *message)
@@ -209,7 +257,7 @@ void handle_ensure(struct raftd *self, const struct bus_message *message)
         error = spec_check(&request.wanted, &problem);
         error = error != 0 ? error : handle_ensure_check_replicas(self, &request, &problem);
         if (error == 0) {
-            handle_ensure_decide(self, ensure, &request, message->ticket);
+            error = handle_ensure_decide(self, ensure, &request, message->ticket, &problem);
         }
         ensure_request_release(&request);
     }

@@ -9,9 +9,9 @@
 #include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "raftd/cluster/leader.h"
 #include "raftd/handle.h"
 #include "raftd/raftd.h"
+#include "raftd/survey.h"
 
 _Static_assert((int) BUS_LEVEL == (int) CLUSTER_LEVEL_NEWEST, "HELLO names the newest level");
 
@@ -101,23 +101,56 @@ static void propose(struct raftd *raftd, bool resumes, uint64_t ticket)
     (void) raftd_propose(raftd, &command, ticket, span_of("cluster"));
 }
 
-/* Is every node up, with a raftd that supports the newest level? */
-static int check_nodes(struct raftd *raftd, struct buf *detail)
+/* Is this node up, and does each of its running daemons support the newest level? */
+static int check_node(const struct report *report, struct buf *detail)
 {
-    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
-    for (size_t i = 0; nodes != NULL && i < nodes->node_count; i++) {
-        uint32_t node = nodes->nodes[i].node;
-        const struct bus_link *link = leader_link_to(raftd_bus(raftd), node);
-        if (link == NULL && node != catalog_node(raftd_catalog(raftd))) {
-            buf_printf(detail, "node %" PRIu32 " is down. Start it, or remove it", node);
+    struct span rest = buf_span(&report->message);
+    struct daemon_report daemon;
+    if (!report->is_up) {
+        buf_printf(detail, "node %" PRIu32 " is down. Start it, or remove it", report->node);
+        return ERR_NO_QUORUM;
+    }
+    if (rest.size == 0) {
+        buf_printf(detail, "node %" PRIu32 " has an older version%s", report->node, RESTART);
+        return ERR_UNSUPPORTED;
+    }
+    while (report_next_daemon(&rest, &daemon)) {
+        bool is_down = span_is(daemon.state, "down");
+        if (is_down ? span_is(daemon.name, "logd-0") : !daemon_report_answers(&daemon)) {
+            buf_printf(detail, "%.*s of node %" PRIu32 " does not answer. Start it again",
+                       (int) daemon.name.size, daemon.name.data, report->node);
             return ERR_NO_QUORUM;
         }
-        if (link != NULL && bus_link_level(link) < CLUSTER_LEVEL_NEWEST) {
-            buf_printf(detail, "node %" PRIu32 " has an older version%s", node, RESTART);
+        if (!is_down && daemon.level < CLUSTER_LEVEL_NEWEST) {
+            buf_printf(detail, "%.*s of node %" PRIu32 " has an older version%s",
+                       (int) daemon.name.size, daemon.name.data, report->node, RESTART);
             return ERR_UNSUPPORTED;
         }
     }
     return 0;
+}
+
+/* A request that waits for the reports of the nodes. */
+struct upgrade {
+    struct raftd *raftd;
+    uint64_t ticket;
+};
+
+static void on_reports(void *ud, const struct reports *reports)
+{
+    struct upgrade *upgrade = ud;
+    struct buf detail = {0};
+    int error = 0;
+    for (size_t i = 0; reports != NULL && error == 0 && i < reports->count; i++) {
+        error = check_node(&reports->nodes[i], &detail);
+    }
+    if (error != 0) {
+        handle_refuse(upgrade->raftd, upgrade->ticket, error, buf_text(&detail));
+    } else if (reports != NULL) {
+        propose(upgrade->raftd, false, upgrade->ticket);
+    }
+    buf_release(&detail);
+    mem_free(upgrade);
 }
 
 void level_handle(struct raftd *raftd, const Railgun__Cluster *request, uint64_t ticket)
@@ -129,13 +162,8 @@ void level_handle(struct raftd *raftd, const Railgun__Cluster *request, uint64_t
     } else if (resumes) {
         propose(raftd, true, ticket);
     } else {
-        struct buf detail = {0};
-        int error = check_nodes(raftd, &detail);
-        if (error != 0) {
-            handle_refuse(raftd, ticket, error, buf_text(&detail));
-        } else {
-            propose(raftd, false, ticket);
-        }
-        buf_release(&detail);
+        struct upgrade *upgrade = MEM_NEW(struct upgrade);
+        *upgrade = (struct upgrade){raftd, ticket};
+        survey_ask(raftd_survey(raftd), on_reports, upgrade);
     }
 }

@@ -3,26 +3,27 @@
 #include "raftd/placer.h"
 
 #include "common/base/mem.h"
-#include "raftd/cluster/leader.h"
 #include "raftd/cluster/placement.h"
 #include "raftd/raftd.h"
+#include "raftd/survey.h"
 
 enum {
     PLACER_BATCH_MAX = 10, /* streams per second */
     PLACER_NEXT_MS = 1000,
     PLACER_IDLE_MS = 10000, /* when to look again: a node may be up by then */
+    PLACER_EARLY_LOOKS = 5, /* after a change: the reports of the nodes follow a moment later */
 };
 
 struct placer {
     struct raftd *raftd;
     struct loop *loop;
     struct wheel_timer timer;
+    unsigned early_looks; /* that are left */
 };
 
 static bool is_up(void *ud, uint32_t node)
 {
-    struct raftd *raftd = ud;
-    return node == catalog_node(raftd_catalog(raftd)) || leader_link_to(raftd_bus(raftd), node);
+    return survey_can_take_replicas(raftd_survey(ud), node);
 }
 
 static int propose(struct placer *self, uint64_t log_group, uint32_t *nodes, size_t count)
@@ -57,7 +58,9 @@ static void placer_on_timer(struct wheel_timer *timer, void *ud)
         }
         placed += count != 0;
     }
-    loop_timer_start(self->loop, timer, placed != 0 ? PLACER_NEXT_MS : PLACER_IDLE_MS);
+    self->early_looks -= self->early_looks != 0;
+    loop_timer_start(self->loop, timer,
+                     placed != 0 || self->early_looks != 0 ? PLACER_NEXT_MS : PLACER_IDLE_MS);
 }
 
 struct placer *placer_new(struct raftd *raftd, struct loop *loop)
@@ -80,5 +83,6 @@ void placer_destroy(struct placer **self)
 
 void placer_look(struct placer *self)
 {
+    self->early_looks = PLACER_EARLY_LOOKS;
     loop_timer_start(self->loop, &self->timer, PLACER_NEXT_MS);
 }

@@ -119,6 +119,13 @@ static void serve_on_nodes(struct serve *self, const struct bus_message *message
         self->has_nodes = true;
         router_has_nodes(self->router);
     }
+    int old;
+    while ((old = numbers_find_removed(router_numbers(self->router), self->bus)) >= 0 &&
+           self->links[old] == NULL) {
+        /* Its next owner is like a new process of the same frontd. */
+        router_frontd_live(self->router, (unsigned) old, false);
+        numbers_release(router_numbers(self->router), (unsigned) old);
+    }
     while ((node = bus_next_node(self->bus, node)) != 0) {
         int number = numbers_get(router_numbers(self->router), name_make(node, 0));
         if (number >= 0) {

@@ -39,6 +39,26 @@ uint32_t numbers_name(const struct numbers *self, unsigned number)
     return self->names[number] != 0 ? self->names[number] : number;
 }
 
+int numbers_find_removed(const struct numbers *self, const struct bus *bus)
+{
+    unsigned free_count = 0;
+    int oldest = -1;
+    for (int number = NUMBERS_OWN_MAX; number < NUMBERS_MAX; number++) {
+        uint32_t name = self->names[number];
+        free_count += name == 0;
+        if (name != 0 && bus_next_node(bus, name_node(name) - 1) != name_node(name) &&
+            (oldest < 0 || name < self->names[oldest])) {
+            oldest = number;
+        }
+    }
+    return free_count < NUMBERS_OWN_MAX ? oldest : -1;
+}
+
+void numbers_release(struct numbers *self, unsigned number)
+{
+    self->names[number] = 0;
+}
+
 int numbers_of_link(struct numbers *self, const char *kind, const struct bus_link *link)
 {
     int instance = presence_instance(kind, bus_link_name(link));

@@ -1,6 +1,7 @@
 /* numbers: short numbers for the daemons of one kind ("frontd") in the whole cluster, so that they
  * fit into arrays and masks. A daemon of this node has its instance as its number. A daemon of
- * another node gets a free number when it is first seen, from the highest down, and keeps it.
+ * another node gets a free number when it is first seen, from the highest down. It keeps it until
+ * its node was removed and numbers become scarce.
  *
  * A number is valid only in this process. Messages between daemons contain names instead. A name
  * consists of a node and an instance. Node 0 is the node of the daemon that reads the name.
@@ -44,6 +45,12 @@ static inline bool numbers_is_remote(const struct numbers *self, unsigned number
 {
     return self->names[number] != 0;
 }
+
+struct bus;
+/* If few numbers are free, returns one of the oldest node that the bus does not know any more;
+ * otherwise -1. Forget what belongs to it, then call numbers_release. */
+int numbers_find_removed(const struct numbers *self, const struct bus *bus);
+void numbers_release(struct numbers *self, unsigned number);
 
 struct bus_link;
 /* The number of the daemon at the other end. -1: it is of another kind, or no number is free. */

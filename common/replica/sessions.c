@@ -4,6 +4,7 @@
  * session, because nobody else would wake it when its leader dies. */
 #include "common/replica/private.h"
 
+#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 
@@ -50,6 +51,32 @@ void sessions_begin(const struct core *core)
     }
 }
 
+static bool has_member_on(const struct replica_set *set, uint32_t node)
+{
+    const struct replica *replica;
+    struct raft_members members;
+    for (size_t cursor = 0; (replica = hash64_next(set->groups, &cursor)) != NULL;) {
+        (void) replica_members(replica, &members); /* whether they are committed does not matter */
+        for (unsigned i = 0; i < members.count; i++) {
+            if (members.member[i].id.node == node) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* If the table is full, the oldest node that is down and has no member any more makes room. */
+static void add_session(struct replica_set *set, uint32_t node)
+{
+    for (uint32_t old = 1; raft_node_add(set->sessions, node) == ERR_OUT_OF_RANGE && old < node;
+         old++) {
+        if (!raft_node_is_up(set->sessions, old) && !has_member_on(set, old)) {
+            (void) raft_node_remove(set->sessions, old); /* fails if it was removed before */
+        }
+    }
+}
+
 void sessions_meet(const struct core *core)
 {
     struct replica_set *set = core->replica->set;
@@ -61,7 +88,7 @@ void sessions_meet(const struct core *core)
     for (unsigned i = 0; i < members.count; i++) {
         uint32_t node = members.member[i].id.node;
         if (node != core->id.node) {
-            (void) raft_node_add(set->sessions, node); /* fails if there is one already */
+            add_session(set, node);
             if (!raft_node_is_up(set->sessions, node)) {
                 raft_session(core->raft, set->now, node, false);
             }

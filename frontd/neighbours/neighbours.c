@@ -127,7 +127,7 @@ static void neighbours_add(struct neighbours *self, unsigned instance)
     self->all[instance] = neighbour;
 }
 
-/* A frontd of this node has started or ended. Neighbours are never removed: if one dies, the bus
+/* A frontd of this node has started or ended. These neighbours are never removed: if one dies, the bus
  * keeps trying to connect. */
 static void neighbours_presence(void *ud, unsigned instance, bool is_live)
 {
@@ -150,10 +150,28 @@ static void neighbours_meet(struct neighbours *self, int number)
     }
 }
 
+static void neighbour_forget(struct neighbour *self);
+
+static void neighbour_destroy(struct neighbour **self)
+{
+    if (*self != NULL) {
+        upstream_destroy(&(*self)->upstream);
+        neighbour_forget(*self);
+        MEM_FREE(*self);
+    }
+}
+
 /* Connect to the first frontd of each node now. The others are connected when they are needed. */
 void neighbours_nodes_changed(struct neighbours *self)
 {
     uint32_t node = 0;
+    int old;
+    while ((old = numbers_find_removed(&self->frontd->frontds, self->frontd->bus)) >= 0 &&
+           !neighbours_is_up(self, (unsigned) old)) {
+        neighbour_destroy(&self->all[old]);
+        self->away_since_ms[old] = 0;
+        numbers_release(&self->frontd->frontds, (unsigned) old);
+    }
     while ((node = bus_next_node(self->frontd->bus, node)) != 0) {
         neighbours_meet(self, numbers_get(&self->frontd->frontds, name_make(node, 0)));
     }
@@ -215,11 +233,7 @@ void neighbours_destroy(struct neighbours **self)
     wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->failing_timer);
     wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->away_timer);
     for (unsigned i = 0; i < NUMBERS_MAX; i++) {
-        if (neighbours->all[i] != NULL) {
-            upstream_destroy(&neighbours->all[i]->upstream);
-            neighbour_forget(neighbours->all[i]);
-            mem_free(neighbours->all[i]);
-        }
+        neighbour_destroy(&neighbours->all[i]);
     }
     mem_free(neighbours);
 }

@@ -13,6 +13,7 @@
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/rgp/effect.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/leaders.h"
 
@@ -150,6 +151,21 @@ static void cluster_done(struct request *request, enum bus_outcome outcome,
     session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_CLUSTER_OK, true);
 }
 
+/* The level is raised, or the hold has ended, only when the logds and frontds know it. */
+static void mode_done(struct request *request, enum bus_outcome outcome,
+                      const struct bus_message *reply)
+{
+    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_CLUSTER_OK, CLUSTER_OK__REVISION);
+}
+
+static request_done_fn *done_of(uint64_t op)
+{
+    if (op == RAILGUN__CLUSTER__OP__UPGRADE || op == RAILGUN__CLUSTER__OP__RESUME) {
+        return mode_done;
+    }
+    return op == RAILGUN__CLUSTER__OP__STATUS ? status_done : cluster_done;
+}
+
 /* May the role operator do this? Other operations need the role root, because whoever adds a node
  * or a certificate authority can do everything. */
 static bool is_for_operators(uint64_t op)
@@ -192,8 +208,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (op != RAILGUN__CLUSTER__OP__STATUS && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    int result = session_query(
-        self, view, op == RAILGUN__CLUSTER__OP__STATUS ? status_done : cluster_done, &request);
+    int result = session_query(self, view, done_of(op), &request);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }

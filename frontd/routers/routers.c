@@ -32,6 +32,7 @@ static const struct sm_state router_states[] = {
 static void routers_on_presence(void *ud, unsigned instance, bool is_live);
 static void routers_tick(struct wheel_timer *timer, void *ud);
 static void routers_end_turn(void *ud);
+static void router_destroy(struct router **self);
 
 /* --- life cycle --- */
 
@@ -83,9 +84,7 @@ void routers_destroy(struct routers **self)
     presence_destroy(&routers->presence);
     routers_fail_asked(routers);
     for (unsigned i = 0; i < routers->known_count; i++) {
-        upstream_destroy(&routers->known[i]->upstream);
-        buf_release(&routers->known[i]->removals);
-        mem_free(routers->known[i]);
+        router_destroy(&routers->known[i]);
     }
     *self = NULL;
     routers_claims_destroy(routers);
@@ -145,11 +144,40 @@ static struct router *routers_find(const struct routers *self, uint32_t node, un
     return NULL;
 }
 
+static void router_destroy(struct router **self)
+{
+    upstream_destroy(&(*self)->upstream);
+    buf_release(&(*self)->removals);
+    MEM_FREE(*self);
+}
+
+/* Returns the index for one more routerd: a new one, or else that of the oldest removed node;
+ * PRESENCE_INSTANCES_MAX: there is none. */
+static unsigned routers_make_room(struct routers *self)
+{
+    unsigned index = self->known_count;
+    if (index < PRESENCE_INSTANCES_MAX) {
+        return self->known_count++;
+    }
+    for (unsigned i = 0; i < self->known_count; i++) {
+        const struct router *router = self->known[i];
+        if (router->is_removed && router->link == NULL &&
+            (index == self->known_count || router->node < self->known[index]->node)) {
+            index = i;
+        }
+    }
+    if (index < self->known_count) {
+        router_destroy(&self->known[index]);
+    }
+    return index;
+}
+
 /* Returns NULL if there are too many routerds. */
 static struct router *routers_meet(struct routers *self, uint32_t node, unsigned instance)
 {
     struct frontd *frontd = self->frontd;
-    if (self->known_count == PRESENCE_INSTANCES_MAX) {
+    unsigned index = routers_make_room(self);
+    if (index == PRESENCE_INSTANCES_MAX) {
         log_error("too many routerds were seen",
                   "node=%" PRIu32 " max=%u action=\"its clients' messages do not reach ours\" "
                   "remedy=\"restart this frontd\"",
@@ -158,13 +186,13 @@ static struct router *routers_meet(struct routers *self, uint32_t node, unsigned
     }
     struct router *router = MEM_NEW(struct router);
     router->routers = self;
-    router->index = self->known_count;
+    router->index = index;
     router->node = node;
     router->instance = instance;
     (void) snprintf(router->name, sizeof(router->name), "routerd-%u", instance);
     sm_init(&router->sm, "router", router_states, ROUTER_AWAY);
     router->cursor = &self->registry;
-    self->known[self->known_count++] = router;
+    self->known[index] = router;
     router->upstream = upstream_new(&(struct upstream_options){
         .loop = frontd->loop,
         .bus = frontd->bus,

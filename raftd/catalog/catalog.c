@@ -335,12 +335,12 @@ int catalog_apply_bootstrap(struct catalog *self, const Railgun__CatalogNode *me
     return 0;
 }
 
-void catalog_stream_set_founders(struct catalog_stream *stream,
-                                 const struct catalog_replicas *founders)
+void catalog_stream_set_founders(struct catalog_stream *stream, const struct catalog_new *fresh)
 {
-    stream->founders = *founders;
-    if (founders->count > 1) {
-        spec_set(&stream->spec, SPEC_STREAM_REPLICAS, founders->count);
+    stream->founders = fresh->founders;
+    stream->grows = fresh->grows;
+    if (fresh->founders.count > 1) {
+        spec_set(&stream->spec, SPEC_STREAM_REPLICAS, fresh->founders.count);
     }
 }
 
@@ -353,7 +353,7 @@ static void catalog_create_stream(struct catalog *self, const struct ensure_requ
     stream->version = decision->version;
     stream->created_us = fresh->now_us;
     spec_copy(&stream->spec, &decision->effective);
-    catalog_stream_set_founders(stream, &fresh->founders);
+    catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);
     decision->stream_id = fresh->id;
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
@@ -431,7 +431,7 @@ static void catalog_update(struct catalog *self, const struct ensure_request *re
 static int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
                                 struct ensure_decision *ret_decision)
 {
-    struct catalog_new fresh = {.now_us = command->now_us};
+    struct catalog_new fresh = {.now_us = command->now_us, .grows = command->grows};
     if (!command->has_fresh_id ||
         uuid_from_bytes(span_make(command->fresh_id.data, command->fresh_id.len), &fresh.id) != 0 ||
         catalog_replicas_from(command->founders, command->n_founders, &fresh.founders) != 0) {

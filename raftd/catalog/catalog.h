@@ -115,6 +115,8 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
  * after catalog_decide if the request has an ID for such a stream. */
 void catalog_dead_decide(const struct catalog *self, const struct ensure_request *request,
                          struct ensure_decision *decision);
+/* Has the group, which this decision creates or changes, a dead-letter stream? */
+bool catalog_dead_is_named(const struct ensure_decision *decision);
 
 /* --- changing --- */
 

@@ -72,12 +72,18 @@ bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *r
     for (size_t i = 0; nodes != NULL && i < nodes->node_count; i++) {
         others += nodes->nodes[i].node != node && !uuid_is_nil(&nodes->nodes[i].disk);
     }
-    if (node == CLUSTER_FOUNDER && others < CATALOG_REPLICAS_MAX) {
-        buf_append_text(reason, "node 1 has to stay while there are fewer than three other nodes: "
-                                "new streams are then stored on it");
+    if (nodes == NULL || nodes->node_count == 1) {
+        buf_printf(reason, "node %" PRIu32 " has to stay: it is the only node", node);
         return true;
     }
-    for (size_t at = 0; nodes != NULL && (stream = catalog_next_stream(self, &at)) != NULL;) {
+    if (node == CLUSTER_FOUNDER && others < CATALOG_REPLICAS_MAX &&
+        self->mode.level == CLUSTER_LEVEL_OLDEST) {
+        buf_append_text(reason,
+                        "until `adminctl cluster upgrade`, node 1 has to stay while there "
+                        "are fewer than three other nodes: new streams are then stored on it");
+        return true;
+    }
+    for (size_t at = 0; (stream = catalog_next_stream(self, &at)) != NULL;) {
         if (!can_spare(self, stream, node) && ++count <= NAMED_MAX) {
             if (count == 1) {
                 buf_printf(reason, "streams need their replicas on node %" PRIu32, node);

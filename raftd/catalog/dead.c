@@ -92,6 +92,11 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
     }
 }
 
+bool catalog_dead_is_named(const struct ensure_decision *decision)
+{
+    return dlq_name(&decision->effective).size != 0;
+}
+
 void catalog_dead_create(struct catalog *self, const struct ensure_request *request,
                          const struct catalog_new *fresh, const struct ensure_decision *decision)
 {
@@ -112,7 +117,7 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK, 1);
     spec_fill(&stream->spec);
-    catalog_stream_set_founders(stream, &fresh->founders);
+    catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
 }

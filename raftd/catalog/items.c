@@ -282,6 +282,8 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     catalog_replicas_pack(&founders, &packed);
     message.n_founders = founders.count;
     message.founders = packed.pointers;
+    message.has_grows = self->grows;
+    message.grows = self->grows;
     scan_pack(out, &message.base);
     catalog_placement_pack(self->placement, out);
 }

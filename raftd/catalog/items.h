@@ -60,8 +60,9 @@ struct catalog_stream {
     uint64_t created_us;
     uint64_t deleted_us; /* 0: not deleted */
     uint64_t deleted_steady_us;
-    uint32_t locked;                     /* fields that an Ensure does not change, one bit each */
-    struct catalog_replicas founders;    /* empty: the stream began with one replica, on node 1 */
+    uint32_t locked;                  /* fields that an Ensure does not change, one bit each */
+    struct catalog_replicas founders; /* empty: the stream began with one replica, on node 1 */
+    bool grows; /* its one founder is not the user's choice: it gets more replicas when it can */
     struct catalog_placement *placement; /* owned; NULL: its replicas are `founders` */
     struct spec spec;
     struct list groups; /* list of catalog_group.link */

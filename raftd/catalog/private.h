@@ -65,9 +65,9 @@ struct catalog_new {
     uint64_t now_us;
     struct uuid id;
     struct catalog_replicas founders;
+    bool grows;
 };
-void catalog_stream_set_founders(struct catalog_stream *stream,
-                                 const struct catalog_replicas *founders);
+void catalog_stream_set_founders(struct catalog_stream *stream, const struct catalog_new *fresh);
 
 /* Create the dead-letter stream for this decision's group, if it does not exist. Call it before
  * storing the group. */

@@ -56,6 +56,9 @@ const struct uuid *catalog_stream_sender(const struct catalog_stream *self)
 unsigned catalog_stream_replicas_due(const struct catalog_stream *self)
 {
     const struct catalog_placement *placement = self->placement;
+    if (self->grows) {
+        return CATALOG_REPLICAS_MAX;
+    }
     if (placement == NULL) {
         return self->founders.count != 0 ? self->founders.count : CATALOG_REPLICAS_MAX;
     }

@@ -55,6 +55,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
             message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
         stream->locked = locked;
         stream->founders = founders;
+        stream->grows = message->grows;
         stream->placement = placement;
         struct spec spec;
         spec_from_stream(message->spec, &spec);

@@ -23,30 +23,47 @@ static bool has_node(const struct catalog_replicas *replicas, uint32_t node)
     return false;
 }
 
-void placement_choose(const struct cluster_table *nodes, placement_is_up_fn *is_up, void *ud,
+enum { RANKS = 2 * (PLACEMENT_DOWN + 1) };
+
+/* Nodes with a lower rank are chosen first. Returns RANKS if the node cannot be chosen. */
+static unsigned rank(const struct cluster_node *node, placement_state_fn *state, void *ud)
+{
+    return uuid_is_nil(&node->disk) ? RANKS : 2 * state(ud, node->node) + (node->drained != 0);
+}
+
+void placement_choose(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
                       uint64_t seed, struct catalog_replicas *ret_replicas)
 {
     size_t order[CLUSTER_NODES_MAX] = {0};
     struct prng prng;
     struct catalog_replicas chosen = {0};
-    unsigned up = 0;
     prng_init(&prng, seed);
     shuffle(&prng, order, nodes->node_count);
-    for (unsigned round = 0; round < 4; round++) {
-        bool wants_up = round < 2;
-        bool wants_drained = round % 2 != 0;
+    for (unsigned next = 0; next < RANKS; next++) {
         for (size_t i = 0; i < nodes->node_count && chosen.count < CATALOG_REPLICAS_MAX; i++) {
             const struct cluster_node *node = &nodes->nodes[order[i]];
-            if (!uuid_is_nil(&node->disk) && is_up(ud, node->node) == wants_up &&
-                (node->drained != 0) == wants_drained) {
+            if (rank(node, state, ud) == next) {
                 chosen.items[chosen.count++] = (struct catalog_replica){node->node, 1, node->disk};
-                up += wants_up;
             }
         }
     }
-    *ret_replicas = chosen.count == CATALOG_REPLICAS_MAX && up > CATALOG_REPLICAS_MAX / 2
-                        ? chosen
-                        : (struct catalog_replicas){0};
+    *ret_replicas = chosen.count == CATALOG_REPLICAS_MAX ? chosen : (struct catalog_replicas){0};
+}
+
+void placement_choose_one(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
+                          struct catalog_replicas *ret_replicas)
+{
+    unsigned best = RANKS;
+    *ret_replicas = (struct catalog_replicas){0};
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        const struct cluster_node *node = &nodes->nodes[i];
+        unsigned its = rank(node, state, ud);
+        if (its < best || (its == best && node->node < ret_replicas->items[0].node)) {
+            best = its;
+            ret_replicas->items[0] = (struct catalog_replica){node->node, 1, node->disk};
+            ret_replicas->count = 1;
+        }
+    }
 }
 
 /* The replicas of a stream that began when its node was alone. */

@@ -9,11 +9,22 @@
 
 typedef bool placement_is_up_fn(void *ud, uint32_t node);
 
-/* Choose nodes at random. Prefer nodes that are up, and among these the ones that are not drained.
- * Chooses none if the cluster has fewer than three nodes with a logd, or if fewer than two are up:
- * the stream would have no majority. */
-void placement_choose(const struct cluster_table *nodes, placement_is_up_fn *is_up, void *ud,
+/* How well a node can take a new replica, the best first. */
+enum placement_state {
+    PLACEMENT_WELL,
+    PLACEMENT_UNWELL, /* its logd is up, but its disk is full or slow */
+    PLACEMENT_DOWN,
+};
+typedef enum placement_state placement_state_fn(void *ud, uint32_t node);
+
+/* Choose three of the nodes in the best state at random; among equals, those that are not drained.
+ * Chooses none if the cluster has fewer than three nodes whose logd has ever run. */
+void placement_choose(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
                       uint64_t seed, struct catalog_replicas *ret_replicas);
+/* Choose the best node for a single replica; among equals, the oldest. Chooses none if no logd has
+ * run yet. */
+void placement_choose_one(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
+                          struct catalog_replicas *ret_replicas);
 
 /* Choose nodes for `stream` if its replicas have to change, because the cluster was too small for
  * more than one replica, a node was removed, or a disk was lost. The stream keeps its nodes.

@@ -6,7 +6,7 @@
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group
  * may rely on it as a voter. So a node gets its priority before it becomes a voter, and loses it
  * only after it has stopped being one. */
-enum { VOTERS = 3, PRIORITY_NONE = 0, PRIORITY = 1, PRIORITY_FOUNDER = 2 };
+enum { VOTERS = 3, PRIORITY_NONE = 0, PRIORITY = 1 };
 
 /* The ID that a node should have in the group; node 0: none. A node that was not heard from since
  * the group began keeps its present ID. */
@@ -26,11 +26,6 @@ static bool votes(const struct raft_members *members, struct raft_id id)
     return member != NULL && (member->set & RAFT_VOTER) != 0;
 }
 
-static unsigned priority_of(struct raft_id id)
-{
-    return id.node == CLUSTER_FOUNDER ? PRIORITY_FOUNDER : PRIORITY;
-}
-
 static void put(struct raft_members *members, struct raft_id id, unsigned set, unsigned priority)
 {
     /* if the list is full, other nodes are added later */
@@ -44,7 +39,7 @@ static bool prepare(const struct raft_members *chosen, struct raft_members *now)
     for (unsigned i = 0; i < chosen->count; i++) {
         struct raft_id id = chosen->member[i].id;
         if (!votes(now, id) && raft_members_find(now, id)->priority == PRIORITY_NONE) {
-            put(now, id, RAFT_LEARNER, priority_of(id));
+            put(now, id, RAFT_LEARNER, PRIORITY);
             is_changed = true;
         }
     }
@@ -65,13 +60,17 @@ enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up
         }
         return VOTERS_UP;
     }
-    if (at == self->count && at < CLUSTER_NODES_MAX) {
+    if (at == CLUSTER_NODES_MAX) {
+        /* Most entries are of removed nodes. The others are made again, and only wait longer. */
+        self->count = 0;
+        at = 0;
+    }
+    if (at == self->count) {
         self->nodes[at] = node;
         self->since_ms[at] = now_ms;
         self->count++;
     }
-    return at < self->count && now_ms >= self->since_ms[at] + VOTERS_AWAY_MS ? VOTERS_LOST
-                                                                             : VOTERS_DOWN;
+    return now_ms >= self->since_ms[at] + VOTERS_AWAY_MS ? VOTERS_LOST : VOTERS_DOWN;
 }
 
 enum { RANK_NEW = 2, RANKS = 4 };
@@ -97,7 +96,7 @@ static void choose(const struct cluster_table *nodes, const struct raft_members 
             struct raft_id id = node != NULL ? id_of(node, now) : (struct raft_id){0, 0};
             if (raft_members_find(now, id) != NULL &&
                 rank(votes(now, id), states[node - nodes->nodes]) == next) {
-                put(ret_chosen, id, RAFT_VOTER, priority_of(id));
+                put(ret_chosen, id, RAFT_VOTER, PRIORITY);
                 newest = next == RANK_NEW ? id : newest;
             }
         }
@@ -123,7 +122,7 @@ void voters_choose(const struct cluster_table *nodes, const struct raft_members 
         const struct cluster_node *node = cluster_table_find(nodes, number);
         struct raft_id id = node != NULL ? id_of(node, now) : (struct raft_id){0, 0};
         if (!raft_id_is_none(id) && raft_members_find(&chosen, id) == NULL) {
-            put(ret_members, id, RAFT_LEARNER, votes(now, id) ? priority_of(id) : PRIORITY_NONE);
+            put(ret_members, id, RAFT_LEARNER, votes(now, id) ? PRIORITY : PRIORITY_NONE);
         }
     }
 }

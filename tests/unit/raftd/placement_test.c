@@ -10,9 +10,15 @@
 
 enum { NODES = 5 };
 
-static bool is_up(void *ud, uint32_t node)
+enum { UNWELL = 8 };
+
+/* `ud` has a bit for each node that is well, and UNWELL bits higher for those that are unwell. */
+static enum placement_state state_of(void *ud, uint32_t node)
 {
-    return (*(const unsigned *) ud >> node & 1) != 0;
+    unsigned bits = *(const unsigned *) ud >> node;
+    return (bits & 1) != 0             ? PLACEMENT_WELL
+           : (bits >> UNWELL & 1) != 0 ? PLACEMENT_UNWELL
+                                       : PLACEMENT_DOWN;
 }
 
 static struct cluster_table nodes_with_disks(size_t count)
@@ -29,7 +35,7 @@ static unsigned choose(const struct cluster_table *table, unsigned up, uint64_t 
 {
     struct catalog_replicas replicas;
     unsigned chosen = 0;
-    placement_choose(table, is_up, &up, seed, &replicas);
+    placement_choose(table, state_of, &up, seed, &replicas);
     for (unsigned i = 0; i < replicas.count; i++) {
         ck_assert_uint_eq(replicas.items[i].incarnation, 1);
         ck_assert_uint_eq(replicas.items[i].disk.bytes[0], replicas.items[i].node);
@@ -61,14 +67,35 @@ TEST(a_new_stream_gets_a_drained_node_only_if_there_are_no_others)
     }
 }
 
-TEST(with_fewer_than_three_nodes_or_two_that_are_up_a_stream_has_one_replica)
+TEST(a_stream_gets_three_replicas_whenever_there_are_three_nodes)
 {
     struct cluster_table table = nodes_with_disks(3);
     ck_assert_uint_eq(choose(&table, 0x0e, 1), 0x0e);
     ck_assert_uint_eq(choose(&table, 0x06, 1), 0x0e); /* the third node is down, but will return */
-    ck_assert_uint_eq(choose(&table, 0x02, 1), 0);
+    ck_assert_uint_eq(choose(&table, 0x02, 1), 0x0e);
     table.nodes[1].disk = (struct uuid){0}; /* the logd of this node was never seen */
     ck_assert_uint_eq(choose(&table, 0x0e, 1), 0);
+}
+
+TEST(a_full_or_slow_disk_is_avoided_but_is_better_than_a_node_that_is_down)
+{
+    struct cluster_table table = nodes_with_disks(NODES);
+    for (uint64_t seed = 0; seed < 50; seed++) {
+        ck_assert_uint_eq(choose(&table, 0x38 | 0x06 << UNWELL, seed), 0x38);
+        ck_assert_uint_eq(choose(&table, 0x20 | 0x06 << UNWELL, seed), 0x26);
+    }
+}
+
+TEST(a_single_replica_goes_to_the_oldest_node_that_is_well)
+{
+    struct cluster_table table = nodes_with_disks(NODES);
+    struct catalog_replicas one;
+    unsigned up = 0x38 | 0x04 << UNWELL;
+    table.nodes[0] = table.nodes[--table.node_count]; /* node 1 was removed */
+    placement_choose_one(&table, state_of, &up, &one);
+    ck_assert_uint_eq(one.count, 1);
+    ck_assert_uint_eq(one.items[0].node, 3);
+    ck_assert_uint_eq(one.items[0].disk.bytes[0], 3);
 }
 
 TEST(the_replicas_of_a_stream_and_of_its_dead_letter_stream_are_stored)
@@ -79,7 +106,7 @@ TEST(the_replicas_of_a_stream_and_of_its_dead_letter_stream_are_stored)
     struct buf command = {0};
     unsigned up = 0x0e;
     struct catalog *catalog = catalog_new(NULL, NULL);
-    placement_choose(&table, is_up, &up, 1, &founders);
+    placement_choose(&table, state_of, &up, 1, &founders);
     catalog_replicas_pack(&founders, &packed);
 
     command_bootstrap(&command, 1);

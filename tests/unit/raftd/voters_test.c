@@ -94,3 +94,12 @@ TEST(a_node_is_lost_when_it_was_down_for_ten_minutes_without_a_break)
     ck_assert_int_eq(voters_see(&away, 1, false, 1001 + VOTERS_AWAY_MS), VOTERS_DOWN);
     ck_assert_int_eq(voters_see(&away, 2, false, 2000 + VOTERS_AWAY_MS), VOTERS_LOST);
 }
+
+TEST(a_voter_counts_as_lost_however_many_nodes_were_removed_before)
+{
+    struct voters_away away = {0};
+    for (uint32_t node = 1; node <= 3 * CLUSTER_NODES_MAX; node++) {
+        ck_assert_int_eq(voters_see(&away, node, false, 1), VOTERS_DOWN);
+        ck_assert_int_eq(voters_see(&away, node, false, 1 + VOTERS_AWAY_MS), VOTERS_LOST);
+    }
+}

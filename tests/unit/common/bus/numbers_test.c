@@ -1,7 +1,9 @@
 /* numbers: which daemon gets which number. */
 #include "common/bus/numbers.h"
 
+#include "common/bus/nodes.h"
 #include "tests/lib/test.h"
+#include "tests/unit/common/bus/bus_lib.h"
 
 TEST(a_daemon_of_this_node_has_its_instance_as_number)
 {
@@ -38,4 +40,26 @@ TEST(other_nodes_never_get_the_numbers_of_this_one)
         int expected = i < NUMBERS_OWN_MAX ? (int) i : -1;
         ck_assert_int_eq(numbers_get(&numbers, name_make(0, i)), expected);
     }
+}
+
+TEST(numbers_of_removed_nodes_are_used_again_and_those_of_others_stay)
+{
+    struct numbers numbers = {0};
+    struct side side;
+    struct loop *loop = loop_new();
+    side_open(&side, loop, test_folder(), "routerd-0", NULL);
+    const struct bus_node first = {.node = 1, .public_key = {1}, .host = "::1", .cluster_port = 1};
+    ck_assert_int_eq(bus_know_node(side.bus, &first), 0);
+    int kept = numbers_get(&numbers, name_make(1, 0));
+    for (uint32_t node = 2; node < 4 * NUMBERS_MAX; node++) {
+        int old = numbers_find_removed(&numbers, side.bus);
+        if (old >= 0) {
+            ck_assert_uint_lt(name_node(numbers_name(&numbers, (unsigned) old)), node - 10);
+            numbers_release(&numbers, (unsigned) old);
+        }
+        ck_assert_int_ge(numbers_get(&numbers, name_make(node, 0)), NUMBERS_OWN_MAX);
+    }
+    ck_assert_int_eq(numbers_find(&numbers, name_make(1, 0)), kept);
+    side_close(&side);
+    loop_destroy(&loop);
 }
