@@ -107,6 +107,7 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
     delivery->head = head;
     delivery->limit = UINT64_MAX;
     list_push_back(&self->deliveries, &delivery->of_queue);
+    consumer_skip_remembered(self, delivery);
     if (atomic_load(&self->is_draining)) {
         consumer_give_back_queue(self);
         client_wake(client);
@@ -142,7 +143,10 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
     } else if (type == EVENT(ACK_WAIT)) {
         keeper_set_ack_wait(self, event->count);
     }
-    self->seeks += type == EVENT(SEEK);
+    if (type == EVENT(SEEK)) {
+        self->seeks++;
+        ranges_destroy(&self->remembered);
+    }
     if (type == EVENT(REWOUND)) {
         consumer_void_from(self, first);
     } else if (type == EVENT(STANDBY) || type == EVENT(SEEK) ||
@@ -322,6 +326,7 @@ static void consumer_free(struct rg_consumer *self)
     }
     walk_close(&self->walk);
     ranges_destroy(&self->walk_skipped);
+    ranges_destroy(&self->remembered);
     call_release(&self->drain);
     acks_release(&self->acks);
     channel_release(&self->channel);

@@ -99,7 +99,9 @@ struct rg_consumer {
     uint64_t walk_last;                 /* and its last one */
     struct ranges *walk_skipped;        /* as in struct delivery */
     _Atomic uint64_t walk_skipped_last; /* no later offset is in walk_skipped */
-    uint64_t seeks;                     /* how often the position of the group was set */
+    /* in-memory groups: settled by sync acknowledgements, which a new group does not know; NULL: none */
+    struct ranges *remembered;
+    uint64_t seeks;       /* how often the position of the group was set */
     uint64_t claim_epoch; /* in which it was active when its attachment ended; 0: it stood by */
     bool has_moved;       /* that attachment ended because its server did so in an orderly way */
 
@@ -143,6 +145,8 @@ void consumer_rewound(struct rg_consumer *self);
 
 /* Do not show the copies of these messages that have arrived so far. */
 void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last);
+/* This delivery has arrived: acknowledge and skip what a lost in-memory group had settled. */
+void consumer_skip_remembered(struct rg_consumer *self, struct delivery *delivery);
 /* This delivery becomes the current one. */
 void consumer_skip_open(struct rg_consumer *self, struct delivery *delivery);
 /* Must this record of the current delivery not be shown? */

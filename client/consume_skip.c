@@ -2,11 +2,14 @@
  * program has one copy, and the server has delivered another, because it had taken the first one
  * back. What the program says about its copy settles the other one, which must not be shown. */
 #include "common/base/err.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "client/consume.h"
+
+enum { REMEMBERED_RANGES_MAX = 65536 };
 
 /* Add the part of `range` that lies within first..last. Returns the last offset added, or 0. */
 static uint64_t skipped_add(struct ranges **skipped, struct range range, uint64_t first,
@@ -65,6 +68,41 @@ void consumer_skip_returned(struct rg_consumer *self, struct span ack)
     }
 }
 
+/* --- in-memory groups, which are created again at the first offset that is not acknowledged --- */
+
+static void remember(struct rg_consumer *self, struct range done)
+{
+    struct range lowest;
+    uint64_t resume = acks_resume(&self->acks);
+    done.first = atomic_load(&self->is_strict) ? 1 : done.first;
+    (void) skipped_add(&self->remembered, done, 1, UINT64_MAX); /* all of it is added */
+    while (ranges_lowest(self->remembered, &lowest) &&
+           (lowest.last < resume || ranges_count(self->remembered) > REMEMBERED_RANGES_MAX)) {
+        (void) ranges_clear_range(self->remembered, lowest.first, lowest.last); /* it is there */
+    }
+}
+
+void consumer_skip_remembered(struct rg_consumer *self, struct delivery *delivery)
+{
+    struct range done;
+    struct buf ack = {0};
+    uint64_t at = delivery->head.base_offset;
+    uint64_t last = at + delivery->head.count - 1;
+    while (self->remembered != NULL && ranges_find_from(self->remembered, at, &done) &&
+           done.first <= last && at <= last) {
+        uint64_t until = skipped_add(&delivery->skipped, done, at, last);
+        acks_append_range(&ack, ACK__RANGES, done.first > at ? done.first : at, until);
+        at = until + 1;
+    }
+    if (ack.size != 0) {
+        conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
+                         buf_span(&ack));
+        buf_release(&ack);
+    }
+}
+
+/* --- answers --- */
+
 /* Remove the offsets for which the answer has an error. */
 static void settled_remove_failed(struct ranges *settled, struct span answer)
 {
@@ -99,6 +137,9 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
     settled_remove_failed(settled, answer);
     for (uint64_t at = 1; ranges_find_from(settled, at, &done); at = done.last + 1) {
         consumer_skip(self, done.first, done.last);
+        if (self->options.ephemeral) {
+            remember(self, done);
+        }
     }
     ranges_destroy(&settled);
 }

@@ -60,7 +60,8 @@ static const struct conf_key keys[] = {
     {"limits.inbound_total", CONF_SIZE, AT(inbound_total_bytes_max), "256M", 1 * MIB, 65536 * MIB,
      false, "Memory for frames that are incomplete or wait to be passed on, of all connections."},
     {"limits.parked", CONF_SIZE, AT(parked_bytes_max), "64M", 1 * MIB, 1024 * MIB, false,
-     "Memory for requests that wait for one daemon to return."},
+     "Memory for requests that wait for one daemon to return. In a cluster, the streams share it, "
+     "and as much again is a reserve."},
     {"limits.open_requests", CONF_NUMBER, AT(open_requests_max), "100000", 1, 10000000, true,
      "Requests (of request and reply) without a result, of all connections. Also how many "
      "requests given to responders are remembered; beyond it the oldest are forgotten."},

@@ -95,7 +95,7 @@ static bool session_does_more(struct session *session, const struct catalog_stre
 }
 
 int shares_check(struct shares *self, struct session *session, const struct catalog_stream *stream,
-                 enum share_kind kind)
+                 enum share_kind kind, bool is_reached)
 {
     const struct share *share = hash64_get(self->by_key, key_of(stream, kind));
     uint64_t max = self->frontd->settings->parked_bytes_max;
@@ -104,9 +104,9 @@ int shares_check(struct shares *self, struct session *session, const struct cata
     if (share != NULL && share->is_stalled) {
         return bytes == 0 || bytes + self->stalled_bytes < max ? 0 : ERR_NO_QUORUM;
     }
-    /* The last part of the reserve is for streams that have no open request. */
+    /* The last half of the reserve is for streams that can answer and hold little. */
     if (bytes + self->moving_bytes < max || (does_more && self->moving_bytes < max + max / 2) ||
-        (bytes == 0 && self->moving_bytes < 2 * max)) {
+        (is_reached && 4 * bytes + self->moving_bytes < 2 * max)) {
         return 0;
     }
     self->wants_room = true;

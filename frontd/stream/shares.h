@@ -23,9 +23,9 @@ struct shares *shares_new(struct frontd *frontd);
 void shares_destroy(struct shares **self); /* all requests must have ended */
 
 /* May the client open another request? Returns 0; ERR_AGAIN: not now, and frontd_retry is called
- * later; or ERR_NO_QUORUM: the stream is stalled. */
+ * later; or ERR_NO_QUORUM: the stream is stalled. `is_reached`: there is a session with its leader. */
 int shares_check(struct shares *self, struct session *session, const struct catalog_stream *stream,
-                 enum share_kind kind);
+                 enum share_kind kind, bool is_reached);
 /* Count a request with a message of this size, until shares_release. */
 void shares_take(struct shares *self, struct request *request, const struct catalog_stream *stream,
                  enum share_kind kind, uint64_t size);

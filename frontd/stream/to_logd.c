@@ -201,7 +201,8 @@ int to_logd_admit(struct session *session, const struct frame_view *view,
     if (!has_shares(self, stream)) {
         return to_logd_has_room(self) ? 0 : ERR_AGAIN;
     }
-    int result = shares_check(self->frontd->shares, session, stream, kind);
+    int result =
+        shares_check(self->frontd->shares, session, stream, kind, to_logd_reaches(self, stream));
     return result == ERR_NO_QUORUM ? to_logd_refuse(session, view, stream, error) : result;
 }
 

@@ -29,8 +29,9 @@ void groups_exclusive_joined(struct groups *self, struct member *member,
     bool is_new_leader = self->leads_since_ms != 0 && now_ms < self->leads_since_ms + GATHER_MS;
     group_member_claim(&member->share, comeback->epoch,
                        comeback->is_planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
-    if (group_member_count(hosted->group) == 1 && (comeback->is_back || is_new_leader) &&
-        group_replicated(hosted->group)->epoch.epoch != 0 && hosted->choose_at_ms <= now_ms) {
+    bool was_used = group_replicated(hosted->group)->epoch.epoch != 0;
+    if (group_member_count(hosted->group) == 1 &&
+        (comeback->is_back || (is_new_leader && was_used)) && hosted->choose_at_ms <= now_ms) {
         hosted->choose_at_ms = now_ms + (comeback->is_planned ? HANDOVER_MS : GATHER_MS);
     }
 }

@@ -110,7 +110,9 @@ void group_member_claim(struct group_member *member, uint64_t epoch, enum group_
 
 static enum group_claim claim_of(const struct group *self, const struct group_standing *standing)
 {
-    return standing->claim_epoch == self->state.epoch.epoch ? standing->claim : GROUP_CLAIM_NONE;
+    /* An in-memory group that was created again has no epoch yet. */
+    uint64_t epoch = self->state.epoch.epoch;
+    return standing->claim_epoch == epoch || epoch == 0 ? standing->claim : GROUP_CLAIM_NONE;
 }
 
 enum group_claim group_best_claim(const struct group *self)

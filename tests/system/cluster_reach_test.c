@@ -9,7 +9,7 @@
 #include "tests/system/cluster.h"
 #include "tests/system/links.h"
 
-enum { NODES = 3, LONG = 60 };
+enum { NODES = 3, LONG = 60, NAME_SIZE = 32 };
 
 static const struct rg_options patient = {.connect_timeout_ms = 30000, .request_timeout_ms = 60000};
 
@@ -28,6 +28,18 @@ static void count_answer(void *ud, int result, const struct rg_published *publis
     ++*(atomic_uint *) ud;
 }
 
+/* Make streams with one replica until one is on node 1. */
+static void make_on_first_node(struct cluster *cluster, char ret_name[NAME_SIZE])
+{
+    ck_assert_int_eq(
+        cluster_shell(cluster, 0,
+                      "until S=s$RANDOM$RANDOM; $A stream ensure $S --replicas 1 > /dev/null && "
+                      "[ \"$($A stream info $S | awk '$2 == \"leader\" {print $1}')\" -eq 1 ]; do "
+                      ":; done; echo $S"),
+        0);
+    ck_assert_int_eq(sscanf(buf_text(&cluster->said.out), "%31s", ret_name), 1);
+}
+
 TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
 {
     enum { DEAD = 4, BATCHES = 20 };
@@ -36,15 +48,12 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
     const struct rg_message message = {.payload = {bytes, sizeof(bytes)}};
     struct cluster cluster CLOSED_BY(cluster_close);
     struct rg_client *clients[DEAD] = {NULL};
+    char names[DEAD][NAME_SIZE];
     struct rg_consumer *consumer = NULL;
     char token[CLUSTER_TOKEN_SIZE];
     cluster_open(&cluster, NODES);
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
     cluster_token(&cluster, 0, token);
-    ck_assert_int_eq(
-        cluster_shell(&cluster, 0,
-                      "for i in 0 1 2 3; do $A stream ensure dead$i --replicas 1; done"),
-        0);
     /* Requests wait for longer than the test takes, so only shares can make room. */
     ck_assert_int_eq(
         cluster_shell(&cluster, 1,
@@ -58,17 +67,16 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
     cluster_wait_ok(&cluster, 0);
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "orders"), 0);
     for (int i = 0; i < DEAD; i++) {
+        make_on_first_node(&cluster, names[i]);
         ck_assert_int_eq(rg_connect(cluster.addresses[1], &patient, &clients[i]), 0);
     }
     ck_assert_int_eq(rg_consume(clients[0], "orders", "shop", NULL, &consumer), 0);
     cluster_wait_ok(&cluster, 1);
     cluster_crash(&cluster, 0);
     for (int i = 0; i < DEAD * BATCHES; i++) {
-        char name[16];
-        (void) snprintf(name, sizeof(name), "dead%d", i % DEAD);
-        ck_assert_int_eq(
-            rg_publish_batch_async(clients[i % DEAD], name, &message, 1, count_answer, &answers),
-            0);
+        ck_assert_int_eq(rg_publish_batch_async(clients[i % DEAD], names[i % DEAD], &message, 1,
+                                                count_answer, &answers),
+                         0);
     }
     for (int i = 0; i < DEAD; i++) {
         ck_assert_int_eq(rg_publish(clients[i], "orders", "x", 1, NULL), 0);

@@ -127,3 +127,21 @@ CLIENT_TEST(a_message_that_is_taken_back_from_the_middle_of_a_delivery_is_not_sh
     expect_message(consumer, 1);
     expect_message(consumer, 3);
 }
+
+CLIENT_TEST(an_in_memory_group_that_is_created_again_repeats_nothing_that_was_settled)
+{
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    struct buf cancel CLOSED_BY(buf_release) = {0};
+    ck_assert_int_eq(rg_consume(client, "s", NULL, NULL, &consumer), 0);
+    fake_deliver(fake, 1, 2);
+    expect_message(consumer, 1);
+    expect_message(consumer, 2);
+    ck_assert_int_eq(rg_ack_sync(consumer, 2, 2), 0);
+    pb_append_varint(&cancel, CANCEL__CODE, -ERR_EPHEMERAL_LOST);
+    fake_send(fake, FAKE_CHANNEL, 0, BODY(CANCEL), buf_span(&cancel));
+    fake_await_frames(fake, BODY(CONSUME), 2);
+    fake_deliver(fake, 1, 3);
+    expect_message(consumer, 1);
+    expect_message(consumer, 3);
+    fake_await_acks(fake, "s2-2 2-2 ");
+}
