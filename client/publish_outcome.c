@@ -14,6 +14,8 @@
 enum {
     SEND_BYTES_MAX = 1 << 20, /* largest size of one write */
     PUBLISH_OK_EXCEPTIONS = 4,
+    /* A cluster knows the number of a publish for an hour. Rely on it for half of that. */
+    NUMBERS_US = 1800000000,
 };
 
 static struct pack *pack_of(struct list *node)
@@ -281,12 +283,11 @@ int publish_check(struct rg_client *client, uint64_t now_us)
 
 void publish_up(struct rg_client *client)
 {
-    if (client->limits.takes_numbers) {
-        return;
-    }
+    uint64_t newest_us = client_request_deadline(client, client_now_us());
     LIST_FOREACH (&client->pub.queue, node) {
         struct pack *pack = pack_of(node);
-        if (pack->is_unsure && !pack->stream.is_set) {
+        bool is_known = client->limits.takes_numbers && pack->deadline_us + NUMBERS_US > newest_us;
+        if (pack->is_unsure && !pack->stream.is_set && !is_known) {
             pack_finish(client, pack, ERR_TIMEOUT);
         }
     }

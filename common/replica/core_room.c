@@ -6,7 +6,11 @@
 
 #include "common/base/err.h"
 
-enum { REPEAT_US = 1000000 };
+enum {
+    REPEAT_US = 1000000,
+    /* Records wait for this long if a node that has room is missing: it may only be busy. */
+    MISSING_US = 3000000,
+};
 
 void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full)
 {
@@ -25,7 +29,18 @@ static bool is_full(const struct core *self, uint32_t node)
                                  : hash64_get(set->full_nodes, node) != NULL;
 }
 
-int core_check_room(const struct core *self)
+/* Has the majority lacked a node with room for a while? Waiting records are tried again and again. */
+static bool has_missed_long(struct core *self)
+{
+    raft_time now = self->replica->set->now;
+    if (self->missed_at == 0 || now > self->missed_at + MISSING_US) {
+        self->misses_since = now;
+    }
+    self->missed_at = now;
+    return now >= self->misses_since + MISSING_US;
+}
+
+int core_check_room(struct core *self)
 {
     const struct replica_set *set = self->replica->set;
     bool is_own_full = journal_is_full(set->journal);
@@ -45,9 +60,12 @@ int core_check_room(const struct core *self)
             usable += !is_full(self, node) && is_up;
         }
     }
-    if (full != 0 && 2 * usable <= raft_members_voters(&members)) {
-        return ERR_STORAGE_FULL;
+    unsigned voters = raft_members_voters(&members);
+    if (full != 0 && 2 * usable <= voters) {
+        return 2 * (voters - full) <= voters || has_missed_long(self) ? ERR_STORAGE_FULL
+                                                                      : ERR_OVERLOADED;
     }
+    self->missed_at = 0;
     return is_own_full ? ERR_OVERLOADED : 0;
 }
 

@@ -98,11 +98,13 @@ struct core { /* the Raft core of a member, and its other data */
     raft_term leads;
     struct raft_id leader; /* the leader, as reported to the owner */
     struct core_offer offer;
-    raft_term led;    /* the last term in which it led */
-    bool applies_own; /* see replica_applies_own */
-    bool declines;    /* see replica_decline */
-    uint64_t round;   /* see replica_confirm: the last round that has begun */
-    bool is_in_round; /* ... and has not ended */
+    raft_time misses_since; /* core_room.c: a node with room is missing from the majority */
+    raft_time missed_at;    /* when that was last seen; 0: it is over */
+    raft_term led;          /* the last term in which it led */
+    bool applies_own;       /* see replica_applies_own */
+    bool declines;          /* see replica_decline */
+    uint64_t round;         /* see replica_confirm: the last round that has begun */
+    bool is_in_round;       /* ... and has not ended */
     bool wants_round;
 };
 
@@ -161,8 +163,8 @@ void core_copy_drop(struct core *self);
 
 /* core_room.c */
 /* May this leader propose records? Returns 0; ERR_STORAGE_FULL: no majority has room;
- * ERR_OVERLOADED: only other replicas have, so one of them should lead. */
-int core_check_room(const struct core *self);
+ * ERR_OVERLOADED: they should wait for a replica that has room to lead, or to answer. */
+int core_check_room(struct core *self);
 /* End a received message before the first entry with records, if the disk has no room for it. */
 void core_fit_message(const struct core *self, const struct core_message *decoded,
                       size_t message_bytes, struct raft_message *header);

@@ -8,7 +8,8 @@
  * control entries, which go to the reserve when the current file is full. Data entries that were
  * accepted before may also go to the reserve: their space was promised (journal_promise). While the
  * journal is full, free space is checked every FULL_RECHECK_MS. The reserve is restored first, then
- * the next file. If less than disk_free_min is free, each check deletes a spare file. */
+ * the next file. If less than disk_free_min is free, or the reserve does not fit, each check
+ * deletes a spare file. */
 #include "common/store/journal_private.h"
 
 #include <fcntl.h>
@@ -452,6 +453,9 @@ static void recheck_locked(struct journal *self)
         self->reserve_ready = false;
         error = journal_prepare_reserve(self);
         is_ready = self->reserve_ready;
+    }
+    if (!is_ready) {
+        (void) drop_spare(self); /* if there was one, the next check may find room */
     }
     pthread_mutex_lock(&self->lock);
     self->reserve_ready = is_ready;

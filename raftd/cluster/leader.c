@@ -37,6 +37,7 @@ struct passed {
     uint64_t ticket;
     uint64_t deadline_ms;
     uint64_t request; /* the bus request, while it is in flight */
+    uint32_t node;    /* where it was sent */
 };
 
 static void passed_end(struct passed *self)
@@ -54,13 +55,17 @@ static void passed_wait(struct passed *self)
     loop_timer_start(leader->loop, &leader->timer, LEADER_LOOK_MS);
 }
 
+static bool is_repeatable(const struct passed *self)
+{
+    return self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
+           self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;
+}
+
 static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct passed *self = ud;
-    bool is_repeatable = self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
-                         self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;
     if (outcome == BUS_OK ? reply->status == ERR_NOT_LEADER || reply->status == ERR_GOING_AWAY
-                          : is_repeatable || outcome == BUS_FAILED) {
+                          : is_repeatable(self) || outcome == BUS_FAILED) {
         passed_wait(self);
         return;
     }
@@ -106,6 +111,7 @@ static bool passed_try(struct passed *self)
     }
     list_remove(&self->link);
     list_push_back(&leader->sent, &self->link);
+    self->node = leader->node;
     return true;
 }
 
@@ -179,6 +185,14 @@ struct bus_link *leader_link_to(const struct bus *bus, uint32_t node)
 
 void leader_set(struct leader *self, uint32_t node, bool is_here)
 {
+    /* The last leader answers only when its own disk has the change, which may take very long. */
+    LIST_FOREACH (&self->sent, at) {
+        struct passed *passed = LIST_ENTRY(at, struct passed, link);
+        if (is_repeatable(passed) && (is_here || (node != 0 && node != passed->node))) {
+            bus_request_cancel(self->bus, passed->request);
+            passed_wait(passed);
+        }
+    }
     self->node = node;
     self->is_here = is_here;
 }

@@ -15,19 +15,16 @@ enum { NODES = 3, LONG = 60, SLOW_SYNC_MS = 12000 };
 /* The index of the node that leads the stream, as the node `asked` sees it. */
 static int leader_of(struct cluster *cluster, int asked, const char *stream)
 {
-    ck_assert_int_eq(CLUSTER_CTL(cluster, asked, "stream", "info", stream), 0);
-    return (int) json_number(buf_text(&cluster->said.out), NULL, "leader") - 1;
-}
-
-static bool all_vote(struct cluster *cluster)
-{
-    return cluster_shell(cluster, 0, "[ $($A cluster status | grep -c ' up  *yes') = 3 ]") == 0;
+    SHELL(cluster, asked, "$A stream info %s | awk '$2 == \"leader\" {print $1}'", stream);
+    int node = buf_text(&cluster->said.out)[0] - '0';
+    ck_assert(node >= 1 && node <= NODES);
+    return node - 1;
 }
 
 static void start(struct cluster *cluster)
 {
     cluster_start(cluster);
-    ck_assert(WAIT_FOR(all_vote(cluster), LONG));
+    cluster_wait_ok(cluster, 0);
 }
 
 /* Requests end after 9 s, so none would succeed if it waited for the slow disk. */
@@ -48,6 +45,7 @@ TEST_WITHIN(a_slow_disk_of_the_leader_stops_neither_the_catalogue_nor_a_stream, 
     SHELL(&cluster, 1, "head -c 200000 /dev/zero >$D/record; $A pub %s --whole --file $D/record",
           stream);
     ck_assert_int_ne(leader_of(&cluster, 1, stream), 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 1, "stream", "info", stream), 0);
     ck_assert_uint_eq(json_number(buf_text(&cluster.said.out), NULL, "records"), 1);
     SHELL(&cluster, 1, "$A stream ensure other && $A pub other x");
     machine_slow_disk(&cluster, 0, 0);

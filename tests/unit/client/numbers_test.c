@@ -5,11 +5,13 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "client/publish.h"
 #include "tests/lib/test.h"
 #include "tests/unit/client/fake.h"
 
 /* What the server has got. It is the fake server's `ud`. */
 struct seen {
+    struct rg_client *client;
     unsigned publishes;
     unsigned again;
     uint64_t producer;
@@ -88,6 +90,27 @@ CLIENT_TEST(a_lost_connection_to_a_cluster_is_not_noticed, .reconnect_min_ms = 1
     ck_assert(seen.is_ordered);
     ck_assert_uint_ge(seen.again, 1);
     fake_unlock(fake);
+}
+
+/* Let the publish seem to be an hour old, and lose the connection. */
+static bool take_publish_late(struct fake *fake, const struct frame_view *view)
+{
+    struct seen *seen = fake->ud;
+    (void) pthread_mutex_lock(&seen->client->lock);
+    LIST_ENTRY(seen->client->pub.live.next, struct pack, of_live)->deadline_us -= 3600000000;
+    (void) pthread_mutex_unlock(&seen->client->lock);
+    return take_publish(fake, view);
+}
+
+CLIENT_TEST(nothing_is_sent_again_when_the_cluster_may_have_forgotten_it, .reconnect_min_ms = 1,
+            .request_timeout_ms = 86400000)
+{
+    struct seen seen = {.lost = 1, .client = client};
+    begin(fake, client, &seen);
+    fake_lock(fake);
+    fake_handle(fake, BODY(PUBLISH), take_publish_late);
+    fake_unlock(fake);
+    ck_assert_int_eq(rg_publish(client, "a", "x", 1, NULL), RG_ERR_TIMEOUT);
 }
 
 CLIENT_TEST(nothing_is_sent_again_to_a_server_that_knows_no_numbers, .reconnect_min_ms = 1)

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/replica/private.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -226,6 +227,24 @@ TEST_WITH(disks, a_stream_whose_majority_is_full_refuses_publishes_and_can_be_re
     while ((status = publish(disks)) == ERR_STORAGE_FULL) {
     }
     ck_assert_int_eq(status, 0);
+}
+
+static bool is_missed(void *ud)
+{
+    struct disks *self = ud;
+    return !raft_node_is_up(logd_at(self, self->leader)->replicas->sessions, self->asked + 1);
+}
+
+TEST_WITH(disks, a_full_follower_and_a_dead_one_make_publishes_wait_and_then_fail)
+{
+    unsigned dead = (disks->leader + 2) % TRIO;
+    atomic_store(&is_full[(disks->leader + 1) % TRIO], true);
+    publish_files(disks, 1);
+    trio_kill(&disks->trio, dead, 0);
+    wait_for(disks, is_missed, dead);
+    uint64_t waited = *logd_at(disks, disks->leader)->count.waited;
+    ck_assert_int_eq(publish(disks), ERR_STORAGE_FULL);
+    ck_assert_uint_eq(*logd_at(disks, disks->leader)->count.waited, waited + 1);
 }
 
 /* Let a follower lag behind because it is full, and purge most records. Returns the follower. */

@@ -3,6 +3,7 @@
 
 #include "logd/base/clocks.h"
 #include "logd/cluster/fitness.h"
+#include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 
 enum { FIRST = TRIO_STREAM % TRIO, HOURS_S = 5 * 3600, SECOND_US = 1000000 };
@@ -141,4 +142,33 @@ TEST(a_clock_that_is_set_wrong_changes_no_times_and_is_noticed_until_it_is_right
     check_times(&skewed, began_us);
     skewed.ahead_s[wrong] = 0;
     trio_run_until(&skewed.trio, clocks_agree, &skewed);
+}
+
+static bool is_old(void *ud)
+{
+    struct stream *stream = leading(ud);
+    return stream_age_us(stream, stream->last_ts_us) > 10000;
+}
+
+static bool is_empty(void *ud)
+{
+    const struct stream *stream = leading(ud);
+    return stream->first_offset == stream->next_offset;
+}
+
+TEST(no_record_is_removed_by_age_while_the_clocks_differ)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    skewed_open(&skewed, HOURS_S);
+    (void) trio_publish(&skewed.trio, 1, 1);
+    trio_run_until(&skewed.trio, clocks_differ, &skewed);
+    trio_run_until(&skewed.trio, is_old, &skewed);
+    struct stream *stream = leading(&skewed);
+    retention_configure(stream->logd->retention, stream,
+                        &(struct retention_limits){.max_age_ms = 1});
+    retention_look(stream);
+    (void) trio_publish(&skewed.trio, 2, 1); /* a removal would come before it in the log */
+    ck_assert_uint_eq(stream->first_offset, 1);
+    skewed.ahead_s[FIRST] = 0;
+    trio_run_until(&skewed.trio, is_empty, &skewed);
 }

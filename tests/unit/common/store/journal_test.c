@@ -1,6 +1,7 @@
 /* The journal without faults: entries become durable in order, and can be read again. */
 #include "common/store/journal.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
@@ -346,6 +347,40 @@ TEST(spare_files_are_deleted_when_the_disk_is_full)
     options.disk_free_min = UINT64_C(1) << 60;
     ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
     ck_assert(lib_eventually(has_no_spare, &dir));
+}
+
+/* A disk that has room only without the spare files in the folder `ud`. */
+static int allocate_without_spares(void *ud, int fd, uint64_t position, uint64_t size)
+{
+    if (!has_no_spare(ud)) {
+        errno = ENOSPC;
+        return -1;
+    }
+    return fallocate(fd, 0, (off_t) position, (off_t) size);
+}
+
+static bool is_not_full(void *ud)
+{
+    return !journal_is_full(ud);
+}
+
+TEST(spare_files_are_deleted_to_make_a_new_reserve)
+{
+    const char *dir = test_folder();
+    char path[500];
+    struct fs_ops ops = {.fallocate = allocate_without_spares, .ud = &dir};
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    lib_fill(journal, 1, 1, 500, 8000);
+    struct recycled wanted = {journal, 2};
+    journal_release_before(journal, journal_durable_upto(journal));
+    ck_assert(lib_eventually(were_recycled, &wanted));
+    journal_close(&journal);
+    (void) snprintf(path, sizeof(path), "%s/reserve", dir);
+    ck_assert_int_eq(unlink(path), 0);
+    options.ops = &ops;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    ck_assert(lib_eventually(is_not_full, journal));
 }
 
 static uint64_t reserve_bytes(const char *dir)
