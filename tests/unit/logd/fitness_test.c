@@ -15,6 +15,7 @@
 #include "tests/lib/test.h"
 
 enum { FILE_BYTES = 1 << 20, BATCH = 100, RECORD_BYTES = 1000, BATCHES_PER_FILE = 11 };
+enum { SOME_PROBLEM = 2 * FITNESS_FULL_DISK }; /* logd neither sets nor clears it */
 
 static atomic_bool is_full[TRIO]; /* no new file can be made; released ones can be used again */
 static atomic_bool is_frozen[TRIO];
@@ -190,7 +191,7 @@ TEST_WITH(disks, a_leader_whose_sync_waits_hands_over_and_then_rests)
     wait_for(disks, is_known, slow);
     unsigned leader = trio_leader(&disks->trio);
     ck_assert(fitness_rests_of(logd_at(disks, leader)->fitness, slow + 1));
-    fitness_set(logd_at(disks, leader)->fitness, FITNESS_OLD_CATALOG, true);
+    fitness_set(logd_at(disks, leader)->fitness, SOME_PROBLEM, true);
     wait_for(disks, follows, leader);
     ck_assert_uint_eq(trio_leader(&disks->trio), TRIO - slow - leader); /* the third one */
 }
@@ -202,12 +203,12 @@ TEST_WITH(disks, a_stream_goes_only_to_a_node_with_a_lesser_problem)
     unsigned third = (first + 2) % TRIO;
     uint64_t term = stream_at(disks, first)->term;
     for (unsigned i = TRIO; i-- > 0;) { /* the leader is the last one */
-        fitness_set(logd_at(disks, (first + i) % TRIO)->fitness, FITNESS_OLD_CATALOG, true);
+        fitness_set(logd_at(disks, (first + i) % TRIO)->fitness, SOME_PROBLEM, true);
         wait_for(disks, is_known, (first + i) % TRIO);
     }
     publish_files(disks, 1);
     ck_assert_uint_eq(replica_term(stream_at(disks, second)->replica), term);
-    fitness_set(logd_at(disks, third)->fitness, FITNESS_OLD_CATALOG, false);
+    fitness_set(logd_at(disks, third)->fitness, SOME_PROBLEM, false);
     wait_for(disks, leads, third);
 }
 

@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 
@@ -132,6 +133,13 @@ static void raft_on_message(void *ud, struct bus_link *link, struct bus_message 
     if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_STORE) {
         struct bus_outgoing store = {.type = message->type, .meta = node->store};
         ck_assert_int_eq(bus_reply(node->raft, message->ticket, &store), 0);
+        return;
+    }
+    if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION) {
+        struct buf newest CLOSED_BY(buf_release) = {0};
+        pb_append_varint(&newest, CATALOG_WATCH_OK__REVISION, node->revision);
+        struct bus_outgoing out = {.type = message->type, .meta = buf_span(&newest)};
+        (void) bus_reply(node->raft, message->ticket, &out); /* logd may have been killed */
         return;
     }
     if (message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH && node->on_catalog != NULL) {

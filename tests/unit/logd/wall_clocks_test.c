@@ -7,6 +7,7 @@
 #include "tests/lib/test.h"
 
 enum { FIRST = TRIO_STREAM % TRIO, HOURS_S = 5 * 3600, SECOND_US = 1000000 };
+enum { SOME_PROBLEM = 2 * FITNESS_FULL_DISK }; /* logd neither sets nor clears it */
 
 struct skewed {
     struct trio trio;
@@ -87,7 +88,7 @@ static bool follows(void *ud)
 static void change_leader(struct skewed *self)
 {
     self->asked = trio_leader(&self->trio);
-    fitness_set(self->trio.nodes[self->asked].node.logd->fitness, FITNESS_OLD_CATALOG, true);
+    fitness_set(self->trio.nodes[self->asked].node.logd->fitness, SOME_PROBLEM, true);
     trio_run_until(&self->trio, follows, self);
 }
 
