@@ -1,220 +1,16 @@
-/* Programs use two replicated streams through three nodes, each with a network, a disk and a clock of
- * its own. Links fail, nodes stand still and die, disks are full or slow, and clocks are wrong.
- * Nothing acknowledged is lost, repeated or reordered, and all replicas are equal in the end. */
+/* Programs use two replicated streams through three nodes. Links fail, daemons and nodes hang and
+ * die, disks are full, slow, empty or old, and clocks are wrong. Meanwhile an operator changes the
+ * catalogue, and drains and removes nodes. Nothing acknowledged is lost, repeated or reordered, no
+ * node says `ok` during an outage, and all replicas are equal in the end.
+ *
+ * `make partitions` repeats these tests with more faults and other seeds. */
 #include "tests/lib/test.h"
-#include "tests/system/cluster.h"
-#include "tests/system/history.h"
-#include "tests/system/links.h"
-#include "tests/system/load.h"
-#include "tests/system/machine.h"
+#include "tests/system/cluster_storm.h"
 
-#include <inttypes.h>
 #include <poll.h>
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "common/base/rand.h"
-
-enum { NODES = 3, LOADS = 2, LONG = 60, PROGRESS = 100, SLOW_SYNC_MS = 700 };
-
-/* Each node has a producer and a consumer of each stream. */
-static const struct load_options usual[LOADS] = {
-    {
-        .stream = "orders",
-        .group = "workers",
-        .producers = NODES,
-        .consumers = NODES,
-        .batch_records = 20,
-        .window = 8,
-        .payload_bytes = 100,
-        .pause_us = 5000,
-        .nack_per_mille = 10,
-        .sync_percent = 30,
-    },
-    {
-        .stream = "payments",
-        .group = "clerks",
-        .producers = NODES,
-        .consumers = NODES,
-        .batch_records = 20,
-        .window = 8,
-        .payload_bytes = 100,
-        .pause_us = 5000,
-        .nack_per_mille = 5,
-        .sync_percent = 50,
-        .with_ids = true,
-        .poison_per_mille = 2,
-        .max_failed = 3,
-        .dlq = "payments.dead",
-    },
-};
-
-enum fault {
-    CUT_OFF,   /* the node and the others lose all packets to each other */
-    STILL,     /* all daemons of the node are stopped, and continue later */
-    FULL_DISK, /* the node's disk is full */
-    CRASHED,   /* all daemons of the node are killed */
-    PARTED, /* the node and the next one lose their packets to each other; the third reaches both */
-    SLOW_DISK, /* the node's disk is slow */
-    MUTE,      /* the node's packets are lost, but it gets those of the others */
-    SLOW,      /* the node can send only little */
-    DEAF,      /* packets to the node are lost, but the others get those that it sends */
-    ONE_WAY,   /* only packets from the node to the next one are lost */
-    FAULTS,
-    NO_FAULT = FAULTS,
-};
-
-struct storm {
-    struct cluster cluster;
-    struct node *nodes[NODES];
-    struct history *histories[LOADS];
-    struct load *loads[LOADS];
-};
-
-/* Does the fault of this node lose packets from one node to another? */
-static bool loses(enum fault fault, int node, int from, int to)
-{
-    int next = (node + 1) % NODES;
-    switch (fault) {
-    case CUT_OFF:
-        return from == node || to == node;
-    case MUTE:
-        return from == node;
-    case DEAF:
-        return to == node;
-    case PARTED:
-        return (from == node && to == next) || (from == next && to == node);
-    case ONE_WAY:
-        return from == node && to == next;
-    case STILL:
-    case FULL_DISK:
-    case CRASHED:
-    case SLOW_DISK:
-    case SLOW:
-    case FAULTS:
-    default:
-        return false;
-    }
-}
-
-static void tell(enum fault fault, int node, const char *change)
-{
-    static const char *const names[FAULTS] = {"cut off", "still",     "disk full", "crashed",
-                                              "parted",  "disk slow", "mute",      "slow",
-                                              "deaf",    "one way"};
-    (void) fprintf(stderr, "%" PRIu64 " ms: node %d %s: %s\n", now_ms(), node + 1, names[fault],
-                   change);
-}
-
-static void change_links(struct storm *self, enum fault fault, int node, bool is_cut)
-{
-    for (int from = 0; from < NODES; from++) {
-        for (int to = 0; to < NODES; to++) {
-            if (from != to && loses(fault, node, from, to)) {
-                links_cut(&self->cluster, from, to, is_cut);
-            }
-        }
-    }
-    if (fault == SLOW) {
-        links_slow(&self->cluster, node, is_cut);
-    }
-}
-
-static void change_disk(struct storm *self, enum fault fault, int node, bool is_bad)
-{
-    if (fault == FULL_DISK) {
-        machine_fill_disk(&self->cluster, node, is_bad);
-    } else if (fault == SLOW_DISK) {
-        machine_slow_disk(&self->cluster, node, is_bad ? SLOW_SYNC_MS : 0);
-    }
-}
-
-/* Set the clock of some node. It is wrong until it is set again. */
-static void set_some_clock(struct storm *self, struct prng *prng)
-{
-    static const int64_t seconds[] = {0, 1, -1, 3600, -3600, 1000000, -1000000};
-    int node = (int) prng_below(prng, NODES);
-    int64_t ahead = seconds[prng_below(prng, sizeof(seconds) / sizeof(seconds[0]))];
-    (void) fprintf(stderr, "%" PRIu64 " ms: the clock of node %d is %" PRId64 " s ahead\n",
-                   now_ms(), node + 1, ahead);
-    machine_set_clock(&self->cluster, node, ahead);
-}
-
-static void fault_begin(struct storm *self, enum fault fault, int node)
-{
-    if (fault == NO_FAULT) {
-        return;
-    }
-    tell(fault, node, "begins");
-    change_links(self, fault, node, true);
-    change_disk(self, fault, node, true);
-    if (fault == STILL || fault == CRASHED) {
-        cluster_signal(&self->cluster, node, fault == STILL ? SIGSTOP : SIGKILL);
-    }
-}
-
-static void fault_end(struct storm *self, enum fault fault, int node)
-{
-    if (fault == NO_FAULT) {
-        return;
-    }
-    tell(fault, node, "ends");
-    change_links(self, fault, node, false);
-    change_disk(self, fault, node, false);
-    if (fault == STILL) {
-        cluster_signal(&self->cluster, node, SIGCONT);
-    } else if (fault == CRASHED) {
-        ck_assert_int_eq(cluster_up(&self->cluster, node, NULL), 0);
-    }
-}
-
-static void wait_for_all(struct storm *self)
-{
-    for (int i = 0; i < LOADS; i++) {
-        wait_for_progress(self->histories[i], PROGRESS);
-    }
-}
-
-static void storm_begin(struct storm *self, uint64_t seed)
-{
-    cluster_start(&self->cluster);
-    for (int i = 0; i < NODES; i++) {
-        self->nodes[i] = cluster_node(&self->cluster, i);
-    }
-    for (int i = 0; i < LOADS; i++) {
-        struct load_options options = usual[i];
-        options.seed = seed;
-        if (i == 0) { /* some seeds have an exclusive group, others a stream with retention */
-            options.is_strict = seed % 3 == 0;
-            options.max_records = seed % 3 == 2 ? 2000 : 0;
-        }
-        load_prepare(self->nodes[0], &options);
-        self->histories[i] = history_new(NULL);
-        /* On a busy machine, nodes may lose each other at any time. So the history counts the whole
-         * test as one fault. */
-        history_fault_began(self->histories[i]);
-        self->loads[i] = load_start_on((const struct node *const *) self->nodes, NODES,
-                                       self->histories[i], &options);
-    }
-    wait_for_all(self);
-}
-
-static void storm_end(struct storm *self)
-{
-    for (int i = 0; i < LOADS; i++) {
-        ck_assert_uint_gt(load_finish(&self->loads[i], LONG), 0);
-        history_destroy(&self->histories[i]);
-    }
-    for (int i = 0; i < LOADS; i++) {
-        ck_assert_msg(CLUSTER_CTL(&self->cluster, 0, "stream", "verify", usual[i].stream) == 0,
-                      "the replicas of %s: %s%s", usual[i].stream,
-                      buf_text(&self->cluster.said.out), buf_text(&self->cluster.said.err));
-    }
-    for (int i = 0; i < NODES; i++) {
-        node_destroy(&self->nodes[i]);
-    }
-}
+enum { SHORT_PAUSE_US = 5000, LONG_PAUSE_US = 50000 };
 
 static uint64_t setting(const char *name, uint64_t usual_value)
 {
@@ -222,40 +18,94 @@ static uint64_t setting(const char *name, uint64_t usual_value)
     return text != NULL ? strtoull(text, NULL, 10) : usual_value;
 }
 
-/* `make partitions` repeats this test with more faults and other seeds. */
+static int some_node(struct storm *storm)
+{
+    return (int) prng_below(&storm->prng, STORM_NODES);
+}
+
+/* One fault, and sometimes a second one on another node. Most end before they are reported. */
+static void pass_quickly(struct storm *storm, enum fault fault, uint64_t round)
+{
+    int node = some_node(storm);
+    int other = (node + 1 + (int) prng_below(&storm->prng, STORM_NODES - 1)) % STORM_NODES;
+    enum fault second = round % 4 == 3
+                            ? (enum fault)(CUT_OFF + prng_below(&storm->prng, DRAINED - CUT_OFF))
+                            : NO_FAULT;
+    fault_set_some_clock(storm);
+    fault_begin(storm, fault, node);
+    storm_wait_for_progress(storm); /* the other two nodes are enough */
+    fault_begin(storm, second, other);
+    /* after 12 s, requests have failed, and daemons have given up their sessions */
+    (void) poll(NULL, 0, round % 5 == 4 ? 12000 : (int) prng_below(&storm->prng, 1000));
+    if (second == CRASHED) { /* it can only start when it reaches another node */
+        fault_end(storm, fault, node);
+        fault_end(storm, second, other);
+    } else {
+        fault_end(storm, second, other);
+        fault_end(storm, fault, node);
+    }
+    storm_wait_for_progress(storm);
+}
+
+/* One fault that lasts while an operator works. */
+static void last_long(struct storm *storm, enum fault fault, enum change change)
+{
+    struct probe probe;
+    int node = some_node(storm);
+    probe_prepare(&probe, storm, change, node);
+    fault_begin(storm, fault, node);
+    probe_change(&probe, storm, fault_spared_node(node));
+    fault_wait_noticed(storm, fault, node);
+    storm_tell("all nodes have noticed it");
+    storm_wait_for_progress(storm);
+    fault_check_operator(storm, fault, node);
+    fault_check_health(storm, fault, node);
+    fault_end(storm, fault, node);
+    storm_wait_for_progress(storm);
+    storm_wait_ok(storm);
+    storm_tell("all nodes say ok");
+    probe_check(&probe, storm);
+}
+
+static void run_long_faults(const enum fault *faults, size_t count, uint64_t usual_rounds)
+{
+    uint64_t seed = setting("PARTITION_SEED", 1);
+    uint64_t rounds = setting("PARTITION_LONG_FAULTS", usual_rounds);
+    struct storm storm;
+    if (!storm_begin(&storm, seed, LONG_PAUSE_US)) {
+        return;
+    }
+    for (uint64_t i = 0; i < rounds; i++) {
+        uint64_t turn = seed - 1 + i;
+        last_long(&storm, faults[turn % count], (enum change)((turn + turn / count) % CHANGES));
+    }
+    storm_end(&storm);
+}
+
 TEST_WITHIN(replicated_streams_survive_failing_links_and_nodes, 240)
 {
     uint64_t seed = setting("PARTITION_SEED", 1);
-    uint64_t faults = setting("PARTITION_FAULTS", 4);
-    struct storm storm = {0};
-    struct prng prng;
-    prng_init(&prng, seed);
-    cluster_open(&storm.cluster, NODES);
-    if (!links_open(&storm.cluster) || !machines_open(&storm.cluster)) {
-        cluster_close(&storm.cluster);
+    uint64_t rounds = setting("PARTITION_FAULTS", 4);
+    struct storm storm;
+    if (!storm_begin(&storm, seed, SHORT_PAUSE_US)) {
         return;
     }
-    storm_begin(&storm, seed);
-    for (uint64_t i = 0; i < faults; i++) {
-        int node = (int) prng_below(&prng, NODES);
-        int other = (node + 1 + (int) prng_below(&prng, NODES - 1)) % NODES;
-        enum fault fault = (enum fault)((seed + i) % FAULTS);
-        enum fault second = i % 4 == 3 ? (enum fault) prng_below(&prng, FAULTS) : NO_FAULT;
-        set_some_clock(&storm, &prng);
-        fault_begin(&storm, fault, node);
-        wait_for_all(&storm); /* the other two nodes are enough */
-        fault_begin(&storm, second, other);
-        /* after 12 s, requests have failed, and daemons have given up their sessions */
-        (void) poll(NULL, 0, i % 5 == 4 ? 12000 : (int) prng_below(&prng, 1000));
-        if (second == CRASHED) { /* it can only start when it reaches another node */
-            fault_end(&storm, fault, node);
-            fault_end(&storm, second, other);
-        } else {
-            fault_end(&storm, second, other);
-            fault_end(&storm, fault, node);
-        }
-        wait_for_all(&storm);
+    for (uint64_t i = 0; i < rounds; i++) {
+        pass_quickly(&storm, (enum fault)(CUT_OFF + (seed + i) % (DRAINED - CUT_OFF)), i);
     }
     storm_end(&storm);
-    cluster_close(&storm.cluster);
+}
+
+TEST_WITHIN(replicated_streams_survive_failing_daemons_while_an_operator_works, 300)
+{
+    static const enum fault faults[] = {RAFTD_HANGS,  PARTED,  LOGD_HANGS,    CUT_OFF,
+                                        FRONTD_HANGS, ONE_WAY, ROUTERD_HANGS, FULL_DISK,
+                                        STILL,        MUTE,    DEAF};
+    run_long_faults(faults, sizeof(faults) / sizeof(faults[0]), 3);
+}
+
+TEST_WITHIN(replicated_streams_survive_failing_disks_and_replaced_nodes, 300)
+{
+    static const enum fault faults[] = {OLD_WITNESS, REPLACED, LOGD_WIPED, DRAINED, OLD_COPY};
+    run_long_faults(faults, sizeof(faults) / sizeof(faults[0]), 2);
 }

@@ -64,7 +64,7 @@ def old_daemons_refuse(cluster, old):
         shutil.copytree(KIT + '/etc', copy + '/etc')
         for daemon in 'raftd', 'logd':
             done = cluster.call(['timeout', '20', f'{old}/{daemon}', '--config', f'{copy}/etc/{daemon}.conf'])
-            if done.returncode in (0, 124) or 'version' not in done.stderr.splitlines()[-1] + done.stdout:
+            if done.returncode in (0, 124) or 'of an unknown version' not in done.stderr:
                 raise Failed(f'the old {daemon} does not refuse the data of node {number}: {cluster.said}')
 
 
