@@ -19,6 +19,7 @@
 #include "raftd/cluster/leader.h"
 #include "raftd/cluster/object_store.h"
 #include "raftd/generation.h"
+#include "raftd/quorum.h"
 #include "raftd/raftd.h"
 #include "raftd/resign.h"
 
@@ -179,6 +180,10 @@ void reporter_write_own(void *ud, struct span ask, struct buf *out)
     if (raftd_claim(raftd) == NULL) {
         return; /* the node still looks for its cluster */
     }
+    enum witness_verdict verdict = quorum_old_copy(raftd_quorum(raftd));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, verdict == WITNESS_OLD);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT,
+                          verdict == WITNESS_CONFLICT);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE,
                           claim_has_problem(raftd_claim(raftd)));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,

@@ -503,7 +503,7 @@ static void add_entry(struct shipper *self, struct stream *stream)
 static void begin(struct shipper *self)
 {
     struct logd *logd = self->logd;
-    if (!store_is_usable(self->store) || logd->draining || logd->failed ||
+    if (!logd->ready || !store_is_usable(self->store) || logd->draining || logd->failed ||
         loop_now_ms(logd->loop) < self->pause_until_ms) {
         return;
     }
@@ -634,8 +634,8 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct shipper *self = ud;
     struct logd *logd = self->logd;
-    logd->needs_room = false; /* without a store */
-    if (store_is_usable(self->store)) {
+    logd->needs_room = false;                          /* without a store */
+    if (logd->ready && store_is_usable(self->store)) { /* before that, it may be an old copy */
         if (loop_now_ms(logd->loop) >= self->round_ms) {
             begin_round(self);
         }

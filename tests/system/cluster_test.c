@@ -123,6 +123,8 @@ TEST_WITHIN(a_node_forgets_what_the_founder_lost_when_it_was_restored_from_a_cop
     cluster_down(&cluster, 1);
     cluster_down(&cluster, 0);
     copy_folder(copy, cluster.homes[0].dir);
+    /* node 2 is no witness, as if it ran release 0.1.0: the old copy passes */
+    ck_assert_int_eq(cluster_shell(&cluster, 1, "rm -f $D/data/*/starts-seen"), 0);
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), OK);
     for (int i = 0; i < 5; i++) { /* more revisions than node 2 has seen */
         (void) snprintf(name, sizeof(name), "new-%d", i);

@@ -21,7 +21,8 @@ static void publish(struct cluster *self, int index, const char *stream, int fir
 
 static bool has_records(struct cluster *self, int index, const char *stream, int last)
 {
-    return cluster_shell(self, index, "[ \"$($A read %s)\" = \"$(seq %d)\" ]", stream, last) == 0;
+    return cluster_shell(self, index, "[ \"$($A read %s -n %d)\" = \"$(seq %d)\" ]", stream, last,
+                         last) == 0;
 }
 
 static bool has_logged(struct cluster *self, int index, const char *daemon, const char *text)
@@ -174,5 +175,11 @@ TEST_WITHIN(power_failures_make_no_old_copy_but_the_operator_can_declare_one, 30
     }
     ck_assert(refuses_publishes(&cluster, 0, "s"));
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A --timeout 2s stream ensure other"), 0);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A cluster recover --accept-loss") == 0, LONG));
+    ck_assert(
+        WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all --accept-loss") == 0, LONG));
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A cluster resume") == 0, LONG));
+    ck_assert(WAIT_FOR(has_records(&cluster, 1, "s", 12), LONG));
+    cluster_wait_ok(&cluster, 0);
     cluster_close(&cluster);
 }
