@@ -38,7 +38,7 @@ static void drain(struct trio *trio, unsigned number)
         memcpy(node->public_key, own->identity.public_key, CLUSTER_KEY_SIZE);
     }
     cluster_table_write(&table, false, &packed);
-    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
+    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, trio->nodes[0].node.revision);
     pb_append_bytes(&changes, CATALOG_CHANGES__CLUSTER, buf_span(&packed));
     for (unsigned i = 0; i < TRIO; i++) {
         if (trio->nodes[i].runs) {
