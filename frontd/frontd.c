@@ -17,6 +17,7 @@
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"
 #include "common/bus/nodes.h"
+#include "common/daemon/report.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -550,6 +551,14 @@ static void frontd_on_message(void *ud, struct bus_link *link, struct bus_messag
     }
 }
 
+static void frontd_report(void *ud, struct span ask, struct buf *out)
+{
+    const struct frontd *self = ud;
+    (void) ask;
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
+                          freshness_is_stuck(self->freshness));
+}
+
 const struct daemon_program frontd_program = {
     .name = "frontd",
     .purpose = "Terminates client connections and passes their requests to the other daemons.",
@@ -559,6 +568,7 @@ const struct daemon_program frontd_program = {
     .drain = frontd_drain,
     .stop = frontd_stop,
     .reload = frontd_reload,
+    .report = frontd_report,
     .handlers =
         {
             .on_up = frontd_on_up,

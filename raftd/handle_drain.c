@@ -114,12 +114,13 @@ static bool is_moving(const struct reports *reports, const struct catalog_stream
                       uint32_t node)
 {
     const struct catalog_placement *placement = stream->placement;
-    if (placement == NULL) {
-        uint32_t nodes[CATALOG_REPLICAS_MAX];
-        return stream->founders.count == 0 && reports->count >= CATALOG_REPLICAS_MAX &&
-               stream_wanted_nodes(stream, nodes) == 1 && nodes[0] == node;
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    if (reports_will_grow(reports, stream) && stream_wanted_nodes(stream, nodes) == 1 &&
+        nodes[0] == node) {
+        return true;
     }
-    for (unsigned i = 0; i < placement->member_count && !placement->is_settled; i++) {
+    for (unsigned i = 0; placement != NULL && !placement->is_settled && i < placement->member_count;
+         i++) {
         if (placement->members[i].node == node) {
             return true;
         }

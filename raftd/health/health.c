@@ -297,9 +297,7 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
             lacking++;
         }
     }
-    bool will_grow = stream->placement == NULL && stream->founders.count == 0 &&
-                     self->reports->count >= CATALOG_REPLICAS_MAX;
-    if (will_grow && lacking == 0) {
+    if (lacking == 0 && reports_will_grow(self->reports, stream)) {
         add_replica(self, stream, 0);
         lacking++;
     }

@@ -34,9 +34,10 @@ static const struct {
     [REASON_LINK_CUT] = {"link_cut", true,
                          "check routes and firewalls: the nodes must reach each other's cluster "
                          "ports, in both directions"},
-    [REASON_OLD_COPY] = {"old_copy", false,
-                         "wait until the other nodes have replaced its data; for streams without a "
-                         "leader: adminctl stream repair --all"},
+    [REASON_OLD_COPY] =
+        {"old_copy", false,
+         "wait until the other nodes have replaced its data. If the catalogue has no leader: "
+         "adminctl cluster recover; for streams without one: adminctl stream repair --all"},
     [REASON_DISK_CONFLICT] = {"disk_conflict", false,
                               "stop the copy that should not run, then: adminctl stream repair "
                               "--all, or for raftd: adminctl cluster recover"},
@@ -58,9 +59,10 @@ static const struct {
                         "streams; then: adminctl cluster resume"},
     [REASON_NODE_DRAINED] = {"node_drained", false,
                              "when the work on it is done: adminctl node undrain #"},
-    [REASON_NO_STREAM_LEADER] = {"no_stream_leader", true,
-                                 "start the nodes with their replicas (adminctl stream info); if "
-                                 "most replicas are lost for good: adminctl stream repair --all"},
+    [REASON_NO_STREAM_LEADER] =
+        {"no_stream_leader", true,
+         "start the nodes with their replicas, with their disks mounted; if "
+         "most replicas are lost for good: adminctl stream repair --all"},
     [REASON_CATALOG_BEHIND] = {"catalog_behind", true,
                                "wait; if it lasts, check that node's raftd and its links"},
     [REASON_REPLICA_MISSING] = {"replica_missing", true,

@@ -267,6 +267,13 @@ unsigned stream_wanted_nodes(const struct catalog_stream *stream,
     return replicas->count != 0 ? replicas->count : 1;
 }
 
+bool reports_will_grow(const struct reports *self, const struct catalog_stream *stream)
+{
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    unsigned due = catalog_stream_replicas_due(stream);
+    return stream_wanted_nodes(stream, nodes) < due && self->count >= due;
+}
+
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,
                     struct stream_state *ret_state)
 {

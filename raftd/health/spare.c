@@ -171,9 +171,8 @@ unsigned spare_replace(const struct reports *reports, const struct catalog_strea
                        uint32_t node, uint32_t ret_nodes[CATALOG_REPLICAS_MAX])
 {
     unsigned count = stream_wanted_nodes(stream, ret_nodes);
-    if (!has_node(ret_nodes, count, node) ||
-        (stream->placement == NULL && stream->founders.count == 0)) {
-        return 0; /* a stream from the time of the first node gets its replicas from the placer */
+    if (!has_node(ret_nodes, count, node) || count < catalog_stream_replicas_due(stream)) {
+        return 0; /* a stream that is to grow gets its nodes from the placer */
     }
     for (size_t i = 0; i < reports->count; i++) {
         const struct report *report = &reports->nodes[(stream->log_group + i) % reports->count];
