@@ -164,6 +164,28 @@ TEST_WITHIN(what_the_recovered_catalogue_lacks_stays_in_logd_and_in_the_store, 2
     cluster_close(self);
 }
 
+TEST_WITHIN(a_cluster_whose_nodes_were_all_restored_continues_from_its_backup, 240)
+{
+    struct cluster cluster;
+    struct cluster *self = &cluster;
+    cluster_open(self, 3);
+    start_some(self, 3);
+    SHELL(self, 0, "$A stream ensure orders && seq 20 | $A pub orders");
+    for (int i = 0; i < 3; i++) {
+        cluster_crash(self, i);
+        SHELL(self, i, "$A node restored $D");
+    }
+    for (int i = 0; i < 3; i++) {
+        cluster_begin(self, i, NULL);
+    }
+    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 1, "cluster", "recover") == 0, LONG));
+    SHELL(self, 1, "$A cluster recover --accept-loss && $A stream repair --all --accept-loss");
+    SHELL(self, 1, "$A cluster resume && test $($A read orders | wc -l) = 20");
+    ck_assert(WAIT_FOR(has_voters(self, 2, 3), LONG));
+    ck_assert(WAIT_FOR(has_three_replicas(self, 2, "orders"), LONG));
+    cluster_close(self);
+}
+
 TEST_WITHIN(streams_with_one_replica_need_no_node_1, 180)
 {
     struct cluster cluster;
