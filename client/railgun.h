@@ -9,8 +9,8 @@
  *     rg_publish(client, "orders", "hello", 5, &offset); // returns when it is durable
  *     rg_close(&client);
  *
- * An rg_client is one connection with its own I/O thread. It reconnects with back-off, batches what
- * you publish, and serves any number of consumers.
+ * An rg_client is one connection with its own I/O thread. It reconnects with back-off, leaves a
+ * node that is cut off for a better one, batches what you publish, and serves many consumers.
  *
  * Threads: any thread may call any function, unless its comment says otherwise. Callbacks run on
  * the I/O thread, one at a time. Blocking functions return RG_ERR_USAGE there. A callback may take
@@ -31,9 +31,6 @@
  * unknown (but see rg_options.repeat_with_ids). To find out, publish again with the same message
  * IDs (if the stream has deduplication) or the same expected offset (RG_ERR_WRONG_OFFSET then gives
  * the next offset). Reads, describes and ensures are repeated by the library until their deadline.
- *
- * If its node is cut off from the leader of a stream that the client waits for, the library moves
- * to a node that is not (on_state reports RG_ERR_NO_QUORUM). While there is none, it stays.
  *
  * Deadlines: a request ends at most one second after request_timeout_ms: with RG_ERR_TIMEOUT if it
  * was sent, RG_ERR_CLOSED if no server could be reached, RG_ERR_OVERLOADED if the server accepted
@@ -142,9 +139,7 @@ struct rg_options {
     /* A smaller batch is sent at once or, under load, when an earlier batch of its stream is
      * answered. With linger_us (default 0), it is sent when its first record is linger_us old */
     uint32_t linger_us;
-    /* Limit of bytes published and not yet answered: 8 MiB. While one stream does not answer, the
-     * others may use as much again. */
-    uint64_t window_bytes;
+    uint64_t window_bytes;   /* unanswered bytes: 8 MiB; twice that while a stream is stalled */
     uint32_t window_records; /* the same limit in records: 65,536 */
     /* Buffer for ephemeral messages, requests and replies: 4 MiB. One call may exceed it. */
     uint64_t send_buffer_bytes;
@@ -329,9 +324,9 @@ void rg_reader_close(struct rg_reader **reader);
 /* --- consuming in groups --- */
 struct rg_consumer;
 enum rg_event_type {
-    RG_EVENT_UP,   /* attached (again); unacknowledged messages are delivered again */
-    RG_EVENT_DOWN, /* the connection or the stream's leader is lost; the library attaches again */
-    RG_EVENT_GAP,  /* offsets first..last will not come: they were removed */
+    RG_EVENT_UP,       /* attached (again); unacknowledged messages are delivered again */
+    RG_EVENT_DOWN,     /* connection or leader is lost; the library attaches again */
+    RG_EVENT_GAP,      /* offsets first..last will not come: they were removed */
     RG_EVENT_CORRUPT,  /* offsets first..last are damaged and skipped */
     RG_EVENT_FULL,     /* delivery stopped: too many holes between acknowledged offsets */
     RG_EVENT_CLOSED,   /* the server ended the consumer; `code` says why (0: it was drained) */
@@ -400,10 +395,8 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
                      struct rg_record *ret_record);
 /* Acknowledge offsets first..last. rg_ack sends in the background, after at most a millisecond.
- * rg_ack_sync sends everything and returns when it is durable. After RG_OK these messages do not
- * come again. Errors:
- *   RG_ERR_NOT_DELIVERED    you gave them back, or this connection has not delivered them (yet),
- *                           or the stream has a new leader since, which delivers them again
+ * rg_ack_sync sends everything and returns when it is durable; then they never come again. Errors:
+ *   RG_ERR_NOT_DELIVERED    you gave them back, or this connection and leader have not sent them
  *   RG_ERR_STALE_DELIVERY   taken back meanwhile: ack_wait ran out, or a release
  *   RG_ERR_FENCED           another member of the exclusive group is active
  *   RG_ERR_TIMEOUT          unknown; safe to repeat */

@@ -204,7 +204,8 @@ TEST_WITHIN(the_epoch_survives_a_killed_logd_and_a_removed_database, 90)
             ck_assert_int_eq(system(command), 0);
         }
         node_run(node, NODE_LOGD);
-        /* The members join again in the same order, so the same one becomes active. */
+        (void) expect_event(one, EVENT(REWOUND));
+        /* The priorities are equal, so the same one becomes active. */
         ck_assert_uint_eq(expect_event(one, EVENT(ACTIVE)), epoch);
         (void) expect_event(two, EVENT(STANDBY));
         expect_run(one, epoch, 3, 5);
