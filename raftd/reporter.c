@@ -192,8 +192,4 @@ void reporter_write_own(void *ud, struct span ask, struct buf *out)
                           resign_disk_is_slow(raftd_resign(raftd)));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING,
                           generation_awaited(raftd_generation(raftd)) != 0);
-    enum witness_verdict verdict = quorum_old_copy(raftd_quorum(raftd));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, verdict == WITNESS_OLD);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT,
-                          verdict == WITNESS_CONFLICT);
 }
