@@ -86,13 +86,12 @@ static void reply(const struct logd *logd, const struct bus_message *answer)
     }
 }
 
-static void reply_confirmed(struct stream *stream, const struct bus_message *answer)
+/* Returns false if the answer need not wait. */
+static bool hold_answer(struct stream *stream, const struct bus_message *answer)
 {
     struct held *held = NULL;
     wait_for(stream, answer, 0, &held);
-    if (held == NULL) {
-        reply(stream->logd, answer);
-    }
+    return held != NULL;
 }
 
 void read_index_answer(struct stream *stream, uint64_t ticket, uint16_t type, struct span meta,
@@ -102,15 +101,19 @@ void read_index_answer(struct stream *stream, uint64_t ticket, uint16_t type, st
     if (body != NULL) {
         answer.body = *body;
     }
-    reply_confirmed(stream, &answer);
+    if (!hold_answer(stream, &answer)) {
+        answer_ok(stream->logd, ticket, type, meta, body);
+    }
 }
 
 void read_index_error(struct stream *stream, uint64_t ticket, const struct answer_error *error)
 {
     struct buf *meta = &stream->logd->scratch;
-    int status = answer_pack_error(error, meta);
-    reply_confirmed(
-        stream, &(struct bus_message){.status = status, .ticket = ticket, .meta = buf_span(meta)});
+    struct bus_message answer = {.status = answer_pack_error(error, meta), .ticket = ticket};
+    answer.meta = buf_span(meta);
+    if (!hold_answer(stream, &answer)) {
+        answer_error(stream->logd, ticket, error);
+    }
 }
 
 static bool must_wait(const struct bus_message *message)

@@ -139,6 +139,29 @@ bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_
     return false;
 }
 
+uint64_t replica_confirm(struct replica *self)
+{
+    (void) self;
+    return 0;
+}
+
+bool replica_applies_own(const struct replica *self)
+{
+    (void) self;
+    return false;
+}
+
+bool replica_is_elected(const struct replica *self)
+{
+    (void) self;
+    return false;
+}
+
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full)
+{
+    (void) self, (void) node, (void) is_full;
+}
+
 uint64_t replica_needs(const struct replica *self)
 {
     (void) self;
