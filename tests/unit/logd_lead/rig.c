@@ -139,6 +139,12 @@ bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_
     return false;
 }
 
+struct raft_id replica_id(const struct replica *self)
+{
+    (void) self;
+    return (struct raft_id){0, 0};
+}
+
 uint64_t replica_confirm(struct replica *self)
 {
     (void) self;
