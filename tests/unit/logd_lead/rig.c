@@ -142,7 +142,7 @@ bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_
 struct raft_id replica_id(const struct replica *self)
 {
     (void) self;
-    return (struct raft_id){0, 0};
+    return (struct raft_id){1, 1}; /* incarnation 0 would count as stopped */
 }
 
 uint64_t replica_confirm(struct replica *self)
