@@ -20,6 +20,8 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
+static const char OUTDATED[] = "this node's catalogue is outdated: use another node";
+
 void session_set_namespace(struct session *self, const char *name)
 {
     if (name != NULL && name[0] != 0) {
@@ -272,8 +274,7 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         } else if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
             return ERR_AGAIN;
         } else if (freshness_is_stuck(frontd->freshness)) {
-            (void) session_refuse(self, view, ERR_NO_QUORUM,
-                                  "this node's catalogue is outdated: use another node");
+            (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
         } else if (catalog_is_known(frontd->catalog)) {
             (void) session_refuse(self, view, unknown_error, NULL);
         } else if (loop_now_ms(frontd->loop) <
@@ -282,6 +283,13 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         } else {
             (void) session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
         }
+        return 1;
+    }
+    /* With several replicas, the leader hears of a change from the others. The only one may be on
+     * this node, and hear of nobody. */
+    if (!stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
+        freshness_lacks_stream(frontd->freshness, stream->log_group)) {
+        (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
         return 1;
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {

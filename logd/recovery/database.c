@@ -41,6 +41,7 @@ struct state {
     uint64_t saved_position;
     uint64_t revision;
     uint64_t revision_saved;
+    uint64_t revision_written; /* perhaps without a checkpoint */
     bool is_sweeping;
     bool is_hurried; /* begin a sweep even if nothing is unsaved */
     uint64_t sweeps_begun;
@@ -120,6 +121,7 @@ int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *r
     if (error == 0) {
         error = state_get_number(self, "revision", &self->revision);
         self->revision_saved = self->revision;
+        self->revision_written = self->revision;
     }
     if (error != 0) {
         log_error("the database cannot be opened",
@@ -519,6 +521,22 @@ static int state_end_sweep(struct state *self)
     return 0;
 }
 
+/* Do not wait for the next sweep: a logd that starts without raftd serves no stream that has changed
+ * after this revision. */
+static int state_write_revision(struct state *self)
+{
+    struct bdb_txn *txn = NULL;
+    int error = bdb_begin(self->bdb, &txn);
+    error = error == 0 ? state_put_number(self, txn, "revision", self->revision) : error;
+    error = error == 0 ? bdb_commit(&txn) : error;
+    if (error != 0) {
+        bdb_abort(&txn);
+        return error;
+    }
+    self->revision_written = self->revision;
+    return 0;
+}
+
 int state_save(struct state *self, uint64_t now_ms)
 {
     struct list aside;
@@ -531,6 +549,9 @@ int state_save(struct state *self, uint64_t now_ms)
     }
     while ((node = list_pop_front(&aside)) != NULL) {
         list_push_back(&self->logd->unsaved_control, node);
+    }
+    if (error == 0 && self->revision != self->revision_written) {
+        error = state_write_revision(self);
     }
     if (error == 0 && !self->is_sweeping && now_ms >= self->next_sweep_ms && state_is_dirty(self)) {
         state_begin_sweep(self);

@@ -1,5 +1,6 @@
 /* The catalogue changes while a node cannot learn of it: the node must not go on as before, and the
  * answer names it. What has not changed keeps working. A deleted stream leaves all replicas. */
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -104,12 +105,20 @@ TEST_WITHIN(an_outdated_node_stops_only_what_has_changed, 180)
     make_on(&cluster, 1, "same", "--replicas 1", same);
     make_on(&cluster, 1, "changed", "--replicas 1", changed);
     add_user(&cluster, 0, "former");
+    pid_t logd = cluster_pid(&cluster, 0, "logd-0");
     cluster_hang(&cluster, 0, "raftd-0");
 
     SHELL(&cluster, 1, "$A stream set %s --fence new", changed);
     SHELL(&cluster, 0, "$A --server file:$D/former pub %s hello", same);
-    ck_assert_int_ne(cluster_shell(&cluster, 0, "$A pub %s x", changed), 0);
+    ck_assert_int_ne(cluster_shell(&cluster, 1, "$A pub %s x --fence new", changed), 0);
     ck_assert(process_complained(&cluster.said, "NO_QUORUM"));
+
+    /* a logd that starts without raftd may hear only of its own node's frontd */
+    ck_assert_int_eq(kill(logd, SIGKILL), 0);
+    ck_assert_int_ne(cluster_shell(&cluster, 0, "$A pub %s x --fence old", changed), 0);
+    ck_assert_msg(process_complained(&cluster.said, "this node's catalogue is outdated"), "%s",
+                  buf_text(&cluster.said.err));
+    SHELL(&cluster, 0, "$A pub %s again", same);
 
     SHELL(&cluster, 1, "$A user delete former --yes former");
     ck_assert(process_complained(&cluster.said, "node 1"));
@@ -117,7 +126,7 @@ TEST_WITHIN(an_outdated_node_stops_only_what_has_changed, 180)
     ck_assert(!process_said(&cluster.said, "hello"));
 
     cluster_resume(&cluster, 0, "raftd-0");
-    SHELL(&cluster, 0, "$A pub %s x --fence new", changed);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A pub %s x --fence new", changed) == 0, LONG));
 }
 
 TEST_WITHIN(without_the_catalogues_majority_streams_work_but_nothing_is_removed, 180)
