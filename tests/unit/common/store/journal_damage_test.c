@@ -140,6 +140,28 @@ TEST(a_torn_tail_is_cut_and_kept_in_trash)
     ck_assert_uint_eq(lib_count_group(journal, &again, 1), 10);
 }
 
+/* A snapshot of a running node may have a torn tail. The new file that follows must not make it
+ * look as if it had reached more than the original. */
+TEST(the_written_end_is_what_recovery_has_found_until_something_is_written)
+{
+    const char *dir = test_folder();
+    uint8_t zeros[200] = {0};
+    make_ten(dir);
+    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    uint64_t original = journal_written_upto(journal);
+    journal_close(&journal);
+    damage(dir, "0000000001.jnl", MARK - 50, zeros, sizeof(zeros));
+    journal = lib_open(dir, NULL);
+    uint64_t torn = journal_written_upto(journal);
+    ck_assert_uint_gt(journal_durable_upto(journal), original);
+    ck_assert_uint_lt(torn, original);
+    journal_close(&journal);
+    journal = lib_open(dir, NULL);
+    ck_assert_uint_ge(journal_written_upto(journal), torn);
+    lib_fill(journal, 1, 10, 1, 100);
+    ck_assert_uint_eq(journal_written_upto(journal), journal_durable_upto(journal));
+}
+
 TEST(intact_frames_behind_a_torn_one_go_with_it)
 {
     const char *dir = test_folder();
