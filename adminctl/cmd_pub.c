@@ -312,9 +312,29 @@ static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *r
     SCAN_FREE(&answer);
 }
 
-/* Print which line failed and why. Returns an exit code. */
-static int explain(struct pub *self, bool has_rest)
+/* The library keeps no detail of a publish in the background. If the stream is refused at once, a
+ * question about it gets the same answer. */
+static void ask_why(struct pub *self)
 {
+    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
+    ProtobufCMessage *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    request.has_kind = true;
+    request.kind = RAILGUN__KIND__KIND_STREAM;
+    memcpy(&request.name, &self->stream, sizeof(request.name)); /* casts away const */
+    int error = ask_quietly(self->ctl, ASK_DESCRIBE, &request.base,
+                            &railgun__describe_ok__descriptor, &answer, &refusal);
+    if (error == self->error && refusal != NULL && refusal->detail != NULL) {
+        (void) snprintf(self->detail, sizeof(self->detail), "%s", refusal->detail);
+    }
+    scan_free(&answer);
+    SCAN_FREE(&refusal);
+}
+
+/* Print which line failed and why. `us`: how long publishing took. Returns an exit code. */
+static int explain(struct pub *self, bool has_rest, uint64_t us)
+{
+    enum { AT_ONCE_US = 3000000 }; /* a question about a stream without a leader would wait, too */
     char what[400];
     bool deduplicates = true;
     uint64_t record_max = 0;
@@ -328,6 +348,9 @@ static int explain(struct pub *self, bool has_rest)
     if (self->error == RG_ERR_BAD_REQUEST && self->id == NULL && self->detail[0] == 0) {
         (void) snprintf(self->detail, sizeof(self->detail),
                         "not a valid record; does the stream require IDs? (--id)");
+    }
+    if (self->error == RG_ERR_NO_QUORUM && self->detail[0] == 0 && us < AT_ONCE_US) {
+        ask_why(self);
     }
     if (self->error == RG_ERR_QUOTA && self->detail[0] == 0) {
         (void) snprintf(self->detail, sizeof(self->detail),
@@ -385,7 +408,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
         ctl_note("stopped: the rest of the input was not published");
         return CTL_FAILED;
     }
-    return self->error != 0 ? explain(self, has_rest) : result;
+    return self->error != 0 ? explain(self, has_rest, us) : result;
 }
 
 /* Returns the next byte of a text with escape sequences such as "\n", "\0" and "\x1e". *text moves

@@ -286,6 +286,12 @@ static void raftd_on_change(void *ud, const struct catalog_change *change)
     if (self->watch != NULL) {
         watch_put(self->watch, change);
     }
+    const struct catalog_placement *placement =
+        change->kind == CATALOG_STREAM_PUT ? change->stream->placement : NULL;
+    if (self->placer != NULL && placement != NULL &&
+        placement->wanted.count < placement->repair.replicas) {
+        placer_look(self->placer);
+    }
     if (self->reaper != NULL && change->kind == CATALOG_STREAM_DELETED) {
         reaper_look(self->reaper);
     }

@@ -293,7 +293,7 @@ bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32
     uint32_t removed = removed_upto(logd, log_group);
     bool may_open = removed == 0 || placed.own.incarnation > removed;
     if (may_open && stream != NULL && stream->is_removed) {
-        logd->must_restart = true;
+        regroup_restart(logd->regroup);
         return false;
     }
     return may_open;

@@ -19,7 +19,9 @@ enum {
     STEP_MS = 20,
     TELL_MS = 20000,
     PAUSE_MS = 100,
-    BLOCKED_MS = 1000, /* see is_blocked */
+    BLOCKED_MS = 1000,       /* see is_blocked */
+    RESTART_QUIET_MS = 3000, /* see on_restart */
+    RESTART_LATEST_MS = 60000,
 };
 
 struct change {
@@ -40,6 +42,9 @@ struct regroup {
     struct hash64 *changes; /* struct change by log group */
     uint32_t reports;       /* number of reports since the start */
     struct wheel_timer timer;
+    struct wheel_timer restart;
+    uint64_t first_wish_ms; /* when a restart was first asked for; 0: never */
+    uint64_t last_wish_ms;
 };
 
 /* --- telling the catalogue --- */
@@ -350,6 +355,42 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
     }
 }
 
+/* --- restarting --- */
+
+static bool has_stopped_replicas(const struct logd *logd)
+{
+    const struct stream *stream;
+    size_t cursor = 0;
+    do {
+        stream = hash64_next(logd->streams, &cursor);
+    } while (stream != NULL && (!stream->is_stopped || stream->is_removed));
+    return stream != NULL;
+}
+
+/* Stopped replicas are replaced a few at a time. One restart is enough for many of them. */
+static void on_restart(struct wheel_timer *timer, void *ud)
+{
+    struct regroup *self = ud;
+    struct logd *logd = self->logd;
+    uint64_t now_ms = loop_now_ms(logd->loop);
+    if (now_ms < self->last_wish_ms + RESTART_QUIET_MS &&
+        now_ms < self->first_wish_ms + RESTART_LATEST_MS && has_stopped_replicas(logd)) {
+        loop_timer_start(logd->loop, timer, PAUSE_MS);
+        return;
+    }
+    logd->must_restart = true;
+    place_end(logd);
+}
+
+void regroup_restart(struct regroup *self)
+{
+    self->last_wish_ms = loop_now_ms(self->logd->loop);
+    if (self->first_wish_ms == 0) {
+        self->first_wish_ms = self->last_wish_ms;
+        loop_timer_start(self->logd->loop, &self->restart, 0);
+    }
+}
+
 /* --- life --- */
 
 struct regroup *regroup_new(struct logd *logd)
@@ -361,6 +402,7 @@ struct regroup *regroup_new(struct logd *logd)
         self->raftd = bus_connect(logd->bus, logd->options.catalog);
     }
     wheel_timer_init(&self->timer, on_timer, self);
+    wheel_timer_init(&self->restart, on_restart, self);
     return self;
 }
 
@@ -377,5 +419,6 @@ void regroup_destroy(struct regroup **self)
     }
     hash64_destroy(&(*self)->changes);
     wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->restart);
     MEM_FREE(*self);
 }

@@ -290,3 +290,82 @@ TEST(a_stream_gets_new_replicas_when_there_are_nodes_for_them)
     ck_assert_uint_eq(renew(catalog, 0x1e), 0); /* the user chose one replica */
     catalog_destroy(&catalog);
 }
+
+/* --- repairs --- */
+
+enum { REPAIR_TERM = 9 };
+
+/* Let a stream continue on node 2. `name`: of a stream that the catalogue has lost, or NULL. */
+static int repair(struct catalog *catalog, uint64_t log_group, uint32_t known, const char *name)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    struct uuid id;
+    memset(id.bytes, 2,
+           sizeof(id.bytes)); /* the disk, the sender ID, and the ID of a lost stream */
+    size_t replicas = pb_begin(&command, CATALOG_COMMAND__REPLICAS);
+    pb_append_varint(&command, CATALOG_REPLICAS__LOG_GROUP, log_group);
+    pb_append_varint(&command, CATALOG_REPLICAS__KNOWN_INCARNATION, known);
+    size_t part = pb_begin(&command, CATALOG_REPLICAS__SURVIVOR);
+    pb_append_varint(&command, CATALOG_REPLICA__NODE, 2);
+    pb_append_varint(&command, CATALOG_REPLICA__INCARNATION, 7);
+    pb_append_bytes(&command, CATALOG_REPLICA__DISK, uuid_span(&id));
+    pb_end(&command, part);
+    part = pb_begin(&command, CATALOG_REPLICAS__REPAIR);
+    pb_append_bytes(&command, CATALOG_REPAIR__SENDER_ID, uuid_span(&id));
+    pb_append_varint(&command, CATALOG_REPAIR__TERM, REPAIR_TERM);
+    pb_append_varint(&command, CATALOG_REPAIR__COUNT, 1);
+    pb_end(&command, part);
+    if (name != NULL) {
+        part = pb_begin(&command, CATALOG_REPLICAS__STREAM);
+        pb_append_bytes(&command, CATALOG_STREAM__NAMESPACE, span_of("default"));
+        pb_append_bytes(&command, CATALOG_STREAM__NAME, span_of(name));
+        pb_append_bytes(&command, CATALOG_STREAM__STREAM_ID, uuid_span(&id));
+        pb_append_bytes(&command, CATALOG_STREAM__SPEC, (struct span){0});
+        pb_end(&command, part);
+    }
+    pb_end(&command, replicas);
+    return apply(catalog, &command);
+}
+
+static bool is_any_up(void *ud, uint32_t node)
+{
+    (void) ud, (void) node;
+    return true;
+}
+
+TEST(a_repaired_stream_grows_only_after_its_survivor_has_reported)
+{
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_begin();
+    const struct catalog_stream *stream = find_stream(catalog, "orders");
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    ck_assert_int_eq(PLACE(catalog, 1, 2, 3), 0);
+    ck_assert_int_eq(repair(catalog, FIRST_GROUP, 1, NULL), ERR_DIFFERS);
+    ck_assert_int_eq(repair(catalog, FIRST_GROUP, 3, NULL), 0);
+    ck_assert(!uuid_equal(catalog_stream_sender(stream), &stream->id));
+
+    uint64_t lost_leader = (uint64_t) (REPAIR_TERM - 1) << 32 | 5;
+    ck_assert_int_eq(TELL(catalog, CATALOG_REPLICAS__MEMBERS, lost_leader, {1, 1}), ERR_ALREADY);
+    ck_assert_uint_eq(placement_renew(catalog_nodes(catalog), stream, is_any_up, NULL, 1, nodes),
+                      0);
+    ck_assert_int_eq(PLACE(catalog, 1, 2, 3), ERR_NO_QUORUM);
+
+    uint64_t survivor = (uint64_t) (REPAIR_TERM + 1) << 32 | 1;
+    ck_assert_int_eq(TELL(catalog, CATALOG_REPLICAS__MEMBERS, survivor, {2, 7}), 0);
+    ck_assert_uint_eq(placement_renew(catalog_nodes(catalog), stream, is_any_up, NULL, 1, nodes),
+                      3);
+    ck_assert_int_eq(PLACE(catalog, 1, 2, 3), 0);
+    ck_assert_uint_eq(incarnation_on(catalog, 2), 7);
+    ck_assert_uint_eq(incarnation_on(catalog, 1), 8);
+}
+
+TEST(a_repair_enters_only_streams_whose_numbers_were_lost)
+{
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_begin();
+    struct buf command CLOSED_BY(buf_release) = {0};
+    ck_assert_int_eq(repair(catalog, FIRST_GROUP + 1, 0, "late"), ERR_NOT_FOUND);
+    command_lost(&command, FIRST_GROUP + 1, 0);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+    ck_assert_int_eq(repair(catalog, FIRST_GROUP + 1, 0, "orders"), ERR_STREAM_CHANGED);
+    ck_assert_int_eq(repair(catalog, FIRST_GROUP + 1, 0, "late"), 0);
+    ck_assert_uint_eq(find_stream(catalog, "late")->log_group, FIRST_GROUP + 1);
+}

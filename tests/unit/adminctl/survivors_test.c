@@ -1,0 +1,141 @@
+/* Which streams need a repair, and with which replica they continue. */
+#include "adminctl/survivors.h"
+
+#include "tests/lib/test.h"
+
+#define STATE(name) RAILGUN__REPLICA_REPORT__STATE__##name
+
+enum { NODES = 4, VOTERS = 3 };
+
+/* A stream whose founders are on the first three of four nodes. All nodes answer, and none has a
+ * replica. */
+struct scene {
+    Railgun__CatalogStream stream;
+    Railgun__CatalogReplica founders[VOTERS];
+    Railgun__CatalogReplica *pointers[VOTERS];
+    Railgun__ReplicaReport reports[NODES];
+    struct survivor nodes[NODES];
+    struct survivors survivors;
+};
+
+static void scene_init(struct scene *self)
+{
+    railgun__catalog_stream__init(&self->stream);
+    for (uint32_t i = 0; i < VOTERS; i++) {
+        railgun__catalog_replica__init(&self->founders[i]);
+        self->founders[i].node = i + 1;
+        self->founders[i].incarnation = 1;
+        self->pointers[i] = &self->founders[i];
+    }
+    self->stream.founders = self->pointers;
+    self->stream.n_founders = VOTERS;
+    for (uint32_t i = 0; i < NODES; i++) {
+        railgun__replica_report__init(&self->reports[i]);
+        self->nodes[i] = (struct survivor){i + 1, true, &self->reports[i]};
+    }
+    self->survivors = (struct survivors){&self->stream, self->nodes, NODES, false};
+}
+
+static void put(struct scene *self, uint32_t node, Railgun__ReplicaReport__State state,
+                uint64_t term, uint64_t index)
+{
+    Railgun__ReplicaReport *report = &self->reports[node - 1];
+    report->state = state;
+    report->incarnation = report->highest_incarnation = 1;
+    report->term = report->last_term = term;
+    report->last_index = index;
+    report->voters = self->pointers;
+    report->n_voters = VOTERS;
+}
+
+static void expect(const struct scene *self, uint32_t from, enum survivors_verdict verdict,
+                   uint32_t node)
+{
+    struct survivors_choice choice = survivors_choose(&self->survivors, from);
+    ck_assert_int_eq(choice.verdict, verdict);
+    ck_assert_uint_eq(choice.node, node);
+}
+
+TEST(a_stream_with_a_majority_is_not_repaired)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(VOTES), 2, 10);
+    put(&scene, 2, STATE(VOTES), 2, 9);
+    scene.nodes[2].answers = false;
+    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
+    expect(&scene, 2, SURVIVORS_HAVE_MAJORITY, 0);
+}
+
+TEST(replicas_that_cannot_elect_a_leader_make_no_majority)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(VOTES), 2, 10);
+    put(&scene, 2, STATE(SUSPECT), 2, 9);
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    put(&scene, 2, STATE(VOTES), 0, 0);
+    scene.reports[1].incarnation = 2; /* a new replica on a new disk */
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+}
+
+TEST(a_repair_waits_for_each_node_with_a_replica)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(VOTES), 2, 10);
+    scene.nodes[3].answers = false;
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    scene.nodes[2].answers = false;
+    expect(&scene, 0, SURVIVORS_SILENT, 3);
+    expect(&scene, 1, SURVIVORS_SILENT, 3);
+}
+
+TEST(a_higher_term_wins_against_a_longer_log_also_on_an_old_copy)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(VOTES), 2, 50);
+    put(&scene, 2, STATE(STOPPED), 3, 20);
+    put(&scene, 3, STATE(STOPPED), 3, 19);
+    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
+    expect(&scene, 1, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 4, SURVIVORS_NO_REPLICA, 2);
+    expect(&scene, 5, SURVIVORS_NO_NODE, 5);
+}
+
+TEST(a_repair_continues_above_every_known_incarnation_and_term)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(VOTES), 2, 10);
+    scene.reports[3].highest_incarnation = 6; /* a replica that this disk has removed */
+    scene.stream.report = UINT64_C(1000000) << 32;
+    struct survivors_choice choice = survivors_choose(&scene.survivors, 0);
+    ck_assert_uint_gt(choice.incarnation, 6);
+    ck_assert_uint_gt(choice.term, 1000000);
+}
+
+TEST(a_damaged_replica_is_given_up_only_when_the_operator_says_so)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 2, STATE(DAMAGED), 0, 0);
+    expect(&scene, 0, SURVIVORS_DAMAGED, 2);
+    expect(&scene, 2, SURVIVORS_CHOSEN, 2);
+    ck_assert(survivors_choose(&scene.survivors, 2).report == NULL);
+}
+
+TEST(replicas_that_a_recovered_catalogue_does_not_know_are_repaired)
+{
+    struct scene scene;
+    scene_init(&scene);
+    put(&scene, 1, STATE(LEADS), 2, 10);
+    put(&scene, 2, STATE(VOTES), 2, 9);
+    scene.founders[2].incarnation = 2; /* a voter, for the replicas */
+    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
+    scene.survivors.is_on_hold = true;
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    scene.survivors = (struct survivors){NULL, scene.nodes, NODES, false};
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+}
