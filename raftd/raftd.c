@@ -36,8 +36,8 @@
 #include "raftd/level.h"
 #include "raftd/membership.h"
 #include "raftd/placer.h"
+#include "raftd/private.h"
 #include "raftd/reaper.h"
-#include "raftd/recover.h"
 #include "raftd/recovery.h"
 #include "raftd/resign.h"
 #include "raftd/settings.h"
@@ -47,40 +47,6 @@ enum {
     RAFTD_STORE_PENDING_MAX = 1024,
     RAFTD_HAND_OVER_MS = 3000,
     RAFTD_STEADY_US_MAX = 60 * 1000000, /* how far the clocks of two nodes may differ */
-};
-
-struct raftd {
-    struct daemon_context *context;
-    const struct raftd_conf *conf;
-    struct recovery parts; /* catalogue, database and log */
-    struct watch *watch;
-    struct asks *asks;
-    struct barrier *barrier;
-    struct steady *steady;
-    struct reaper *reaper;
-    struct placer *placer;
-    struct joining *joining;
-    struct membership *membership;
-    struct leader *leader;
-    struct quorum *quorum;
-    struct generation *generation;
-    struct resign *resign;
-    struct authorities *authorities;
-    struct claim *claim;
-    struct survey *survey;
-    struct secret secret;
-    struct forming *forming;          /* this node still looks for its cluster; nothing else runs */
-    struct cluster_identity identity; /* valid if has_identity */
-    bool has_identity;
-    bool is_bound; /* the daemons of this node can connect */
-    struct loop_fd *log_fd;
-    struct wheel_timer commit_timer; /* runs while the database is behind */
-    uint64_t checkpoint_due_ms;
-    uint64_t *ensures;
-    uint64_t *commands;
-    bool is_draining;
-    uint64_t hand_over_until_ms; /* while draining: when to stop trying to hand over the lead */
-    bool is_failed;              /* a write to the log has failed */
 };
 
 struct bus *raftd_bus(struct raftd *self)
@@ -543,131 +509,6 @@ static int raftd_send_changes(void *ud, struct bus_link *link, struct span chang
     (void) ud;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES, .meta = changes};
     return bus_event(link, &out);
-}
-
-/* --- the bus --- */
-
-static void raftd_on_up(void *ud, struct bus_link *link)
-{
-    if (bus_link_node(link) != 0) {
-        generation_on_up(((struct raftd *) ud)->generation, link);
-        quorum_on_up(((struct raftd *) ud)->quorum, link);
-        membership_greet(((struct raftd *) ud)->membership, link);
-        membership_on_session(((struct raftd *) ud)->membership, bus_link_node(link), 0);
-    }
-    authorities_on_up(((struct raftd *) ud)->authorities, link);
-    claim_on_up(((struct raftd *) ud)->claim, link);
-    survey_on_up(((struct raftd *) ud)->survey, link);
-}
-
-static void raftd_on_down(void *ud, struct bus_link *link)
-{
-    watch_remove(((struct raftd *) ud)->watch, link);
-    survey_on_down(((struct raftd *) ud)->survey);
-    quorum_on_down(((struct raftd *) ud)->quorum, link);
-}
-
-static void raftd_on_refused(void *ud, struct bus_peer *peer, int error)
-{
-    membership_on_session(((struct raftd *) ud)->membership, bus_peer_node(peer), error);
-}
-
-static void raftd_on_credit(void *ud, struct bus_link *link)
-{
-    watch_ready(((struct raftd *) ud)->watch, link); /* changes are sent at the end of this turn */
-}
-
-static void raftd_on_event(struct raftd *self, struct bus_link *link,
-                           const struct bus_message *message)
-{
-    if ((message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT ||
-         message->type == RAILGUN__BUS_TYPE__BUS_STARTS) &&
-        bus_link_node(link) != 0) {
-        quorum_receive(self->quorum, link, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_NODE && raftd_leads(self) &&
-               quorum_admits(self->quorum, link)) {
-        membership_on_node(self->membership, bus_link_node(link), message->meta);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_AUTHORITIES) {
-        authorities_on_message(self->authorities, link, message->meta);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES &&
-               bus_link_node(link) != 0) {
-        membership_on_greeting(self->membership, message->meta);
-    } else { /* newer daemons may send other messages */
-        claim_on_event(self->claim, link, message);
-    }
-}
-
-/* Requests that every node answers itself. Returns false if the leader must. */
-static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
-                              const struct bus_message *message)
-{
-    switch ((int) message->type) {
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH:
-        handle_watch(self, link, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_COPY:
-        quorum_give_copy(self->quorum, message->ticket);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_ADDRESSES:
-        membership_give_addresses(self->membership, message->ticket);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN:
-        return handle_sign(self, message);
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
-        claim_give(self->claim, link, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_RECOVER_STEP:
-        recover_on_step(self, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER:
-        return recover_answer_here(self, message) || handle_cluster_here(self, link, message);
-    default:
-        return false;
-    }
-}
-
-static void raftd_pass_request(void *ud, struct bus_message *message, bool is_confirmed)
-{
-    struct raftd *self = (struct raftd *) ud;
-    if (is_confirmed) {
-        *self->ensures += message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE;
-        handle_request(self, message);
-    } else if (self->is_draining) {
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_GOING_AWAY, NULL);
-    } else {
-        leader_pass(self->leader, message);
-    }
-}
-
-static void raftd_lead_request(void *ud, struct bus_message *message)
-{
-    struct raftd *self = (struct raftd *) ud;
-    barrier_enter(self->barrier, catalog_log_replica(self->parts.log), message);
-}
-
-static void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
-{
-    struct raftd *self = (struct raftd *) ud;
-    if (generation_on_message(self->generation, link, message) ||
-        survey_on_message(self->survey, link, message)) {
-        return;
-    }
-    if (!message->is_request) {
-        raftd_on_event(self, link, message);
-    } else if (self->is_draining) {
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_GOING_AWAY, NULL);
-    } else if (raftd_answer_here(self, link, message)) {
-        return;
-    } else if (raftd_leads(self)) {
-        raftd_lead_request(self, message);
-    } else if (bus_link_node(link) != 0) {
-        /* passed on by a node that takes this one for the leader; that node may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_NOT_LEADER, NULL);
-    } else {
-        leader_pass(self->leader, message);
-    }
 }
 
 /* --- start and stop --- */
