@@ -207,7 +207,7 @@ static void logd_tell_room(struct logd *self)
     }
     if (is_full) {
         log_warn("the disk is full",
-                 "dir=%s action=\"publishes are refused until there is free space\"",
+                 "dir=%s action=\"no records are stored here until there is free space\"",
                  self->options.data_dir);
     } else {
         log_info("the disk has free space again", "dir=%s", self->options.data_dir);

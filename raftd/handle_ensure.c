@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/rand.h"
 #include "common/base/uuid.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/leader.h"
@@ -149,7 +148,10 @@ static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure
     if (nodes == NULL) {
         return 0;
     }
-    placement_choose(nodes, state_of, self, entropy_u64(), &ret_founding->founders);
+    /* Count the commands under way, so that streams that are ensured at once are spread, too. */
+    const struct catalog *catalog = raftd_catalog(self);
+    uint64_t turn = catalog_next_log_group(catalog) + raftd_pending_count(self);
+    placement_choose(nodes, state_of, self, turn, &ret_founding->founders);
     bool has_three = ret_founding->founders.count != 0;
     if (!has_three && wanted == CATALOG_REPLICAS_MAX) {
         buf_append_text(problem, "replicas: 3 given, but logd has not started on three nodes yet; "

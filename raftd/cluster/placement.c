@@ -32,19 +32,21 @@ static unsigned rank(const struct cluster_node *node, placement_state_fn *state,
 }
 
 void placement_choose(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
-                      uint64_t seed, struct catalog_replicas *ret_replicas)
+                      uint64_t turn, struct catalog_replicas *ret_replicas)
 {
-    size_t order[CLUSTER_NODES_MAX] = {0};
-    struct prng prng;
     struct catalog_replicas chosen = {0};
-    prng_init(&prng, seed);
-    shuffle(&prng, order, nodes->node_count);
     for (unsigned next = 0; next < RANKS; next++) {
-        for (size_t i = 0; i < nodes->node_count && chosen.count < CATALOG_REPLICAS_MAX; i++) {
-            const struct cluster_node *node = &nodes->nodes[order[i]];
-            if (rank(node, state, ud) == next) {
-                chosen.items[chosen.count++] = (struct catalog_replica){node->node, 1, node->disk};
+        const struct cluster_node *equals[CLUSTER_NODES_MAX];
+        size_t count = 0;
+        for (size_t i = 0; i < nodes->node_count; i++) {
+            if (rank(&nodes->nodes[i], state, ud) == next) {
+                equals[count++] = &nodes->nodes[i];
             }
+        }
+        for (size_t i = 0; i < count && chosen.count < CATALOG_REPLICAS_MAX; i++) {
+            /* Each round begins one node later, because the turn also decides who leads. */
+            const struct cluster_node *node = equals[(turn + turn / count + i) % count];
+            chosen.items[chosen.count++] = (struct catalog_replica){node->node, 1, node->disk};
         }
     }
     *ret_replicas = chosen.count == CATALOG_REPLICAS_MAX ? chosen : (struct catalog_replicas){0};

@@ -57,6 +57,21 @@ TEST(a_new_stream_gets_three_nodes_that_are_up_and_all_nodes_get_streams)
     ck_assert_uint_eq(used, 0x3e & ~(1U << 4));
 }
 
+TEST(nodes_take_turns_in_getting_new_streams)
+{
+    struct cluster_table table = nodes_with_disks(NODES);
+    unsigned replicas[NODES + 1] = {0};
+    for (uint64_t turn = 0; turn < NODES; turn++) {
+        unsigned chosen = choose(&table, 0x3e, turn);
+        for (unsigned node = 1; node <= NODES; node++) {
+            replicas[node] += chosen >> node & 1;
+        }
+    }
+    for (unsigned node = 1; node <= NODES; node++) {
+        ck_assert_uint_eq(replicas[node], 3);
+    }
+}
+
 TEST(a_new_stream_gets_a_drained_node_only_if_there_are_no_others)
 {
     struct cluster_table table = nodes_with_disks(NODES);
