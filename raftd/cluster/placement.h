@@ -18,7 +18,8 @@ enum placement_state {
 typedef enum placement_state placement_state_fn(void *ud, uint32_t node);
 
 /* Choose three of the nodes in the best state; among equals, those that are not drained. They take
- * turns: `turn` rises by one with each stream. Chooses none if the cluster has fewer than three nodes whose logd has ever run. */
+ * turns: `turn` rises by one with each stream. Chooses none if the cluster has fewer than three
+ * nodes whose logd has ever run. */
 void placement_choose(const struct cluster_table *nodes, placement_state_fn *state, void *ud,
                       uint64_t turn, struct catalog_replicas *ret_replicas);
 /* Choose the best node for a single replica; among equals, the oldest. Chooses none if no logd has
