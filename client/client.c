@@ -412,6 +412,7 @@ static void client_end(struct rg_client *self, uint64_t deadline_us)
     client_unlock(self);
     int result = pthread_join(self->thread, NULL);
     INVARIANT(result == 0);
+    scout_wait(self);
     client_unref(self);
 }
 

@@ -403,6 +403,9 @@ void scout_report(struct rg_client *client, char *const *streams, size_t count);
 void scout_check(struct rg_client *client);
 /* The connection has ended. Returns true if a better server was found: it is tried next. */
 bool scout_take_found(struct rg_client *client);
+/* The client closes: wait for a search, which must not use OpenSSL while the process ends. Lock not
+ * held. */
+void scout_wait(struct rg_client *client);
 /* These two need no lock. Names that do not fit are left out. */
 void names_add_all(struct names *self, const struct names *others);
 void names_release(struct names *self);

@@ -138,6 +138,7 @@ static void *search_main(void *ud)
     size_t best = search_run(self);
     client_lock(client);
     scout->is_searching = false;
+    (void) pthread_cond_broadcast(&client->first_over); /* for scout_wait; cannot fail */
     scout->pause_us = scout->pause_us * 2 < PAUSE_US_MAX ? scout->pause_us * 2 : PAUSE_US_MAX;
     scout->next_us = client_now_us() + scout->pause_us;
     if (best != self->own && search_is_wanted(self)) {
@@ -232,4 +233,16 @@ bool scout_take_found(struct rg_client *client)
     self->has_found = false;
     self->is_moving = false;
     return has_found;
+}
+
+void scout_wait(struct rg_client *client)
+{
+    /* Only a name server keeps a question open for longer. */
+    uint64_t until_us = client_now_us() + 2 * (uint64_t) ASK_MS * 1000;
+    bool is_in_time = true;
+    client_lock(client);
+    while (client->scout.is_searching && is_in_time) {
+        is_in_time = cond_wait_until(&client->first_over, &client->lock, until_us);
+    }
+    client_unlock(client);
 }

@@ -186,7 +186,7 @@ void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint
     }
     LIST_FOREACH (&self->peers, item) {
         struct bus_peer *peer = LIST_ENTRY(item, struct bus_peer, node);
-        bool is_under_way = peer->sm.state == BUS_PEER_GREETING ||
+        bool is_under_way = peer->sm.state == BUS_PEER_UP || peer->sm.state == BUS_PEER_GREETING ||
                             (peer->sm.state == BUS_PEER_CONNECTING && peer->next == at);
         if (is_likely && peer->number == node && !is_under_way) {
             bus_peer_wake(peer, at);

@@ -69,7 +69,8 @@ struct tls_context *context_new(const SSL_METHOD *method)
     int result = pthread_mutex_init(&self->lock, NULL);
     INVARIANT(result == 0);
     self->ssl = SSL_CTX_new(method);
-    self->bio = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "railgun");
+    /* Without an index of its own: a process has only 127 of them. */
+    self->bio = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "railgun");
     INVARIANT(self->ssl != NULL && self->bio != NULL);
     (void) BIO_meth_set_read(self->bio, bio_read);
     (void) BIO_meth_set_write(self->bio, bio_write);

@@ -148,6 +148,9 @@ bool finder_locate(const struct finder *self, struct cluster_node *own,
         const struct bus_link *link = link_to(self, node);
         uint16_t port = 0;
         char source[CLUSTER_HOST_SIZE];
+        if (link == NULL && !hosts_is_loopback(own->host) && hosts_is_own(own->host)) {
+            return false; /* that node may be the one that needs the present address */
+        }
         if (link == NULL || !hosts_source(bus_link_address(link, &port), source)) {
             continue;
         }
