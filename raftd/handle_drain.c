@@ -222,6 +222,14 @@ static int remove_node(struct raftd *self, const struct bus_message *message,
     return 0;
 }
 
+/* Of two nodes, only one votes, and so leads. The vote does not pass to the other one. */
+static bool is_voter_of_two(struct raftd *self, const struct reports *reports, uint32_t node)
+{
+    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
+    return nodes != NULL && nodes->node_count == 2 && reports->voters.count <= 1 &&
+           raftd_leads(self) && node == catalog_node(raftd_catalog(self));
+}
+
 /* --- both --- */
 
 static bool has_older_leader(struct raftd *self)
@@ -238,6 +246,12 @@ static int decide(struct raftd *self, const struct reports *reports,
     bool is_forced = removes ? request->accept_loss : request->force;
     if (handle_find_node(self, request->node, detail) != 0) {
         return ERR_NOT_FOUND;
+    }
+    if (removes && is_voter_of_two(self, reports, request->node)) {
+        buf_append_text(detail, "of two nodes only one votes on the catalogue, and it is this one. "
+                                "Let a third node join first (`adminctl cluster token`), or remove "
+                                "the other node instead");
+        return ERR_UNSUPPORTED;
     }
     enum spare spare =
         is_forced ? SPARE_YES

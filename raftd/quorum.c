@@ -263,7 +263,7 @@ static struct bus_link *quorum_link(const struct quorum *self, uint32_t node)
 void quorum_send(struct quorum *self, uint32_t node, struct span message)
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_RAFT,
-                               .subject = catalog_log_position(self->log),
+                               .subject = witness_position(quorum_witness(self)),
                                .meta = message};
     /* an earlier incarnation of this node may still be a member */
     if (quorum_old_copy(self) == WITNESS_SOUND && node != catalog_log_id(self->log).node) {

@@ -22,6 +22,7 @@
 enum {
     SAVE_MS = 1000,
     TELL_MS = 100,
+    RECORD_MS = 250,
     FILE_BYTES_MAX = 64 << 20,
     VERDICT_BYTES_MAX = 128,
     LEVEL_WITH_LISTS = 3
@@ -45,6 +46,9 @@ struct witness {
     struct witness_options options;
     int dir_fd;
     struct starts own;
+    bool is_unrecorded; /* this start could not be added to the own list yet */
+    uint64_t recovered; /* the position when that was first tried */
+    struct wheel_timer record_timer;
     enum witness_verdict verdict;
     struct starts_seen seen;
     struct hash64 *meetings; /* by link ID */
@@ -160,20 +164,30 @@ static int read_own(struct witness *self, const struct uuid *disk)
     return error;
 }
 
-/* Add this start to the own list. On a full disk the previous start goes on, which is true, too. */
+uint64_t witness_position(const struct witness *self)
+{
+    return self->is_unrecorded ? self->recovered : self->options.position(self->options.ud);
+}
+
+/* Add this start to the own list. If that fails, the list stays as the previous start has left it
+ * until a retry succeeds. What is written meanwhile must not count for the previous start: an old
+ * copy could so reach the position that its peers know. */
 static int record_start(struct witness *self)
 {
     struct starts next = self->own;
     struct buf content = {0};
-    starts_begin(&next, entropy_u64(), self->options.position(self->options.ud),
-                 timesource_real_us(timesource_system()));
+    self->recovered = witness_position(self);
+    starts_begin(&next, entropy_u64(), self->recovered, timesource_real_us(timesource_system()));
     starts_write_file(&next, 1, &content);
     struct span bytes = buf_span(&content);
     int error = put_file(self->options.data_dir, OWN_FILE, &bytes);
     buf_release(&content);
     if (error == 0) {
         self->own = next;
+    } else {
+        loop_timer_start(self->options.loop, &self->record_timer, RECORD_MS);
     }
+    self->is_unrecorded = error != 0;
     return error == ERR_STORAGE_FULL ? 0 : error;
 }
 
@@ -235,9 +249,8 @@ static void put_list(struct buf *out, uint32_t field, const struct starts *list)
 /* Lists must not get lost: if they cannot be sent, the next session begins with them. */
 static void tell(struct witness *self, struct bus_link *link, struct span lists)
 {
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_STARTS,
-                               .subject = self->options.position(self->options.ud),
-                               .meta = lists};
+    struct bus_outgoing out = {
+        .type = RAILGUN__BUS_TYPE__BUS_STARTS, .subject = witness_position(self), .meta = lists};
     if (bus_event(link, &out) != 0 && lists.size != 0) {
         bus_link_close(link);
     }
@@ -272,11 +285,11 @@ static void greet(struct witness *self, struct bus_link *link)
     int error = self->own.count == 0 && !uuid_is_nil(&self->own.disk) ? record_start(self) : 0;
     if (error != 0) {
         log_warn("the start list cannot be written",
-                 "dir=\"%s\" error=%s reason=\"%s\" action=\"tried again at the next session\"",
-                 self->options.data_dir, err_name(error), err_reason(error));
+                 "dir=\"%s\" error=%s reason=\"%s\" action=\"tried again\"", self->options.data_dir,
+                 err_name(error), err_reason(error));
     }
     /* an idle journal has not moved */
-    (void) starts_reach(&self->own, self->options.position(self->options.ud));
+    (void) starts_reach(&self->own, witness_position(self));
     put_list(&lists, TOLD_OWN, &self->own);
     pb_append_varint(&lists, TOLD_IS_OLD, self->verdict != WITNESS_SOUND);
     forget_removed_nodes(self);
@@ -297,6 +310,15 @@ static void greet_all(struct witness *self)
     }
 }
 
+static void on_record_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct witness *self = ud;
+    if (self->is_unrecorded && record_start(self) == 0 && !self->is_unrecorded) {
+        greet_all(self);
+    }
+}
+
 void witness_on_up(struct witness *self, struct bus_link *link)
 {
     if (has_lists(self, link)) {
@@ -314,7 +336,7 @@ void witness_turn(struct witness *self)
     if (hash64_count(self->meetings) == 0 || wheel_timer_is_running(&self->tell_timer)) {
         return;
     }
-    uint64_t position = self->options.position(self->options.ud);
+    uint64_t position = witness_position(self);
     if (position != self->told_position) {
         self->told_position = position;
         tell_all(self, (struct span){0});
@@ -380,7 +402,7 @@ static void meet(struct witness *self, struct bus_link *link, struct starts *lis
 static void judge(struct witness *self, uint32_t peer, const struct starts *told)
 {
     /* an idle journal has not moved */
-    (void) starts_reach(&self->own, self->options.position(self->options.ud));
+    (void) starts_reach(&self->own, witness_position(self));
     if (self->verdict == WITNESS_SOUND && starts_is_old(&self->own, told)) {
         log_error("the data directory is an old copy",
                   "dir=\"%s\" witness=%" PRIu32 " action=\"its replicas take no part, and are "
@@ -483,6 +505,7 @@ void witness_set_disk(struct witness *self, const struct uuid *disk)
         return;
     }
     self->own = (struct starts){.disk = *disk};
+    self->is_unrecorded = false;
     self->told_position = 0;
     if (self->verdict != WITNESS_SOUND) {
         self->verdict = WITNESS_SOUND;
@@ -517,6 +540,7 @@ int witness_open(const struct witness_options *options, const struct uuid *disk,
     self->meetings = hash64_new();
     wheel_timer_init(&self->save_timer, on_save_timer, self);
     wheel_timer_init(&self->tell_timer, on_tell_timer, self);
+    wheel_timer_init(&self->record_timer, on_record_timer, self);
     self->dir_fd = fs_open_dir(options->data_dir);
     self->saver = saver_new(self->dir_fd, SEEN_FILE);
     int error = self->dir_fd < 0 ? self->dir_fd : read_own(self, disk);
@@ -551,6 +575,7 @@ void witness_close(struct witness **self)
     saver_destroy(&witness->saver);
     wheel_cancel(loop_wheel(witness->options.loop), &witness->save_timer);
     wheel_cancel(loop_wheel(witness->options.loop), &witness->tell_timer);
+    wheel_cancel(loop_wheel(witness->options.loop), &witness->record_timer);
     while ((meeting = hash64_next(witness->meetings, &cursor)) != NULL) {
         mem_free(meeting);
     }

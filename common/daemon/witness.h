@@ -65,6 +65,9 @@ void witness_receive(struct witness *self, struct bus_link *link,
 /* Call it at the end of each turn: tells the peers how far the journal is, unless Raft does. */
 void witness_turn(struct witness *self);
 
+/* The position that a batch of Raft messages may name. It stands still while a full disk keeps this
+ * start from being recorded. */
+uint64_t witness_position(const struct witness *self);
 /* May the daemon at the other end take part? `position`: how far its journal is, as each batch of
  * Raft messages says; 0: not said. */
 bool witness_admits(struct witness *self, const struct bus_link *link, uint64_t position);

@@ -130,10 +130,11 @@ struct bus_link *neighbours_link_for_data(struct neighbours *self, uint32_t node
 /* Send the messages, and forget them. */
 static void send_batch(const struct logd *logd, struct bus_link *link, struct buf *messages)
 {
-    struct payload *copy = payload_copy(buf_span(messages));
+    const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
+    struct payload *copy = old_copy != NULL ? payload_copy(buf_span(messages)) : NULL;
     if (copy != NULL) {
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
-                                   .subject = journal_written_upto(logd->journal),
+                                   .subject = witness_position(old_copy_witness(old_copy)),
                                    .body = {copy, payload_span(copy)}};
         (void) bus_event(link, &out); /* if this fails, the message is lost */
         payload_unref(&copy);

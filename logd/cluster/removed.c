@@ -16,7 +16,7 @@
 
 #define CHECK_FORMAT "crc32c %08" PRIx32 "\n"
 
-enum { FILE_BYTES_MAX = 64 << 20, CHECK_BYTES = 16 };
+enum { CHECK_BYTES = 16 };
 
 enum list_kind { REMOVED, STOPPED, LIST_KINDS };
 
@@ -33,6 +33,7 @@ struct removed {
     uint64_t log_group;
     uint64_t upto[LIST_KINDS]; /* the highest incarnation in each list */
     uint64_t begun;            /* see removed_begin */
+    bool is_unsaved[LIST_KINDS];
 };
 
 static struct removed *get_or_make(struct logd *self, uint64_t log_group)
@@ -44,6 +45,34 @@ static struct removed *get_or_make(struct logd *self, uint64_t log_group)
         (void) hash64_put(self->removed, log_group, removed); /* it was not in the table */
     }
     return removed;
+}
+
+/* Returns the entry, for a change that has to be written to this list. */
+static struct removed *change(struct logd *self, uint64_t log_group, enum list_kind kind)
+{
+    struct removed *removed = get_or_make(self, log_group);
+    removed->is_unsaved[kind] = true;
+    self->has_removed = true;
+    return removed;
+}
+
+static void set_all_unsaved(struct logd *self, enum list_kind kind, bool is_unsaved)
+{
+    struct removed *removed;
+    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
+        removed->is_unsaved[kind] = is_unsaved;
+    }
+}
+
+static bool has_unsaved(const struct logd *self, enum list_kind kind)
+{
+    const struct removed *removed;
+    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
+        if (removed->is_unsaved[kind]) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* The last line has the checksum of those before it. */
@@ -82,7 +111,8 @@ static int parse(struct logd *self, enum list_kind kind, struct buf *text)
 static int read_file(struct logd *self, enum list_kind kind, const char *name)
 {
     struct buf text = {0};
-    int error = fs_read_file(self->dir_fd, name, FILE_BYTES_MAX, &text);
+    /* no limit: whatever was written has fitted into memory */
+    int error = fs_read_file(self->dir_fd, name, SIZE_MAX, &text);
     if (error == 0) {
         error = parse(self, kind, &text);
     }
@@ -100,6 +130,7 @@ static int read_list(struct logd *self, enum list_kind kind)
     }
     if (read_file(self, kind, file->copy) == 0) {
         self->has_removed = true; /* write both files again */
+        set_all_unsaved(self, kind, true);
         (void) snprintf(event, sizeof(event), "the list of %s replicas is damaged", file->word);
         log_warn(event, "file=%s/%s error=%s action=\"its copy is used\"", self->options.data_dir,
                  file->name, err_name(error));
@@ -129,8 +160,7 @@ uint32_t removed_upto(const struct logd *self, uint64_t log_group)
 
 void removed_add(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
-    get_or_make(self, log_group)->upto[REMOVED] = incarnation;
-    self->has_removed = true;
+    change(self, log_group, REMOVED)->upto[REMOVED] = incarnation;
 }
 
 uint32_t removed_stopped_upto(const struct logd *self, uint64_t log_group)
@@ -142,16 +172,14 @@ uint32_t removed_stopped_upto(const struct logd *self, uint64_t log_group)
 void removed_add_stopped(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
     if (incarnation > removed_stopped_upto(self, log_group)) {
-        get_or_make(self, log_group)->upto[STOPPED] = incarnation;
-        self->has_removed = true;
+        change(self, log_group, STOPPED)->upto[STOPPED] = incarnation;
     }
 }
 
 void removed_begin(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
     if (removed_upto(self, log_group) != 0) {
-        get_or_make(self, log_group)->begun = incarnation;
-        self->has_removed = true;
+        change(self, log_group, REMOVED)->begun = incarnation;
     }
 }
 
@@ -167,6 +195,9 @@ static int save_list(struct logd *self, enum list_kind kind)
     const struct removed *removed;
     struct buf text = {0};
     size_t cursor = 0;
+    if (!has_unsaved(self, kind)) {
+        return 0;
+    }
     while ((removed = hash64_next(self->removed, &cursor)) != NULL) {
         if (removed->upto[kind] != 0) {
             buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", removed->log_group,
@@ -182,7 +213,9 @@ static int save_list(struct logd *self, enum list_kind kind)
         error = fs_write_file(NULL, self->dir_fd, file->name, buf_span(&text));
     }
     buf_release(&text);
-    if (error != 0) {
+    if (error == 0) {
+        set_all_unsaved(self, kind, false);
+    } else {
         char event[80];
         (void) snprintf(event, sizeof(event), "the list of %s replicas cannot be written",
                         file->word);
@@ -201,8 +234,7 @@ int removed_save(struct logd *self)
 void removed_release(struct logd *self)
 {
     struct removed *removed;
-    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL; cursor = 0) {
-        (void) hash64_remove(self->removed, removed->log_group);
+    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
         mem_free(removed);
     }
     hash64_destroy(&self->removed);

@@ -299,6 +299,10 @@ void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
 
 static void stream_apply_batch(struct stream *self, const struct journal_entry *entry)
 {
+    if (self->deleted) {
+        /* The deletion may be ahead of the log. Entries that skip offsets were then ignored. */
+        self->next_offset = entry->base;
+    }
     INVARIANT(entry->base == self->next_offset);
     INVARIANT(entry->count > 0);
 

@@ -142,6 +142,28 @@ TEST_WITHIN(a_node_that_the_majority_needs_is_not_removed, 180)
     cluster_close(&cluster);
 }
 
+TEST_WITHIN(the_voter_of_two_nodes_is_removed_only_after_a_third_has_joined, 180)
+{
+    struct cluster cluster;
+    char token[CLUSTER_TOKEN_SIZE];
+    cluster_open(&cluster, 3);
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "one", "--replicas", "1"), 0);
+    cluster_token(&cluster, 0, token);
+    ck_assert_int_eq(cluster_up(&cluster, 1, token), 0);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_ne(CLUSTER_CTL(&cluster, i, "node", "remove", "1"), 0);
+        ck_assert_msg(strstr(buf_text(&cluster.said.err), "Let a third node join") != NULL, "%s",
+                      buf_text(&cluster.said.err));
+    }
+    cluster_wait_ok(&cluster, 0); /* the refusal has not drained it */
+    cluster_token(&cluster, 0, token);
+    ck_assert_int_eq(cluster_up(&cluster, 2, token), 0);
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "node", "remove", "1") == 0, LONG));
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "pub", "one", "x") == 0, LONG));
+    cluster_close(&cluster);
+}
+
 /* Node 1 founded the cluster, and is down. */
 TEST_WITHIN(a_machine_joins_through_any_node, 180)
 {
