@@ -41,11 +41,34 @@ static uint32_t leads_of(const Railgun__ClusterOk *answer, uint32_t node)
     return streams;
 }
 
+/* The state of a node is that of its raftd, as the catalogue's leader sees it. For people, say if
+ * the node runs nevertheless. */
+static const char *state_in_words(const Railgun__ClusterOk *answer, uint32_t node,
+                                  const char *state)
+{
+    const char *words = state;
+    for (size_t i = 0;
+         strcmp(state, "down") == 0 && answer->health != NULL && i < answer->health->n_reasons;
+         i++) {
+        const Railgun__HealthReason *reason = answer->health->reasons[i];
+        const char *kind = reason->kind != NULL ? reason->kind : "";
+        if (reason->node == node && strcmp(kind, "node_down") == 0) {
+            return state;
+        }
+        if (reason->node == node && strcmp(kind, "daemon_down") == 0) {
+            return "partly down";
+        }
+        words = strcmp(kind, "link_cut") == 0 ? "link cut" : words;
+    }
+    return words;
+}
+
 static void put_nodes(struct output *out, const char *name, const Railgun__ClusterOk *answer)
 {
     output_list(out, name);
     for (size_t i = 0; i < answer->n_nodes; i++) {
         const Railgun__ClusterNodeInfo *node = answer->nodes[i];
+        const char *state = node->state != NULL ? node->state : "unknown";
         char address[300] = "";
         char joined[32];
         if (node->host != NULL) {
@@ -54,7 +77,7 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         output_object(out, NULL);
         output_number(out, "node", node->node);
         output_text(out, "name", span_of(node->name != NULL ? node->name : ""));
-        output_text(out, "state", span_of(node->state != NULL ? node->state : "unknown"));
+        output_text_as(out, "state", span_of(state), state_in_words(answer, node->node, state));
         output_flag(out, "voter", node->votes);
         output_flag(out, "drained", node->drained);
         output_number(out, "leads", leads_of(answer, node->node));

@@ -88,6 +88,15 @@ static bool is_running(const struct place *place, const char *name)
     return false;
 }
 
+static void add_hung(struct doctor *doctor, const struct place *place, const char *name)
+{
+    struct buf pids = {0};
+    place_put_pids(place, name, &pids);
+    doctor_add(doctor, "daemon", "read its log; if it hangs, kill -9 makes it start again",
+               "%s runs, but does not answer%s", name, buf_text(&pids));
+    buf_release(&pids);
+}
+
 /* --- the cluster --- */
 
 static bool has_finding(const struct doctor *doctor, const char *check)
@@ -168,8 +177,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     ctl->is_quiet = false;
     ctl->dir = dir;
     if (result != 0) {
-        doctor_add(doctor, "daemon", "look for errors in its log",
-                   "frontd runs, but does not answer");
+        add_hung(doctor, place, "frontd");
         return;
     }
     for (size_t i = 0; i < answer->node->n_daemons; i++) {
@@ -177,8 +185,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         const char *name = daemon->daemon != NULL ? daemon->daemon : "";
         const char *state = daemon->state != NULL ? daemon->state : "unknown";
         if (strcmp(state, "down") == 0 && is_running(place, name)) {
-            doctor_add(doctor, "daemon", "look for errors in its log; kill -9 makes it start again",
-                       "%s runs, but does not answer", name);
+            add_hung(doctor, place, name);
         } else if (strcmp(state, "waiting") == 0) {
             doctor_add(doctor, "daemon", "start what it waits for, or correct cluster.seeds",
                        "%s: %s", name, daemon->detail != NULL ? daemon->detail : "");

@@ -169,9 +169,11 @@ static void put_info(struct output *out, const Railgun__StreamInfo *info)
 
 static int stream_info(struct ctl *ctl, int argc, char **argv)
 {
-    const struct command_help help = {"adminctl stream info NAME",
-                                      "Show offsets, size, message IDs, groups and configuration "
-                                      "of a stream, and damaged ranges if there are any."};
+    const struct command_help help = {
+        "adminctl stream info NAME",
+        "Show offsets, size, message IDs, groups and configuration "
+        "of a stream, and damaged ranges if there are any. If the stream "
+        "is unavailable, the error names the nodes of its replicas."};
     struct options_result args;
     char what[320];
     Railgun__DescribeOk *answer = NULL;

@@ -156,9 +156,20 @@ void ctl_note(const char *format, ...)
     buf_release(&message);
 }
 
-int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
+/* The usual remedy of TIMEOUT is for a publish. Returns NULL if the error has none. */
+static const char *remedy_of(int error)
 {
     const struct err_info *info = err_find(error);
+    if (error == ERR_TIMEOUT && strcmp(command_name, "pub") != 0 &&
+        strcmp(command_name, "stream import") != 0) {
+        return "`adminctl cluster status` says what does not answer. If the command changes "
+               "something, check whether it has before you repeat it";
+    }
+    return info != NULL ? info->remedy : NULL;
+}
+
+int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
+{
     struct buf message = {0};
     va_list arguments;
     va_start(arguments, format);
@@ -166,7 +177,7 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     va_end(arguments);
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
                detail != NULL && detail[0] != 0 ? detail : err_text(error));
-    say(error, &message, remedy != NULL ? remedy : info != NULL ? info->remedy : NULL);
+    say(error, &message, remedy != NULL ? remedy : remedy_of(error));
     buf_release(&message);
     return exit_of(error);
 }
@@ -280,7 +291,10 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
                 : "start a node: adminctl up --detach; or choose a running one with --server or "
                   "--dir";
     } else if (error == ERR_CLOSED) {
-        remedy = "check the address (--server HOST:PORT) and the network";
+        remedy = ctl->dir != NULL && ctl->server == NULL && ctl->login == NULL
+                     ? "frontd may hang: `adminctl doctor` with the same --dir shows its pid"
+                     : "check the address (--server HOST:PORT) and the network; if they are right, "
+                       "frontd may hang: run `adminctl doctor` on its machine";
     } else if (error == ERR_AUTH_FAILED) {
         remedy = refusal_remedy(ctl, server, detail);
     } else if (error == ERR_NOT_FOUND) {

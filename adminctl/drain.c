@@ -192,8 +192,8 @@ static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool i
     request.has_force = request.force = is_forced;
     (void) snprintf(what, sizeof(what), "drain node %" PRIu64, node);
     return ask_until(ctl, &request, until_ms, what,
-                     "start or undrain the other node, and wait for it: adminctl cluster status "
-                     "--wait. To accept the outage, add --force",
+                     "first mend what `adminctl cluster status` says about the other node: start, "
+                     "reconnect or undrain it. To accept the outage, add --force",
                      ret_answer);
 }
 
@@ -308,10 +308,11 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
     request.has_accept_loss = request.accept_loss = accepts_loss;
     (void) snprintf(what, sizeof(what), "remove node %" PRIu64, node);
     message_catch_stop(); /* the node may get drained: never end without saying it */
-    int result = ask_until(ctl, &request, now_ms() + timeout_ms, what,
-                           "start or undrain the other node, or remove that one first. If both are "
-                           "lost for good, add --accept-loss, then: adminctl stream repair --all",
-                           &answer);
+    int result = ask_until(
+        ctl, &request, now_ms() + timeout_ms, what,
+        "start, reconnect or undrain the other node, or remove that one first. If both are "
+        "lost for good, add --accept-loss, then: adminctl stream repair --all",
+        &answer);
     SCAN_FREE(&answer);
     return result;
 }

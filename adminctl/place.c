@@ -2,6 +2,7 @@
 #include "adminctl/place.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -77,4 +78,24 @@ int place_find(const struct ctl *ctl, struct place *ret_place)
         find_daemons(ret_place);
     }
     return result;
+}
+
+void place_put_pids(const struct place *self, const char *name, struct buf *out)
+{
+    struct bus_dir dir;
+    bool is_kind = strchr(name, '-') == NULL;
+    unsigned found = 0;
+    if (access(self->run, F_OK) < 0 || bus_dir_open(&dir, self->run) < 0) {
+        return;
+    }
+    for (unsigned instance = 0; instance < (is_kind ? SCALE_MAX : 1); instance++) {
+        char numbered[CHILD_NAME_SIZE];
+        (void) snprintf(numbered, sizeof(numbered), "%s-%u", name, instance);
+        uint32_t pid = bus_dir_pid(&dir, is_kind ? numbered : name);
+        if (pid != 0) {
+            buf_printf(out, "%s%u", found++ == 0 ? " (pid " : ", ", (unsigned) pid);
+        }
+    }
+    buf_append_text(out, found != 0 ? ")" : "");
+    bus_dir_close(&dir);
 }

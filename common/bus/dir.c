@@ -15,6 +15,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 
 enum { BUS_DIR_BACKLOG = 1024, BUS_DIR_FILE_MAX = 80 };
 
@@ -100,6 +101,26 @@ bool bus_dir_is_locked(const struct bus_dir *self, const char *name, bool otherw
     bool is_locked = fcntl(fd, F_OFD_GETLK, &lock) == 0 ? lock.l_type != F_UNLCK : otherwise;
     (void) close(fd);
     return is_locked;
+}
+
+uint32_t bus_dir_pid(const struct bus_dir *self, const char *name)
+{
+    char file[BUS_DIR_FILE_MAX];
+    char text[32];
+    uint64_t pid = 0;
+    if (!bus_dir_is_locked(self, name, false)) {
+        return 0;
+    }
+    (void) snprintf(file, sizeof(file), "%s.lock", name);
+    int fd = openat(self->fd, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0) {
+        return 0;
+    }
+    ssize_t size = read(fd, text, sizeof(text));
+    (void) close(fd);
+    bool is_valid = size > 1 && text[size - 1] == '\n' &&
+                    str_to_u64(span_make(text, (size_t) size - 1), &pid) == 0 && pid <= INT32_MAX;
+    return is_valid ? (uint32_t) pid : 0;
 }
 
 int bus_dir_listen(const struct bus_dir *self, const char *name)

@@ -4,6 +4,7 @@
 #define COMMON_BUS_DIR_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/base/buf.h"
 
@@ -27,6 +28,8 @@ int bus_dir_lock(const struct bus_dir *self, const char *name);
 /* Does a process, including this one, hold the lock of the name? If this cannot be found out, for
  * lack of descriptors or permission, the result is `otherwise`. */
 bool bus_dir_is_locked(const struct bus_dir *self, const char *name, bool otherwise);
+/* The pid of the process that holds the lock of the name; 0: none does, or it is unknown. */
+uint32_t bus_dir_pid(const struct bus_dir *self, const char *name);
 
 /* Create a listening socket (0660) for the name, replacing the socket of a dead process. Returns a
  * descriptor >= 0, or ERR_IO. Only for the holder of the lock. */

@@ -95,7 +95,8 @@ static void put_without_raftd(const struct frontd *frontd, struct buf *out)
                waits ? "waits: " : "is down or does not answer", waits ? buf_text(&why) : "");
     pb_end(out, text);
     pb_append_bytes(out, HEALTH_REASON__REMEDY,
-                    span_of("read its log, and start it; if it hangs, end its process. Ask another "
+                    span_of("read its log, and start it; if it hangs, end its process: adminctl "
+                            "status shows the pid. Ask another "
                             "node for the state of the others"));
     pb_append_varint(out, HEALTH_REASON__MAY_PASS, 1);
     pb_end(out, reason);

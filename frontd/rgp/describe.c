@@ -2,6 +2,8 @@
  * logd the numbers. See also describe_node.c and describe_exchange.c. */
 #include "frontd/rgp/handle.h"
 
+#include <inttypes.h>
+
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -11,6 +13,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/base/upstream.h"
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
 #include "frontd/session/auth.h"
@@ -41,14 +44,48 @@ static void describe_send(struct request *request, uint32_t field, struct span n
     buf_release(&body);
 }
 
+/* Refuse with NO_QUORUM, and name the nodes of the stream: they are needed most when it is
+ * unavailable. */
+static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
+                              const struct bus_message *reply)
+{
+    struct buf detail = {0};
+    struct buf nodes = {0};
+    struct pb_field field;
+    unsigned count = 0;
+    for (struct span rest = buf_span(&request->keep); pb_next(&rest, &field) == 1;) {
+        if (field.number == STREAM_INFO__NODES) {
+            buf_printf(&nodes, "%s%" PRIu64, count++ == 0 ? "" : ", ", field.value);
+        }
+    }
+    if (outcome == BUS_OK) {
+        buf_append(&detail, pb_find_bytes(reply->meta, ERROR__DETAIL));
+    } else if (request->upstream == NULL) {
+        buf_append_text(&detail, "no node leads the stream");
+    } else {
+        buf_printf(&detail, outcome == BUS_FAILED ? "%s is not reachable" : "no answer from %s",
+                   upstream_name(request->upstream));
+    }
+    buf_printf(&detail, "%sthe stream's %s %s", detail.size != 0 ? "; " : "",
+               count == 1 ? "replica is on node" : "replicas are on nodes", buf_text(&nodes));
+    request->error = ERR_NO_QUORUM;
+    session_send_error(request->session, request->channel, request->corr, ERR_NO_QUORUM,
+                       buf_text(&detail));
+    buf_release(&nodes);
+    buf_release(&detail);
+}
+
 static void describe_done(struct request *request, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
     if (request->session != NULL && outcome == BUS_OK && reply->status == 0) {
         describe_send(request, (uint32_t) request->number, reply->meta);
-        return;
+    } else if (request->session != NULL && request->number == DESCRIBE_OK__STREAM &&
+               (outcome != BUS_OK || reply->status == ERR_NO_QUORUM)) {
+        refuse_with_nodes(request, outcome, reply);
+    } else {
+        session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_DESCRIBE_OK, false);
     }
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_DESCRIBE_OK, false);
 }
 
 static void pending_done(struct request *request, enum bus_outcome outcome,

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/bus/dir.h"
 #include "common/daemon/status.h"
 #include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
@@ -67,17 +68,34 @@ static void node_answer(struct request *asker, struct span parts)
 
 /* --- the parts --- */
 
+/* Returns 0 if the daemon does not run. */
+static uint32_t pid_of(const char *run_dir, const char *name)
+{
+    struct bus_dir dir;
+    if (bus_dir_open(&dir, run_dir) != 0) {
+        return 0;
+    }
+    uint32_t pid = bus_dir_pid(&dir, name);
+    bus_dir_close(&dir);
+    return pid;
+}
+
 static void add_down(struct gathering *gathering, const char *name)
 {
     const char *run_dir = gathering->asker->frontd->settings->daemon.run_dir;
     struct buf *parts = &gathering->parts;
     struct buf reason = {0};
     bool waits = waiting_read(run_dir, name, &reason);
+    uint32_t pid = pid_of(run_dir, name);
     size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
     pb_append_bytes(parts, DAEMON_INFO__DAEMON, span_of(name));
     pb_append_bytes(parts, DAEMON_INFO__STATE, span_of(waits ? "waiting" : "down"));
-    if (waits) {
-        pb_append_bytes(parts, DAEMON_INFO__DETAIL, buf_span(&reason));
+    if (pid != 0) {
+        pb_append_varint(parts, DAEMON_INFO__PID, pid);
+    }
+    if (waits || pid != 0) {
+        pb_append_bytes(parts, DAEMON_INFO__DETAIL,
+                        waits ? buf_span(&reason) : span_of("runs, but does not answer"));
     }
     pb_end(parts, info);
     buf_release(&reason);

@@ -49,7 +49,7 @@ static enum health_state lacks_leader(struct decision *self, uint64_t group)
 
 static struct reason about(enum reason_kind kind, uint32_t node)
 {
-    return (struct reason){kind, HEALTH_DEGRADED, node};
+    return (struct reason){.kind = kind, .state = HEALTH_DEGRADED, .node = node};
 }
 
 /* --- the catalogue --- */
@@ -95,18 +95,32 @@ bool health_is_removed(const struct health_input *input)
                                       cluster_table_find(table, reports->own) == NULL);
 }
 
+static void add_no_catalog_leader(struct decision *self)
+{
+    const struct reports *reports = self->reports;
+    struct reason reason = {.kind = REASON_NO_CATALOG_LEADER, .state = lacks_leader(self, CATALOG)};
+    if (has_majority(reports)) {
+        reason.remedy = "wait for the election. If it lasts, mend the other reasons, and ask the "
+                        "other nodes, too: this one may be cut off from the leader";
+        reasons_add(self->reasons, reason,
+                    "node %" PRIu32 " reaches no leader of the catalogue, although it reaches %u "
+                    "of its %u voters: the catalogue cannot be changed from here",
+                    reports->own, voters_up(reports), reports->voters.count);
+        return;
+    }
+    reason.state = HEALTH_NO_QUORUM;
+    reasons_add(self->reasons, reason,
+                "node %" PRIu32 " reaches no leader of the catalogue, and only %u of its %u "
+                "voters: the catalogue cannot be changed without a majority",
+                reports->own, voters_up(reports), reports->voters.count);
+}
+
 static void check_catalog(struct decision *self)
 {
     const struct reports *reports = self->reports;
     const struct replica_voters *voters = &reports->voters;
-    struct reason reason = {REASON_NO_CATALOG_LEADER, HEALTH_NO_QUORUM, 0};
     if (!health_has_catalog_leader(reports)) {
-        enum health_state state = lacks_leader(self, CATALOG);
-        reason.state = has_majority(reports) ? state : HEALTH_NO_QUORUM;
-        reasons_add(self->reasons, reason,
-                    "node %" PRIu32 " reaches no leader of the catalogue, and %u of its %u voters: "
-                    "the catalogue cannot be changed without a majority",
-                    reports->own, voters_up(reports), voters->count);
+        add_no_catalog_leader(self);
         return;
     }
     for (unsigned i = 0; i < voters->count; i++) {
@@ -254,8 +268,10 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
 {
     const struct report *report = reports_find(self->reports, node);
     if (report == NULL) {
-        reasons_add_stream(self->reasons, about(REASON_REPLICA_MISSING, 0), "with too few replicas",
-                           stream->key);
+        struct reason reason = about(REASON_REPLICA_MISSING, 0);
+        reason.remedy = "a new replica is made on a node that runs and has none of the stream; if "
+                        "there is no such node, start or add one: adminctl cluster token";
+        reasons_add_stream(self->reasons, reason, "with too few replicas", stream->key);
         return;
     }
     self->is_catching_up[report - self->reports->nodes] = true;
@@ -304,19 +320,64 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
     self->incomplete += lacking != 0;
 }
 
+/* Append the nodes in the order of their numbers, so that streams on the same nodes share a
+ * reason. */
+static void put_voters(const struct reports *reports, const struct replica_voters *voters,
+                       struct buf *out)
+{
+    uint32_t last = 0;
+    buf_append_text(out, voters->count == 1 ? "; only replica on node" : "; replicas on nodes");
+    for (unsigned done = 0; done < voters->count; done++) {
+        uint32_t node = UINT32_MAX;
+        for (unsigned i = 0; i < voters->count; i++) {
+            node = voters->nodes[i] > last && voters->nodes[i] < node ? voters->nodes[i] : node;
+        }
+        buf_printf(out, "%s %" PRIu32 "%s", done == 0 ? "" : ",", node,
+                   reports_find(reports, node) == NULL ? " (removed)"
+                   : reports_logd_is_up(reports, node) ? ""
+                                                       : " (no answer)");
+        last = node;
+    }
+}
+
+/* Returns NULL if the usual remedy fits: a majority is back once some nodes answer again. */
+static const char *leaderless_remedy(const struct reports *reports,
+                                     const struct replica_voters *voters)
+{
+    unsigned up = 0;
+    unsigned known = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        up += reports_logd_is_up(reports, voters->nodes[i]);
+        known += reports_find(reports, voters->nodes[i]) != NULL;
+    }
+    if (2 * known <= voters->count) {
+        return "too few of their nodes are left: adminctl stream repair --all";
+    }
+    return up < known ? NULL
+                      : "their nodes run: wait for the election. If it lasts, mend the other "
+                        "reasons, and check that logd has its disk mounted there; if most "
+                        "replicas are lost for good: adminctl stream repair --all";
+}
+
 static void check_stream(struct decision *self, const struct catalog_stream *stream)
 {
     struct stream_state state;
+    struct buf text = {0};
     reports_stream(self->reports, stream, &state);
     if (state.leader != 0) {
         check_replicas(self, stream, &state.voters);
         return;
     }
-    struct reason reason = {REASON_NO_STREAM_LEADER, lacks_leader(self, stream->log_group), 0};
-    reasons_add_stream(self->reasons, reason,
-                       reason.state == HEALTH_NO_QUORUM ? "unavailable, with no leader"
-                                                        : "waiting for a leader",
-                       stream->key);
+    struct reason reason = {.kind = REASON_NO_STREAM_LEADER,
+                            .state = lacks_leader(self, stream->log_group)};
+    buf_append_text(&text, reason.state == HEALTH_NO_QUORUM ? "unavailable, with no leader"
+                                                            : "waiting for a leader");
+    if (!reasons_are_many(self->reasons, reason.kind)) {
+        put_voters(self->reports, &state.voters, &text);
+        reason.remedy = leaderless_remedy(self->reports, &state.voters);
+    }
+    reasons_add_stream(self->reasons, reason, buf_text(&text), stream->key);
+    buf_release(&text);
     self->leaderless++;
 }
 
@@ -327,7 +388,7 @@ static void check_all(struct decision *self)
     const struct catalog_stream *stream;
     if (health_is_removed(self->input)) {
         reasons_add(self->reasons,
-                    (struct reason){REASON_REMOVED, HEALTH_NO_QUORUM, self->reports->own},
+                    (struct reason){REASON_REMOVED, HEALTH_NO_QUORUM, self->reports->own, NULL},
                     "node %" PRIu32 " was removed from the cluster", self->reports->own);
         return;
     }

@@ -10,7 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-enum { OF_A_KIND_MAX = 32, NAMED_MAX = 10, TEXT_SIZE = 400 };
+enum { OF_A_KIND_MAX = 32, SPARE_ITEMS = 2, NAMED_MAX = 10, TEXT_SIZE = 400 };
 
 static const struct {
     const char *name;
@@ -21,14 +21,16 @@ static const struct {
                         "stop this node; to return, it joins with a new folder: adminctl up "
                         "--join TOKEN"},
     [REASON_NO_CATALOG_LEADER] = {"no_catalog_leader", true,
-                                  "start the voters that are down, and check the network between "
+                                  "ask the other nodes, too: this one may be cut off. Start the "
+                                  "voters that are down, and check the network between "
                                   "them; if most are lost for good: adminctl cluster recover"},
     [REASON_RECOVERY_OPEN] = {"recovery_open", false, "run adminctl cluster recover again"},
     [REASON_NODE_DOWN] = {"node_down", false,
                           "start it, and check the network; if it is lost for good: adminctl node "
                           "remove #"},
     [REASON_DAEMON_DOWN] = {"daemon_down", true,
-                            "read its log on node #, and start it; if it hangs, end its process"},
+                            "read its log on node #, and start it; if it hangs, end its process: "
+                            "adminctl doctor on that node shows the pid"},
     [REASON_DAEMON_NOT_READY] = {"daemon_not_ready", true,
                                  "wait; if it lasts, read its log on node #"},
     [REASON_LINK_CUT] = {"link_cut", true,
@@ -61,13 +63,13 @@ static const struct {
                              "when the work on it is done: adminctl node undrain #"},
     [REASON_NO_STREAM_LEADER] =
         {"no_stream_leader", true,
-         "start the nodes with their replicas, with their disks mounted; if "
+         "bring back the nodes that do not answer, with their disks mounted; if "
          "most replicas are lost for good: adminctl stream repair --all"},
     [REASON_CATALOG_BEHIND] = {"catalog_behind", true,
                                "wait; if it lasts, check that node's raftd and its links"},
-    [REASON_REPLICA_MISSING] = {"replica_missing", true,
-                                "start the nodes that are down, or remove them; a new replica "
-                                "needs a node that has none of the stream: adminctl cluster token"},
+    [REASON_REPLICA_MISSING] =
+        {"replica_missing", true,
+         "bring back logd of node #; if that node is lost for good: adminctl node remove #"},
     [REASON_REPLICA_BEHIND] = {"replica_behind", true,
                                "wait, and stop no other node meanwhile; adminctl stream info shows "
                                "the progress"},
@@ -124,7 +126,7 @@ static struct item *item_get(struct reasons *self, struct reason reason, const c
             return items[i];
         }
         if (items[i]->reason.node == reason.node && items[i]->reason.state == reason.state &&
-            strcmp(items[i]->text, text) == 0) {
+            items[i]->reason.remedy == reason.remedy && strcmp(items[i]->text, text) == 0) {
             return items[i];
         }
     }
@@ -153,6 +155,11 @@ void reasons_add_stream(struct reasons *self, struct reason reason, const char *
     }
 }
 
+bool reasons_are_many(const struct reasons *self, enum reason_kind kind)
+{
+    return self->items[kind][OF_A_KIND_MAX - SPARE_ITEMS - 1] != NULL;
+}
+
 static void put_text(const struct item *item, struct buf *out)
 {
     size_t text = pb_begin(out, HEALTH_REASON__TEXT);
@@ -170,7 +177,8 @@ static void put_text(const struct item *item, struct buf *out)
 static void put_remedy(const struct reason *reason, struct buf *out)
 {
     size_t remedy = pb_begin(out, HEALTH_REASON__REMEDY);
-    for (const char *at = kinds[reason->kind].remedy; *at != '\0'; at++) {
+    const char *text = reason->remedy != NULL ? reason->remedy : kinds[reason->kind].remedy;
+    for (const char *at = text; *at != '\0'; at++) {
         if (*at == '#') {
             buf_printf(out, "%" PRIu32, reason->node);
         } else {

@@ -38,6 +38,7 @@ struct reason {
     enum reason_kind kind;
     enum health_state state; /* HEALTH_OK stands for HEALTH_DEGRADED */
     uint32_t node;           /* 0: none */
+    const char *remedy;      /* a literal; NULL: the usual one of its kind */
 };
 
 struct reasons;
@@ -52,6 +53,10 @@ void reasons_add(struct reasons *self, struct reason reason, const char *format,
  * "without a leader". */
 void reasons_add_stream(struct reasons *self, struct reason reason, const char *text,
                         const char *stream);
+
+/* Is the list nearly full of this kind? Then use one text for all that follow, so that none is
+ * lost. */
+bool reasons_are_many(const struct reasons *self, enum reason_kind kind);
 
 /* Append the fields of a Health (client.proto). */
 void reasons_write(const struct reasons *self, struct buf *out);

@@ -105,6 +105,9 @@ static void put_obstacle(const struct reports *reports, uint32_t node, bool is_c
         buf_append_text(reason, ", because voters are being added or elected");
     } else if (report == NULL) {
         buf_printf(reason, ", because node %" PRIu32 " was removed and is not replaced yet", node);
+    } else if (is_catalog && !report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
+        buf_printf(reason, ", because node %" PRIu32 " cannot reach node %" PRIu32, reports->own,
+                   node);
     } else if (!is_up(report, is_catalog)) {
         buf_printf(reason, ", because %s of node %" PRIu32 " is down",
                    is_catalog ? "raftd" : "logd", node);

@@ -28,7 +28,19 @@ TEST_WITHIN(doctor_finds_a_daemon_that_is_down_and_needs_no_running_node, 180)
     ck_assert_int_eq(NODE_CTL(node, &said, "doctor"), FAILED);
     ck_assert_msg(process_said(&said, "routerd-0 runs, but does not answer"), "%s",
                   buf_text(&said.out));
+    ck_assert_int_eq(
+        node_shell(node, &said, "$A doctor | grep \"answer (pid $(cat $D/run/routerd-0.lock))\""),
+        0);
     node_signal(node, NODE_ROUTERD, SIGCONT);
+
+    node_signal(node, NODE_FRONTD, SIGSTOP);
+    ck_assert_int_eq(
+        node_shell(node, &said,
+                   "$A --timeout 1s doctor | grep \"answer (pid $(cat $D/run/frontd-0.lock))\""),
+        0);
+    ck_assert_int_ne(NODE_CTL(node, &said, "--timeout", "1s", "status"), 0);
+    ck_assert_msg(process_complained(&said, "frontd may hang"), "%s", buf_text(&said.err));
+    node_signal(node, NODE_FRONTD, SIGCONT);
 
     /* make raftd's lock file a day old: then the other daemons seem to have been restarted */
     ck_assert_int_eq(node_shell(node, &said, "touch -d '1 day ago' $D/run/raftd-0.lock"), 0);

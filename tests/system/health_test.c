@@ -54,6 +54,8 @@ TEST_WITHIN(every_display_shows_that_the_majority_is_gone, 180)
     cluster_crash(c, 1);
     cluster_crash(c, 2);
     EXPECT(c, status_has(c, 0, UNAVAILABLE, "\"no_catalog_leader\"") && said(c, "shop/orders"));
+    EXPECT(c,
+           WAIT_FOR(status_has(c, 0, UNAVAILABLE, "nodes 1, 2 (no answer), 3 (no answer)"), LONG));
     EXPECT(c, CLUSTER_CTL(c, 0, "status") == 0 && said(c, "\"health\": \"no quorum\""));
     EXPECT(c, CLUSTER_CTL(c, 0, "doctor") == FAILED && said(c, "no quorum"));
     EXPECT(c, CLUSTER_CTL(c, 0, "cluster", "status", "--wait", "--timeout", "1ms") == UNAVAILABLE);
@@ -64,6 +66,11 @@ TEST_WITHIN(every_display_shows_that_the_majority_is_gone, 180)
     EXPECT(c, WAIT_FOR(CLUSTER_CTL(c, 0, "--namespace", "shop", "stream", "ls") == 0 &&
                            said(c, "\"records\": null") && said(c, "cluster status"),
                        LONG));
+    EXPECT(c, WAIT_FOR(CLUSTER_CTL(c, 0, "--namespace", "shop", "stream", "info", "orders") ==
+                               UNAVAILABLE &&
+                           said(c, "replicas are on nodes "),
+                       LONG));
+    EXPECT(c, !said(c, "message IDs"));
 }
 
 TEST_WITHIN(a_hung_daemon_is_reported_at_once_and_no_other_node_is_drained, 180)
@@ -80,6 +87,10 @@ TEST_WITHIN(a_hung_daemon_is_reported_at_once_and_no_other_node_is_drained, 180)
     cluster_hang(c, 2, "raftd-0");
     EXPECT(c, status_has(c, 2, UNAVAILABLE, "raftd-0 of this node"));
     EXPECT(c, status_has(c, 1, DEGRADED, "raftd-0 of node 3"));
+    EXPECT(c, cluster_shell(c, 1, "$A -o table node ls") == 0 && said(c, "partly down"));
+    EXPECT(c, cluster_shell(
+                  c, 2,
+                  "$A -o table status | grep -E \"raftd-0 +down +$(<$D/run/raftd-0.lock) \"") == 0);
     cluster_resume(c, 2, "raftd-0");
 }
 

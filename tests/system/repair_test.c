@@ -70,6 +70,7 @@ TEST_WITHIN(a_stream_of_a_lone_node_waits_for_its_disk_until_it_is_repaired, 120
     unmount(&cluster, 0);
     RUN(&cluster, 0, UNAVAILABLE, "$A --timeout 2s pub a new");
     SAID(&cluster, err, "the disk with the stream's only replica is missing");
+    SAID(&cluster, err, "the stream's replica is on node 1");
     OK(&cluster, 0, "$A stream ensure new; seq 3 | $A pub new");
 
     mount(&cluster, 0); /* now the new stream is on the missing disk */

@@ -34,6 +34,7 @@ struct world {
     uint32_t leader;   /* the leader that it names; 0: itself */
     uint32_t caught_up;
     struct buf text;
+    struct buf words; /* the texts and remedies of the last verdict */
 };
 
 static void put_node(struct catalog *catalog, uint32_t number)
@@ -86,6 +87,7 @@ static void world_end(struct world *self)
         }
     }
     buf_release(&self->text);
+    buf_release(&self->words);
     health_memory_release(&self->memory);
     reports_destroy(&self->reports);
     catalog_destroy(&self->catalog);
@@ -175,15 +177,22 @@ static const char *health(struct world *self)
     struct span packed = pb_find_bytes(buf_span(&verdict), VERDICT__HEALTH);
     ck_assert_int_eq(SCAN_UNPACK(packed, railgun__health, &message), 0);
     buf_reset(&self->text);
+    buf_reset(&self->words);
     buf_append_text(&self->text, message->state);
     for (size_t i = 0; i < message->n_reasons; i++) {
         const Railgun__HealthReason *reason = message->reasons[i];
         ck_assert(reason->text[0] != '\0' && reason->remedy[0] != '\0');
         ck_assert(reason->n_streams == 0 || strcmp(reason->streams[0], "default/orders") == 0);
         buf_printf(&self->text, " %s:%u", reason->kind, reason->node);
+        buf_printf(&self->words, "%s => %s\n", reason->text, reason->remedy);
     }
     SCAN_FREE(&message);
     return buf_text(&self->text);
+}
+
+static bool says(struct world *self, const char *text)
+{
+    return strstr(buf_text(&self->words), text) != NULL;
 }
 
 static enum spare spare(struct world *self, uint32_t node)
@@ -205,6 +214,7 @@ TEST_WITH(world, a_hung_logd_counts_as_down_whatever_the_leader_says)
     world->nodes[3].states[LOGD] = "hung";
     lose(world, 3, LOGD);
     ck_assert_str_eq(health(world), "degraded daemon_down:3 replica_missing:3");
+    ck_assert(says(world, "bring back logd of node 3") && !says(world, "cluster token"));
     ck_assert(!reports_can_take_replicas(world->reports, 3));
     ck_assert(reports_can_take_replicas(world->reports, 4));
 }
@@ -215,6 +225,7 @@ TEST_WITH(world, a_stream_without_a_leader_means_no_quorum_only_after_the_time_o
     ck_assert_str_eq(health(world), "degraded no_stream_leader:0");
     world->now_ms += HEALTH_ELECTION_MS;
     ck_assert_str_eq(health(world), "no quorum no_stream_leader:0");
+    ck_assert(says(world, "replicas on nodes 1, 2, 3 => their nodes run"));
     world->reporter = 1;
     ck_assert_str_eq(health(world), "ok");
     world->reporter = 0;
@@ -228,6 +239,8 @@ TEST_WITH(world, a_leader_whose_followers_are_down_does_not_count)
     lose_node(world, 3);
     ck_assert_str_eq(health(world),
                      "no quorum no_catalog_leader:0 node_down:2 node_down:3 no_stream_leader:0");
+    ck_assert(says(world, "on nodes 1, 2 (no answer), 3 (no answer) => bring back the nodes"));
+    ck_assert(says(world, "only 1 of its 3 voters") && says(world, "cluster recover"));
 }
 
 TEST_WITH(world, an_election_of_the_catalogue_is_not_an_outage_at_first)
@@ -236,6 +249,7 @@ TEST_WITH(world, an_election_of_the_catalogue_is_not_an_outage_at_first)
     ck_assert_str_eq(health(world), "degraded no_catalog_leader:0");
     world->now_ms += HEALTH_ELECTION_MS;
     ck_assert_str_eq(health(world), "no quorum no_catalog_leader:0");
+    ck_assert(!says(world, "majority") && !says(world, "cluster recover"));
 }
 
 TEST_WITH(world, a_link_that_is_cut_for_one_daemon_in_one_direction_is_a_reason)
@@ -306,6 +320,13 @@ TEST_WITH(world, a_voter_that_the_catalogue_needs_may_not_stop)
     ck_assert_int_eq(spare(world, 2), SPARE_NO);
     ck_assert_ptr_nonnull(strstr(buf_text(&world->text), "the catalogue would have no majority"));
     ck_assert_int_eq(spare(world, 4), SPARE_YES);
+}
+
+TEST_WITH(world, a_voter_that_other_nodes_reach_is_not_said_to_be_down)
+{
+    world->nodes[3].is_down = true;
+    ck_assert_int_eq(spare(world, 2), SPARE_NO);
+    ck_assert_ptr_nonnull(strstr(buf_text(&world->text), "node 1 cannot reach node 3"));
 }
 
 TEST_WITH(world, a_replica_moves_only_to_a_node_that_can_take_it)
