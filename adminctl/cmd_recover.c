@@ -15,6 +15,7 @@
 
 #include "adminctl/access.h"
 #include "adminctl/ask.h"
+#include "adminctl/cmd_repair.h"
 #include "adminctl/lost_tokens.h"
 #include "adminctl/options.h"
 
@@ -57,10 +58,7 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     Railgun__Error *refusal = NULL;
     request.has_op = 1;
     request.op = op;
-    int result = access_connect_root(ctl, NULL);
-    if (result != 0) {
-        return result;
-    }
+    int result = 0;
     int error = send_quietly(ctl, &request, &answer, &refusal);
     if (error == ERR_BAD_REQUEST && op == RAILGUN__CLUSTER__OP__UPGRADE) {
         SCAN_FREE(&refusal);
@@ -104,22 +102,36 @@ int cluster_upgrade(struct ctl *ctl, int argc, char **argv)
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    return change_mode(ctl, RAILGUN__CLUSTER__OP__UPGRADE, "upgrade the cluster", "upgraded");
+    int result = access_connect_root(ctl, NULL);
+    return result != 0
+               ? result
+               : change_mode(ctl, RAILGUN__CLUSTER__OP__UPGRADE, "upgrade the cluster", "upgraded");
 }
 
 int cluster_resume(struct ctl *ctl, int argc, char **argv)
 {
+    bool is_forced = false;
+    const struct option_spec specs[] = {
+        {"force", 0, OPTION_FLAG, &is_forced, NULL, "also while streams need a repair"},
+    };
     const struct command_help help = {
-        "adminctl cluster resume",
+        "adminctl cluster resume [--force]",
         "End the hold that `adminctl cluster recover` has begun: accept all clients, move "
         "replicas, "
         "remove deleted streams and change the object store again.\nFirst run `adminctl stream "
-        "repair --all`, and check users, tokens, fences and deleted streams."};
+        "repair --all`, and check users, tokens, fences and deleted streams.\n"
+        "Exit code 4: a stream needs a repair. With --force, it may lose old replicas that a "
+        "repair "
+        "could have used."};
     struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
+    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    return change_mode(ctl, RAILGUN__CLUSTER__OP__RESUME, "resume the cluster", "resumed");
+    int result = access_connect_root(ctl, NULL);
+    result = result != 0 || is_forced ? result : stream_repair_check_hold(ctl);
+    return result != 0
+               ? result
+               : change_mode(ctl, RAILGUN__CLUSTER__OP__RESUME, "resume the cluster", "resumed");
 }
 
 /* --- recover --- */

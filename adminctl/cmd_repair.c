@@ -20,6 +20,7 @@ struct repairing {
     struct census census;
     struct repair_options options;
     const char *name; /* NULL: all streams */
+    bool only_checks;
     struct repair *repairs;
     size_t count;
 };
@@ -106,7 +107,7 @@ static int select_streams(struct repairing *self)
         if (result != 0) {
             return result;
         }
-        if (counts && known == NULL && is_name_taken(census, repair)) {
+        if (counts && known == NULL && !self->only_checks && is_name_taken(census, repair)) {
             rename_lost(repair);
         }
         self->count += counts;
@@ -144,7 +145,8 @@ static void print_repair(struct output *out, const struct repair *repair)
     output_text(out, "namespace", span_of(repair->namespace_));
     output_text(out, "stream", span_of(repair->name));
     output_text(out, "result", span_of(results[repair->state]));
-    if (repair->state == REPAIR_NOT_NEEDED || repair->state == REPAIR_REFUSED) {
+    if (repair->state == REPAIR_NOT_NEEDED || repair->state == REPAIR_REFUSED ||
+        repair->only_groups) {
         for (size_t i = 0; i < sizeof(details) / sizeof(details[0]); i++) {
             output_unknown(out, details[i]);
         }
@@ -164,11 +166,13 @@ static int print_all(const struct repairing *self)
 {
     struct output *out = output_new(self->census.ctl->format);
     size_t counts[REPAIR_REFUSED + 1] = {0};
+    bool loses_records = false;
     int result = CTL_OK;
     output_list(out, NULL);
     for (size_t i = 0; i < self->count; i++) {
         const struct repair *repair = &self->repairs[i];
         counts[repair->state]++;
+        loses_records = loses_records || (repair->state == REPAIR_PLANNED && !repair->only_groups);
         result = result != CTL_OK ? result : repair->exit_code;
         if (repair->state != REPAIR_NOT_NEEDED || self->name != NULL) {
             print_repair(out, repair);
@@ -184,8 +188,10 @@ static int print_all(const struct repairing *self)
         }
     }
     if (counts[REPAIR_PLANNED] != 0) {
-        ctl_note("nothing was changed. A repair loses all records from the offset `lost_from` on, "
-                 "for good, also if a missing disk returns. To repair, add --accept-loss");
+        ctl_note("nothing was changed. %sTo repair, add --accept-loss",
+                 loses_records ? "A repair loses all records from the offset `lost_from` on, for "
+                                 "good, also if a missing disk returns. "
+                               : "");
         return result != CTL_OK ? result : CTL_CONFLICT;
     }
     if (counts[REPAIR_NOT_NEEDED] == self->count) {
@@ -241,11 +247,11 @@ int stream_repair(struct ctl *ctl, int argc, char **argv)
         "adminctl stream repair NAME|--all [--accept-loss] [--from NODE] [--without-store]",
         "Let a stream whose majority of replicas is lost for good continue with the best replica "
         "that is left, and with what the object store has more. Streams with a majority are not "
-        "touched. Each node with a replica must answer, or have been removed.\n"
+        "changed. Each node with a replica must answer, or have been removed.\n"
         "Records from the offset `lost_from` on are lost, and their offsets are used again. So the "
         "stream gets a new ID, and readers get STREAM_CHANGED. Groups keep their positions. The "
         "stream then gets its other replicas again.\n"
-        "After `cluster recover`, it also enters streams that the catalogue has lost.\n"
+        "After `cluster recover`, it also enters streams and groups that the catalogue has lost.\n"
         "Exit code 4: streams need a repair, but --accept-loss was not given. The command can be "
         "interrupted and repeated."};
     struct options_result args;
@@ -264,6 +270,50 @@ int stream_repair(struct ctl *ctl, int argc, char **argv)
     result = result == 0 ? run(&self, without_store) : result;
     for (size_t i = 0; i < self.count; i++) {
         buf_release(&self.repairs[i].replicas);
+    }
+    mem_free(self.repairs);
+    census_release(&self.census);
+    return result;
+}
+
+/* --- before the hold ends --- */
+
+/* Returns an exit code. */
+static int ask_hold(struct census *census)
+{
+    Railgun__Repair request = RAILGUN__REPAIR__INIT;
+    Railgun__RepairOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    request.step = RAILGUN__REPAIR__STEP__IS_LOST; /* each answer of raftd tells of the hold */
+    int error = census_ask(census, &request, &answer, &refusal);
+    /* A cluster that does not know repairs was never recovered. */
+    if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {
+        return ask_explain(census->ctl, error, refusal, "resume the cluster");
+    }
+    census->is_on_hold = error == 0 && answer->on_hold;
+    SCAN_FREE(&answer);
+    SCAN_FREE(&refusal);
+    return 0;
+}
+
+int stream_repair_check_hold(struct ctl *ctl)
+{
+    struct repairing self = {.census = {.ctl = ctl}, .only_checks = true};
+    int result = ask_hold(&self.census);
+    if (result == 0 && self.census.is_on_hold) {
+        result = census_take(&self.census);
+        result = result == 0 ? select_streams(&self) : result;
+    }
+    for (size_t i = 0; result == 0 && i < self.count; i++) {
+        const struct repair *repair = &self.repairs[i];
+        if (repair_is_needed(repair->stream, &self.census)) {
+            result =
+                ctl_refuse(ERR_DIFFERS,
+                           "cannot resume the cluster: stream '%s' in namespace '%s' needs a "
+                           "repair, or its replicas do not answer. `adminctl stream repair "
+                           "--all` shows all such streams. To resume without them, add --force",
+                           repair->name, repair->namespace_);
+        }
     }
     mem_free(self.repairs);
     census_release(&self.census);

@@ -134,6 +134,9 @@ static void describe_replica(struct buf *out, const struct survivor *node)
     if (report->state == RAILGUN__REPLICA_REPORT__STATE__STOPPED) {
         buf_append_text(out, " (old)");
     }
+    if (survivors_corrupt(report) != 0) {
+        buf_printf(out, " (%" PRIu64 " damaged)", survivors_corrupt(report));
+    }
 }
 
 static void describe(struct repair *self, const struct survivors *survivors,
@@ -181,6 +184,23 @@ static void explain(struct repair *self, const struct survivors_choice *choice)
                         "copy that node's folder, if you want to save its records. Then add --from "
                         "%" PRIu32 ": the stream keeps only what the object store has",
                         node);
+    } else if (choice->verdict == SURVIVORS_CORRUPT) {
+        error = ERR_CORRUPT;
+        (void) snprintf(detail, sizeof(detail),
+                        "its best replica, on node %" PRIu32
+                        ", has damaged records that node %" PRIu32 " can read",
+                        node, choice->other);
+        (void) snprintf(remedy, sizeof(remedy),
+                        "only one replica is kept. Without --accept-loss, compare --from %" PRIu32
+                        " and --from %" PRIu32 ", then choose one",
+                        node, choice->other);
+    } else if (choice->verdict == SURVIVORS_DELETED) {
+        error = ERR_NOT_FOUND;
+        (void) snprintf(detail, sizeof(detail),
+                        "node %" PRIu32 " has deleted it for good, and a recovery of the catalogue "
+                        "has lost that deletion",
+                        node);
+        (void) snprintf(remedy, sizeof(remedy), "delete it again with `adminctl stream delete`");
     } else if (choice->verdict == SURVIVORS_NO_REPLICA) {
         error = ERR_NOT_FOUND;
         (void) snprintf(detail, sizeof(detail), "the node of --from has no usable replica of it");
@@ -318,6 +338,70 @@ static void choose(struct repair *self, struct census *census,
     mem_free(groups);
 }
 
+/* --- a stream that has a majority --- */
+
+static struct survivors survivors_of(const struct census_stream *stream,
+                                     const struct census *census)
+{
+    return (struct survivors){stream->stream, stream->nodes, census->node_count,
+                              census->is_on_hold};
+}
+
+/* Send the groups of the stream's newest replica to the catalogue. `step` is IS_LOST or CHOOSE.
+ * Returns 0 or an error; *ret_lost is the number of lost groups, for IS_LOST. */
+static int send_groups(const struct census_stream *stream, struct census *census,
+                       Railgun__Repair__Step step, size_t *ret_lost)
+{
+    struct survivors counted = survivors_of(stream, census);
+    const struct survivor *newest = survivors_newest(&counted);
+    *ret_lost = 0;
+    if (newest == NULL) {
+        return 0;
+    }
+    Railgun__RepairOk *replica =
+        census_ask_replica(census, RAILGUN__REPAIR__STEP__REPORT, newest->node, stream->log_group);
+    if (replica == NULL) {
+        return ERR_NO_QUORUM;
+    }
+    Railgun__Repair request = RAILGUN__REPAIR__INIT;
+    Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
+    Railgun__CatalogGroup *groups = list_groups(replica->replicas[0], &message);
+    Railgun__RepairOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    message.has_log_group = 1;
+    message.log_group = request.log_group = stream->log_group;
+    request.step = step;
+    request.choice = &message;
+    int error = message.n_groups != 0 ? census_ask(census, &request, &answer, &refusal) : 0;
+    *ret_lost = answer != NULL ? answer->n_lost_groups : 0;
+    SCAN_FREE(&answer);
+    SCAN_FREE(&refusal);
+    mem_free((void *) message.groups);
+    mem_free(groups);
+    SCAN_FREE(&replica);
+    return error;
+}
+
+/* Enter the groups again that a recovery of the catalogue has lost. */
+static void repair_groups(struct repair *self, struct census *census)
+{
+    size_t lost = 0;
+    int error = send_groups(self->stream, census, RAILGUN__REPAIR__STEP__IS_LOST, &lost);
+    if (lost != 0) {
+        ctl_note("the catalogue has lost %zu of the groups of stream '%s' in namespace '%s'. A "
+                 "repair enters them again, and loses no records",
+                 lost, self->name, self->namespace_);
+        self->only_groups = true;
+        self->state = census->accepts_loss ? REPAIR_DONE : REPAIR_PLANNED;
+    }
+    if (lost != 0 && census->accepts_loss) {
+        error = send_groups(self->stream, census, RAILGUN__REPAIR__STEP__CHOOSE, &lost);
+    }
+    if (error != 0) {
+        fail(self, error, "its groups cannot be compared with the catalogue", AGAIN);
+    }
+}
+
 /* --- the steps --- */
 
 static void begin_with(struct repair *self, struct census *census,
@@ -325,6 +409,7 @@ static void begin_with(struct repair *self, struct census *census,
 {
     struct survivors_choice choice = survivors_choose(&round->survivors, options->from);
     if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+        repair_groups(self, census);
         return;
     }
     if (choice.verdict != SURVIVORS_CHOSEN) {
@@ -350,11 +435,11 @@ static void begin_with(struct repair *self, struct census *census,
 void repair_begin(struct repair *self, struct census *census, const struct repair_options *options)
 {
     const struct census_stream *stream = self->stream;
-    struct survivors counted = {stream->stream, stream->nodes, census->node_count,
-                                census->is_on_hold};
+    struct survivors counted = survivors_of(stream, census);
     struct survivors_choice choice = survivors_choose(&counted, options->from);
     self->state = REPAIR_NOT_NEEDED;
     if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+        repair_groups(self, census);
         return;
     }
     /* Ask again before anything is paused: the nodes have reported at different times. */
@@ -372,6 +457,20 @@ void repair_begin(struct repair *self, struct census *census, const struct repai
         round = round_ask(census, stream, RAILGUN__REPAIR__STEP__RESUME);
         round_release(&round);
     }
+}
+
+bool repair_is_needed(const struct census_stream *stream, struct census *census)
+{
+    struct survivors counted = survivors_of(stream, census);
+    bool is_needed = survivors_choose(&counted, 0).verdict != SURVIVORS_HAVE_MAJORITY;
+    size_t lost = 0;
+    if (is_needed) { /* ask again: the nodes have reported at different times */
+        struct round round = round_ask(census, stream, RAILGUN__REPAIR__STEP__REPORT);
+        is_needed = survivors_choose(&round.survivors, 0).verdict != SURVIVORS_HAVE_MAJORITY;
+        round_release(&round);
+    }
+    return is_needed || send_groups(stream, census, RAILGUN__REPAIR__STEP__IS_LOST, &lost) != 0 ||
+           lost != 0;
 }
 
 /* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. */

@@ -29,8 +29,9 @@ struct repair {
     char name[NAME_SIZE_MAX + 1];
 
     enum repair_state state;
-    int exit_code; /* not 0 if an error was printed */
-    /* the rest is valid unless the repair is not needed or refused */
+    int exit_code;    /* not 0 if an error was printed */
+    bool only_groups; /* it has a majority, but the catalogue has lost groups of it */
+    /* the rest is valid unless the repair is not needed, refused, or only for groups */
     uint32_t node;
     uint32_t incarnation;
     const char *source; /* of its newest records: "replica", "store" or "nothing" */
@@ -41,6 +42,8 @@ struct repair {
 
 /* Decide, and if the loss is accepted, begin. */
 void repair_begin(struct repair *self, struct census *census, const struct repair_options *options);
+/* Would repair_begin find something to do? Changes and prints nothing. */
+bool repair_is_needed(const struct census_stream *stream, struct census *census);
 /* Wait until the stream has a leader, and all its other replicas have stopped. Call census_refresh
  * first. */
 void repair_finish(struct repair *self, struct census *census);

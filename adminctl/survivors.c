@@ -72,16 +72,29 @@ static bool is_unknown(const struct survivors *self, const Railgun__ReplicaRepor
     return is_higher && self->is_on_hold;
 }
 
+const struct survivor *survivors_newest(const struct survivors *self)
+{
+    const struct survivor *best = NULL;
+    for (size_t i = 0; self->stream != NULL && i < self->count; i++) {
+        const struct survivor *node = &self->nodes[i];
+        if (runs(self, node->report) &&
+            (best == NULL || compare_logs(node->report, best->report) > 0)) {
+            best = node;
+        }
+    }
+    return best;
+}
+
 /* The replica with the newest log knows the newest voters. */
 static bool has_majority(const struct survivors *self)
 {
-    const Railgun__ReplicaReport *best = NULL;
+    const struct survivor *newest = survivors_newest(self);
+    const Railgun__ReplicaReport *best = newest != NULL ? newest->report : NULL;
     bool has_leader = false;
     for (size_t i = 0; self->stream != NULL && i < self->count; i++) {
         const Railgun__ReplicaReport *report = self->nodes[i].report;
         if (runs(self, report)) {
             has_leader = has_leader || report->state == RAILGUN__REPLICA_REPORT__STATE__LEADS;
-            best = best == NULL || compare_logs(report, best) > 0 ? report : best;
         }
     }
     if (best == NULL || best->alone) {
@@ -131,7 +144,51 @@ static bool may_have_replica(const struct survivors *self, uint32_t node)
     return false;
 }
 
+/* --- records that cannot be read --- */
+
+static uint64_t max_of(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* How many offsets in [first, end) are corrupt? */
+static uint64_t count_corrupt(const Railgun__ReplicaReport *report, uint64_t first, uint64_t end)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i + 1 < report->n_corrupt; i += 2) {
+        uint64_t from = max_of(report->corrupt[i], first);
+        uint64_t to = report->corrupt[i + 1] < end ? report->corrupt[i + 1] + 1 : end;
+        count += to > from ? to - from : 0;
+    }
+    return count;
+}
+
+uint64_t survivors_corrupt(const Railgun__ReplicaReport *report)
+{
+    return count_corrupt(report, report->first_offset, report->next_offset);
+}
+
+/* Can `other` read a record that is corrupt in `best`? */
+static bool can_read_more(const Railgun__ReplicaReport *other, const Railgun__ReplicaReport *best)
+{
+    for (size_t i = 0; is_usable(other) && i + 1 < best->n_corrupt; i += 2) {
+        uint64_t first = max_of(best->corrupt[i], other->first_offset);
+        uint64_t last = best->corrupt[i + 1];
+        uint64_t end = last < other->next_offset ? last + 1 : other->next_offset;
+        if (end > first && count_corrupt(other, first, end) < end - first) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- the choice --- */
+
+static bool is_better(const Railgun__ReplicaReport *a, const Railgun__ReplicaReport *b)
+{
+    int order = compare_logs(a, b);
+    return order != 0 ? order > 0 : survivors_corrupt(a) < survivors_corrupt(b);
+}
 
 /* Among equal replicas, streams take turns, so that no node has to lead them all. */
 static const struct survivor *find_best(const struct survivors *self)
@@ -140,8 +197,7 @@ static const struct survivor *find_best(const struct survivors *self)
     uint64_t start = self->stream != NULL ? self->stream->log_group : 0;
     for (size_t i = 0; i < self->count; i++) {
         const struct survivor *node = &self->nodes[(start + i) % self->count];
-        if (is_usable(node->report) &&
-            (best == NULL || compare_logs(node->report, best->report) > 0)) {
+        if (is_usable(node->report) && (best == NULL || is_better(node->report, best->report))) {
             best = node;
         }
     }
@@ -160,11 +216,6 @@ static const struct survivor *find_home(const struct survivors *self)
         }
     }
     return home;
-}
-
-static uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 static uint64_t highest_of(Railgun__CatalogReplica *const *replicas, size_t count)
@@ -208,10 +259,27 @@ static struct survivors_choice refuse(enum survivors_verdict verdict, uint32_t n
     return (struct survivors_choice){.verdict = verdict, .node = node};
 }
 
+/* The node that has deleted the stream for good, before a recovery of the catalogue; 0: none. */
+static uint32_t find_deleted(const struct survivors *self)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        const Railgun__ReplicaReport *report = self->nodes[i].report;
+        if (report != NULL && report->highest_incarnation == UINT32_MAX) {
+            return self->nodes[i].node;
+        }
+    }
+    return 0;
+}
+
 struct survivors_choice survivors_choose(const struct survivors *self, uint32_t from)
 {
     if (has_majority(self)) {
         return refuse(SURVIVORS_HAVE_MAJORITY, 0);
+    }
+    if (find_deleted(self) != 0) { /* nothing is to be done if the catalogue agrees */
+        return self->stream != NULL && self->stream->deleted_us == 0
+                   ? refuse(SURVIVORS_DELETED, find_deleted(self))
+                   : refuse(SURVIVORS_HAVE_MAJORITY, 0);
     }
     const struct survivor *best = find_best(self);
     bool has_entries = best != NULL && best->report->last_index != 0;
@@ -224,6 +292,12 @@ struct survivors_choice survivors_choose(const struct survivors *self, uint32_t 
     for (size_t i = 0; from == 0 && !has_entries && i < self->count; i++) {
         if (survivors_is_replica(self->nodes[i].report) && !is_usable(self->nodes[i].report)) {
             return refuse(SURVIVORS_DAMAGED, self->nodes[i].node);
+        }
+    }
+    for (size_t i = 0; from == 0 && best != NULL && i < self->count; i++) {
+        if (can_read_more(self->nodes[i].report, best->report)) {
+            return (struct survivors_choice){
+                .verdict = SURVIVORS_CORRUPT, .node = best->node, .other = self->nodes[i].node};
         }
     }
     const struct survivor *chosen = from != 0      ? find_node(self, from)

@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/repair.h"
 #include "raftd/level.h"
 #include "raftd/raftd.h"
 
@@ -67,6 +68,12 @@ static void answer(struct raftd *self, const Railgun__Repair *repair, uint64_t t
     } else {
         pb_append_varint(&meta, REPAIR_OK__IS_LOST,
                          catalog_has_lost_stream(catalog, repair->log_group));
+        for (size_t i = 0; repair->choice != NULL && i < repair->choice->n_groups; i++) {
+            const Railgun__CatalogGroup *group = repair->choice->groups[i];
+            if (catalog_has_lost_group(catalog, repair->log_group, group)) {
+                pb_append_varint(&meta, REPAIR_OK__LOST_GROUPS, group->group_id);
+            }
+        }
     }
     pb_append_varint(&meta, REPAIR_OK__REVISION, catalog_revision(catalog));
     pb_append_varint(&meta, REPAIR_OK__ON_HOLD, catalog_is_on_hold(catalog));
@@ -81,7 +88,8 @@ static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, uint64_t
 {
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     uint64_t now_us = timesource_real_us(timesource_system());
-    if (choice == NULL || choice->repair == NULL) {
+    if (choice == NULL || choice->n_nodes + choice->n_adds + choice->n_members != 0 ||
+        (choice->repair == NULL && choice->n_groups == 0)) {
         return ERR_BAD_REQUEST;
     }
     if (choice->stream != NULL) {

@@ -611,8 +611,13 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     if (head.reset) {
         catalog_begin_snapshot(self);
     }
+    bool was_on_hold = logd->mode.is_on_hold;
     if (cluster_mode_learn(&logd->mode, changes) && !catalog_enforce_level(logd)) {
         return;
+    }
+    if (was_on_hold && !logd->mode.is_on_hold) { /* read all streams again: see place_leave */
+        self->has_skipped = true;
+        loop_timer_start(logd->loop, &self->retry, 0);
     }
     nodes_learn(logd->bus, changes);
     struct span rest = changes;

@@ -8,6 +8,7 @@
 #include "common/base/hash.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/incarnation.h"
 #include "common/wire/pb.h"
 #include "common/store/fs.h"
 #include "logd/base/answer.h"
@@ -205,13 +206,43 @@ enum place place_of(struct span told, uint32_t node)
 
 /* --- removing a replica --- */
 
-/* Has the catalogue given up this replica for good? An old state of the catalogue may not name the
- * replica yet. `placed->incarnation` is then lower than the replica's incarnation. */
-static bool is_given_up(const struct placed *placed, struct raft_id id)
+/* The highest incarnation that the catalogue has skipped after a recovery; 0: none. */
+static uint32_t skipped_upto(const struct placed *placed)
+{
+    return placed->incarnation >> CLUSTER_RECOVERY_SHIFT << CLUSTER_RECOVERY_SHIFT;
+}
+
+bool placed_lacks(const struct placed *placed, const struct raft_members *group)
+{
+    for (unsigned i = 0; i < group->count; i++) {
+        struct raft_id id = group->member[i].id;
+        if (id.incarnation <= skipped_upto(placed) &&
+            raft_members_find(&placed->members, id) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* May this be a voter that a recovery of the catalogue has lost? Not if a leader has added a
+ * replica since: it has reported all members before. */
+static bool may_be_unknown(const struct placed *placed, struct raft_id id)
+{
+    bool has_added = false;
+    for (unsigned i = 0; i < placed->members.count; i++) {
+        has_added = has_added || placed->members.member[i].id.incarnation > skipped_upto(placed);
+    }
+    return id.incarnation > FIRST_INCARNATION && id.incarnation <= skipped_upto(placed) &&
+           !has_added;
+}
+
+/* An old state of the catalogue may not name the replica yet. `placed->incarnation` is then lower
+ * than the replica's incarnation. */
+bool placed_gives_up(const struct placed *placed, struct raft_id id)
 {
     return placed->is_changed && id.incarnation <= placed->incarnation &&
            raft_members_find(&placed->wanted, id) == NULL &&
-           raft_members_find(&placed->members, id) == NULL;
+           raft_members_find(&placed->members, id) == NULL && !may_be_unknown(placed, id);
 }
 
 /* May a replica from before the stream's repair be removed? It may have records that no other one
@@ -234,17 +265,21 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
     if (incarnation != 0 && incarnation < placed->repair.incarnation) {
         return is_replaced(placed) ? placed->repair.incarnation - 1 : 0;
     }
+    /* After a restore, its successors may be on copies that are too old to have the records. */
+    if (stream->is_stopped && stream->logd->mode.is_on_hold) {
+        return 0;
+    }
     if (stream->replica != NULL && replica_is_member(stream->replica)) {
         struct raft_id id = replica_id(stream->replica);
-        return is_given_up(placed, id) ? id.incarnation : 0;
+        return placed_gives_up(placed, id) ? id.incarnation : 0;
     }
     if (stream->replica != NULL) { /* an old copy from before the stream got other replicas */
         struct raft_id first = {node, FIRST_INCARNATION};
-        return stream->is_stopped && is_given_up(placed, first) ? FIRST_INCARNATION : 0;
+        return stream->is_stopped && placed_gives_up(placed, first) ? FIRST_INCARNATION : 0;
     }
     struct raft_id known = {node, stream->incarnation};
     return stream->is_damaged && known.incarnation != 0 && raft_id_is_none(placed->own) &&
-                   is_given_up(placed, known)
+                   placed_gives_up(placed, known)
                ? placed->incarnation
                : 0;
 }

@@ -57,6 +57,12 @@ struct placed {
 void placed_read(struct span told, uint32_t node, const struct uuid *disk,
                  struct placed *ret_placed);
 
+/* Has the catalogue given up this replica for good? */
+bool placed_gives_up(const struct placed *placed, struct raft_id id);
+/* Has this group members that a recovery of the catalogue has lost? Its leader must report them
+ * before it adds a replica: placed_gives_up relies on that. */
+bool placed_lacks(const struct placed *placed, const struct raft_members *group);
+
 /* Where the catalogue places a stream. `told` is its CatalogStream, `node` this node's number. */
 enum place {
     PLACE_ALONE,     /* the only replica is on this node, and always was */
@@ -73,7 +79,8 @@ bool place_refuse(const struct stream *stream, uint64_t ticket);
 /* If the stream no longer needs its replica on this disk, mark the replica for removal. Call
  * place_leave for each stream, before place_begin. After all streams of a message, call place_end,
  * which removes the marked replicas. place_leave returns true if a replica may be opened; false if
- * the catalogue is older than a removal, or if logd has to restart first. */
+ * the catalogue is older than a removal, or if logd has to restart first. While the cluster is on
+ * hold, only a repair removes a stopped replica. */
 bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node);
 void place_end(struct logd *logd);
 /* For PLACE_ELSEWHERE: delete chunks that the removal of a replica has left, because it was

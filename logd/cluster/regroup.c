@@ -226,13 +226,17 @@ static void set_members(struct change *self, struct stream *stream, const struct
         raft_members_remove(&next, leaves);
     }
     bool all_vote = raft_members_voters(&next) == next.count;
+    bool is_last_to_leave =
+        now->count == wanted->count + 1 && raft_members_find(wanted, replica_id(replica)) == NULL;
+    /* A recovered catalogue may put the leader's successor on the leader's own disk. */
+    bool blocks = is_last_to_leave && is_blocked(replica, now, replica_id(replica).node) &&
+                  raft_members_voters(now) + 1 == now->count;
     stream->must_leave = false;
     if (next.count != now->count) {
         (void) replica_set_members(replica, &next);
-    } else if (!all_vote) {
+    } else if (!all_vote && !blocks) {
         promote(replica, now);
-    } else if (now->count == wanted->count + 1 &&
-               raft_members_find(wanted, replica_id(replica)) == NULL) {
+    } else if (is_last_to_leave) {
         stream->must_leave = true;
         handover_look(stream->logd->handover);
     }
@@ -254,7 +258,7 @@ static void change_members(struct change *self, struct stream *stream)
         return;
     }
     /* First report the members that have left: the catalogue lists only a limited number. */
-    if (has_left(placed, &now) ||
+    if (has_left(placed, &now) || placed_lacks(placed, &now) ||
         (raft_members_equal(&now, &placed->wanted) && !placed->is_settled)) {
         /* After this report, the catalogue may forget members that are to be added. Setting
          * adds_term to 0 reports them again. */

@@ -21,7 +21,8 @@
 
 enum {
     PAGE_MAX = 256,
-    GROUPS_MAX = 1000, /* of a stream */
+    GROUPS_MAX = 1000,  /* of a stream */
+    CORRUPT_MAX = 1000, /* ranges of a stream */
     PAUSE_MS = 60000,
     QUESTIONS_MAX = 16,
     LOOK_MS = 10,
@@ -160,12 +161,30 @@ static void put_groups(struct buf *out, const struct stream *stream)
     }
 }
 
+/* If there are too many ranges, the last one covers the rest. */
+static void put_corrupt(struct buf *out, const struct ranges *corrupt)
+{
+    struct range range;
+    struct range highest;
+    if (corrupt == NULL || !ranges_highest(corrupt, &highest)) {
+        return;
+    }
+    uint64_t from = 0;
+    for (unsigned i = 1; i <= CORRUPT_MAX && ranges_find_from(corrupt, from, &range); i++) {
+        pb_append_varint(out, REPLICA_REPORT__CORRUPT, range.first);
+        pb_append_varint(out, REPLICA_REPORT__CORRUPT, i < CORRUPT_MAX ? range.last : highest.last);
+        from = range.last + 1;
+    }
+}
+
 /* Append the fields of a ReplicaReport. */
 static void put_report(struct buf *out, const struct logd *logd, uint64_t log_group)
 {
     const struct stream *stream = find(logd, log_group);
     uint32_t incarnation = stream != NULL ? place_incarnation(stream) : 0;
-    uint32_t removed = removed_upto(logd, log_group);
+    const struct stream *any = streams_find(logd, log_group);
+    bool is_deleted = any != NULL && (any->deleted || any->deleting);
+    uint32_t removed = is_deleted ? REMOVED_ALL : removed_upto(logd, log_group);
     uint32_t stopped = removed_stopped_upto(logd, log_group);
     uint32_t highest = removed > stopped ? removed : stopped;
     pb_append_varint(out, REPLICA_REPORT__LOG_GROUP, log_group);
@@ -341,6 +360,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
     put_report(out, self->logd, request->log_group);
     if (stream != NULL) {
         put_groups(out, stream);
+        put_corrupt(out, stream->corrupt);
     }
     pb_end(out, report);
 }

@@ -103,6 +103,8 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
 int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas *message,
                            struct catalog_outcome *outcome);
 int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message);
+void catalog_apply_lost_groups(struct catalog *self, const Railgun__CatalogReplicas *message,
+                               struct catalog_outcome *outcome);
 void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *message,
                           struct catalog_outcome *outcome);
 void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *message,

@@ -1,12 +1,17 @@
 /* catalog_repair: lets a stream whose majority is lost continue with one replica, and enters streams
  * and groups again that a recovery of the catalogue has lost. Must never give out an incarnation
  * twice, nor accept a choice that was made before the stream's replicas last changed. */
-#include "raftd/catalog/private.h"
+#include "raftd/catalog/repair.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/name.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "raftd/catalog/private.h"
 
 /* --- as a message --- */
 
@@ -117,17 +122,43 @@ static struct catalog_stream *make_stream(const struct catalog *self, uint64_t l
     return stream;
 }
 
+/* Returns false if the group cannot be entered. If another group has its name by now, it is called
+ * NAME-ID: without a name, nobody could delete it, and it would keep the stream's records. */
+static bool name_group(const struct catalog *self, const struct catalog_stream *stream,
+                       const Railgun__CatalogGroup *message, char ret_name[NAME_SIZE_MAX + 1])
+{
+    if (!has_lost_group(self, message->group_id) || stream->deleted_us != 0 ||
+        message->name == NULL || message->spec == NULL ||
+        ensure_name_problem(message->name) != NULL) {
+        return false;
+    }
+    /* both fit */
+    if (catalog_group_of(self, stream, span_of(message->name)) == NULL) {
+        (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%s", message->name);
+        return true;
+    }
+    (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%.230s-%" PRIu64, message->name,
+                    message->group_id);
+    return catalog_group_of(self, stream, span_of(ret_name)) == NULL;
+}
+
+bool catalog_has_lost_group(const struct catalog *self, uint64_t log_group,
+                            const Railgun__CatalogGroup *group)
+{
+    char name[NAME_SIZE_MAX + 1];
+    const struct catalog_stream *stream = hash64_get(self->streams_by_group, log_group);
+    return stream != NULL && name_group(self, stream, group, name);
+}
+
 static void enter_group(struct catalog *self, struct catalog_stream *stream,
                         const Railgun__CatalogGroup *message)
 {
     struct spec spec;
-    if (!has_lost_group(self, message->group_id) || stream->deleted_us != 0 ||
-        message->name == NULL || message->spec == NULL ||
-        ensure_name_problem(message->name) != NULL ||
-        catalog_group_of(self, stream, span_of(message->name)) != NULL) {
+    char name[NAME_SIZE_MAX + 1];
+    if (!name_group(self, stream, message, name)) {
         return;
     }
-    struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
+    struct catalog_group *group = catalog_group_new(stream, span_of(name));
     group->id = message->group_id;
     group->version = 1;
     group->created_us = message->created_us;
@@ -138,7 +169,23 @@ static void enter_group(struct catalog *self, struct catalog_stream *stream,
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
 }
 
-/* --- the command --- */
+/* --- the commands --- */
+
+void catalog_apply_lost_groups(struct catalog *self, const Railgun__CatalogReplicas *message,
+                               struct catalog_outcome *outcome)
+{
+    struct catalog_stream *stream =
+        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    if (stream == NULL) {
+        outcome->error = ERR_NOT_FOUND;
+        outcome->detail = "the stream was deleted";
+        return;
+    }
+    for (size_t i = 0; i < message->n_groups; i++) {
+        enter_group(self, stream, message->groups[i]);
+    }
+    catalog_tell_mode(self);
+}
 
 /* Returns 0, or why the choice is refused. */
 static int check_choice(const struct catalog *self, const struct catalog_stream *stream,

@@ -10,8 +10,9 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/incarnation.h"
 
-enum { FIRST_INCARNATION = 1, RECOVERY_SHIFT = 16 };
+enum { FIRST_INCARNATION = 1 };
 
 static const struct catalog_replica *find(const struct catalog_replica *replicas, size_t count,
                                           uint32_t node, uint32_t incarnation)
@@ -86,7 +87,7 @@ static int choose(const struct catalog *self, const uint32_t *nodes, size_t coun
 {
     struct catalog_replicas wanted = {.count = (unsigned) count};
     /* Changes that a recovery of the catalogue has lost may have given out the next ones. */
-    uint32_t skipped = self->mode.recoveries << RECOVERY_SHIFT;
+    uint32_t skipped = self->mode.recoveries << CLUSTER_RECOVERY_SHIFT;
     placement->incarnation = placement->incarnation > skipped ? placement->incarnation : skipped;
     for (size_t i = 0; i < count; i++) {
         const struct cluster_node *node = cluster_table_find(self->nodes, nodes[i]);
@@ -173,6 +174,24 @@ static int take_adds(struct catalog_placement *self, const Railgun__CatalogRepli
     return 0;
 }
 
+/* List the members that a recovery of the catalogue has lost, so that they keep their data until
+ * they have left the group. Their disks are not known. */
+static void take_unknown(struct catalog_placement *self, const Railgun__CatalogReplicas *message)
+{
+    uint32_t skipped = self->incarnation >> CLUSTER_RECOVERY_SHIFT << CLUSTER_RECOVERY_SHIFT;
+    for (size_t i = 0; i < message->n_members && self->member_count < CATALOG_MEMBERS_MAX; i++) {
+        const Railgun__CatalogReplica *told = message->members[i];
+        if (told->node != 0 && told->incarnation != 0 && told->incarnation <= skipped &&
+            find(self->members, self->member_count, told->node, told->incarnation) == NULL) {
+            const struct catalog_replica unknown = {.node = told->node,
+                                                    .incarnation = told->incarnation};
+            const struct catalog_replica *wanted =
+                find(self->wanted.items, self->wanted.count, told->node, told->incarnation);
+            self->members[self->member_count++] = wanted != NULL ? *wanted : unknown;
+        }
+    }
+}
+
 /* Forget the replicas that are neither wanted nor in the group. */
 static void take_members(struct catalog_placement *self, const Railgun__CatalogReplicas *message)
 {
@@ -185,6 +204,7 @@ static void take_members(struct catalog_placement *self, const Railgun__CatalogR
         }
     }
     self->member_count = kept;
+    take_unknown(self, message);
     for (unsigned i = 0; i < self->wanted.count; i++) {
         self->is_settled = self->is_settled &&
                            is_told(message->members, message->n_members, &self->wanted.items[i]);
@@ -197,6 +217,10 @@ int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas 
     int parts = (message->n_nodes != 0) + (message->n_adds != 0) + (message->n_members != 0);
     if (message->repair != NULL) {
         catalog_apply_repair(self, message, outcome);
+        return 0;
+    }
+    if (parts == 0 && message->n_groups != 0) {
+        catalog_apply_lost_groups(self, message, outcome);
         return 0;
     }
     if (parts != 1) {

@@ -286,3 +286,87 @@ TEST_WITHIN(a_cluster_is_restored_from_snapshots_of_different_moments, 240)
     expect_records(&cluster, "s", 35);
     cluster_close(&cluster);
 }
+
+/* --- only the catalogue goes back --- */
+
+static void copy_catalogue(struct cluster *cluster)
+{
+    for (int i = 0; i < 3; i++) {
+        cluster_hang(cluster, i, "raftd-0");
+        cluster_copy_disk(cluster, i, "data/raftd");
+        cluster_resume(cluster, i, "raftd-0");
+    }
+}
+
+static void restore_catalogue(struct cluster *cluster)
+{
+    for (int i = 0; i < 3; i++) {
+        cluster_down(cluster, i);
+    }
+    for (int i = 0; i < 3; i++) {
+        cluster_restore_disk(cluster, i, "data/raftd");
+        OK(cluster, i, "$A node restored $D/data/raftd");
+        cluster_begin(cluster, i, NULL);
+    }
+    ck_assert_msg(
+        WAIT_FOR(cluster_shell(cluster, 0, "$A cluster recover --accept-loss") == 0, LONG), "%s",
+        buf_text(&cluster->said.err));
+}
+
+TEST_WITHIN(the_hold_ends_after_lost_groups_and_deletions_are_made_up_for, 240)
+{
+    struct cluster cluster;
+    begin(&cluster, 3);
+    OK(&cluster, 0,
+       "$A stream ensure s; seq 9 | $A pub s; $A stream ensure gone --replicas 1; $A pub gone x");
+    copy_catalogue(&cluster);
+    OK(&cluster, 0,
+       "for g in g h; do $A group ensure s $g; $A consume s -g $g -n 4; done;"
+       "$A stream delete gone --yes gone --now");
+    wait_for_three(&cluster, "s");
+    restore_catalogue(&cluster);
+    ck_assert(WAIT_FOR(
+        cluster_shell(&cluster, 0, "$A stream repair s 2>&1 | grep 'lost 2 of'") == 0, LONG));
+    RUN(&cluster, 0, PLANNED, "$A cluster resume");
+    SAID(&cluster, err, "stream 's' in namespace 'default' needs a repair");
+    OK(&cluster, 0,
+       "$A group ensure s h; $A stream repair s --accept-loss; $A stream repair s;"
+       "$A consume s -g g -n 5 | cmp - <(seq 5 9); $A group ls s");
+    SAID(&cluster, out, "h-");
+
+    RUN(&cluster, 0, 3, "$A stream repair --all --accept-loss");
+    SAID(&cluster, err, "has deleted it for good");
+    RUN(&cluster, 0, PLANNED, "$A cluster resume");
+    OK(&cluster, 0, "$A stream delete gone --yes gone; $A stream repair --all; $A cluster resume");
+    cluster_close(&cluster);
+}
+
+TEST_WITHIN(voters_that_a_recovered_catalogue_does_not_know_are_replaced_one_at_a_time, 240)
+{
+    struct cluster cluster;
+    begin(&cluster, 3);
+    OK(&cluster, 0, "for s in a b c; do $A stream ensure $s; seq 100 | $A pub $s; done");
+    copy_catalogue(&cluster);
+    static const char *const streams[] = {"a", "b", "c"}; /* their leaders differ */
+    for (int i = 1; i < 3; i++) {
+        unmount(&cluster, i);
+        for (int s = 0; s < 3; s++) {
+            wait_for_three(&cluster, streams[s]);
+        }
+    }
+    restore_catalogue(&cluster);
+    RUN(&cluster, 0, PLANNED, "$A cluster resume");
+    OK(&cluster, 0, "$A cluster resume --force");
+    for (int i = 1; i < 3; i++) {
+        ck_assert(WAIT_FOR(cluster_shell(&cluster, i,
+                                         "[ $(grep -c 'replica of a stream is removed' "
+                                         "$D/log/logd.log) -ge 3 ]") == 0,
+                           LONG));
+    }
+    for (int s = 0; s < 3; s++) {
+        wait_for_three(&cluster, streams[s]);
+        OK(&cluster, 0, "$A pub %s 101", streams[s]);
+        expect_records(&cluster, streams[s], 101);
+    }
+    cluster_close(&cluster);
+}

@@ -139,3 +139,46 @@ TEST(replicas_that_a_recovered_catalogue_does_not_know_are_repaired)
     scene.survivors = (struct survivors){NULL, scene.nodes, NODES, false};
     expect(&scene, 0, SURVIVORS_CHOSEN, 1);
 }
+
+static void damage(struct scene *self, uint32_t node, uint64_t *range)
+{
+    self->reports[node - 1].corrupt = range;
+    self->reports[node - 1].n_corrupt = 2;
+}
+
+TEST(no_readable_record_is_given_up_for_a_corrupt_one_unless_the_operator_says_so)
+{
+    struct scene scene;
+    scene_init(&scene);
+    for (uint32_t node = 1; node <= 2; node++) {
+        put(&scene, node, STATE(STOPPED), 2, 10);
+        scene.reports[node - 1].first_offset = 1;
+        scene.reports[node - 1].next_offset = 101;
+    }
+    damage(&scene, 1, (uint64_t[]){20, 29});
+    ck_assert_uint_eq(survivors_corrupt(&scene.reports[0]), 10);
+    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
+    damage(&scene, 2, (uint64_t[]){20, 24}); /* neither has these */
+    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
+    damage(&scene, 2, (uint64_t[]){29, 30});
+    expect(&scene, 0, SURVIVORS_CORRUPT, 2);
+    ck_assert_uint_eq(survivors_choose(&scene.survivors, 0).other, 1);
+    expect(&scene, 2, SURVIVORS_CHOSEN, 2);
+
+    scene.reports[1].last_index = 5;
+    scene.reports[1].next_offset = 21;
+    expect(&scene, 0, SURVIVORS_CORRUPT, 1);
+    scene.reports[1].next_offset = 20; /* it ends before the damage */
+    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+}
+
+TEST(a_stream_that_a_node_has_deleted_for_good_is_not_repaired)
+{
+    struct scene scene;
+    scene_init(&scene);
+    scene.reports[1].highest_incarnation = UINT32_MAX;
+    expect(&scene, 0, SURVIVORS_DELETED, 2);
+    expect(&scene, 1, SURVIVORS_DELETED, 2);
+    scene.stream.deleted_us = 1;
+    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
+}

@@ -1,6 +1,9 @@
 /* When a voter may leave the group of a stream. */
 #include "tests/unit/logd/cluster_lib.h"
 
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/cluster/place.h"
 #include "logd/cluster/stopped.h"
 #include "logd/stream/body.h"
 #include "tests/lib/test.h"
@@ -82,4 +85,28 @@ TEST_WITHIN(a_replica_on_an_old_copy_stays_until_its_group_has_removed_it, 60)
     trio_agree(&trio);
     ck_assert_uint_eq(third(&trio)->next_offset, 21);
     trio_check_records(&trio, 21);
+}
+
+/* The stream was moved between the snapshots of a backup: this copy may be its only one. */
+TEST_WITHIN(a_replica_on_an_old_copy_stays_while_the_cluster_is_on_hold, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct buf told CLOSED_BY(buf_release) = {0};
+    trio_begin(&trio);
+    ck_assert_uint_eq(trio_publish(&trio, 1, 10), 1);
+    trio_agree(&trio);
+    struct logd *logd = trio.nodes[2].node.logd;
+    ck_assert_int_eq(stopped_make_old(logd), 0);
+    size_t replica = pb_begin(&told, CATALOG_STREAM__PLACEMENT);
+    pb_append_varint(&told, CATALOG_REPLICA__NODE, 4);
+    pb_append_varint(&told, CATALOG_REPLICA__INCARNATION, 2);
+    pb_end(&told, replica);
+    pb_append_varint(&told, CATALOG_STREAM__INCARNATION, 2);
+
+    logd->mode.is_on_hold = true;
+    ck_assert(place_leave(logd, buf_span(&told), TRIO_STREAM, 3));
+    ck_assert(!third(&trio)->is_removed);
+    logd->mode.is_on_hold = false;
+    ck_assert(!place_leave(logd, buf_span(&told), TRIO_STREAM, 3));
+    ck_assert(third(&trio)->is_removed);
 }
