@@ -599,6 +599,13 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
                       : supervisor_run(&options);
 }
 
+/* Is there an option that a running node cannot take? */
+static bool needs_start(const struct up_options *up)
+{
+    return up->port != NULL || up->join != NULL || up->cluster_port != NULL || up->listen != NULL ||
+           up->peer != NULL;
+}
+
 int cmd_up(struct ctl *ctl, int argc, char **argv)
 {
     struct up_options up = {.timeout_ms = READY_TIMEOUT_MS};
@@ -627,8 +634,7 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
     };
     const struct command_help help = {
         "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-        "[--join TOKEN] "
-        "[--cluster-port PORT] [--peer HOST] [--detach] [--timeout TIME]",
+        "[--join TOKEN] [--cluster-port PORT] [--peer HOST] [--detach] [--timeout TIME]",
         "Start a node on this machine: frontd, routerd, logd, tierd, raftd. Daemons that die are "
         "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "
         "DIR/etc once; edit them as you like.\nOn a running node, --frontd and --routerd change "
@@ -666,8 +672,7 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
         (void) poll(NULL, 0, LOOK_MS); /* a node that was killed takes a moment to end */
         lock_fd = dirlock_take(dir, &owner);
     }
-    if (lock_fd == ERR_LOCKED && (up.frontd != NULL || up.routerd != NULL) && up.port == NULL &&
-        up.join == NULL && up.cluster_port == NULL && up.listen == NULL && up.peer == NULL) {
+    if (lock_fd == ERR_LOCKED && may_scale && !needs_start(&up)) {
         return scale_running(ctl, dir, &asked);
     }
     if (lock_fd == ERR_LOCKED) {

@@ -217,18 +217,31 @@ TEST_WITHIN(a_subscriber_misses_nothing_after_the_ok_while_routerds_are_away, 18
     nodes_close(&nodes);
 }
 
+static bool is_elsewhere(struct rg_client *client, const char *before)
+{
+    const char *now = rg_server_address(client);
+    return now[0] != '\0' && strcmp(now, before) != 0;
+}
+
 TEST_WITHIN(a_removed_node_gets_nothing_more_and_the_others_continue, 120)
 {
     struct nodes nodes;
     nodes_open(&nodes, 3);
-    struct rg_subscription *removed = subscribe(&nodes, 2, "topic", NULL);
+    struct rg_subscription *moving = subscribe(&nodes, 2, "topic", NULL);
+    char before[100];
+    (void) snprintf(before, sizeof(before), "%s", rg_server_address(nodes.clients[2]));
     ck_assert_uint_eq(matched(&nodes, 0, "topic"), 1);
     ck_assert_int_eq(CLUSTER_CTL(&nodes.cluster, 0, "node", "remove", "3"), 0);
+    /* Its subscriber goes to another node, and must count only there. */
+    ck_assert(WAIT_FOR(is_elsewhere(nodes.clients[2], before), LONG));
+    for (int i = 0; i < 2; i++) {
+        ck_assert(WAIT_FOR(matched(&nodes, i, "topic") == 1, LONG));
+    }
+    rg_subscription_close(&moving);
     for (int i = 0; i < 2; i++) {
         ck_assert(WAIT_FOR(matched(&nodes, i, "topic") == 0, LONG));
         subscribe_and_publish(&nodes, i, 1 - i, "others");
     }
-    rg_subscription_close(&removed);
     nodes_close(&nodes);
 }
 

@@ -306,11 +306,17 @@ void lib_copy_dir(const char *from, const char *to)
     DIR *listing = opendir(from);
     ck_assert_ptr_nonnull(listing);
     for (struct dirent *one = readdir(listing); one != NULL; one = readdir(listing)) {
-        if (one->d_type == DT_REG) {
+        /* A journal that runs may rename or delete a file that it prepares, or has released. */
+        int fd = one->d_type == DT_REG ? openat(dirfd(listing), one->d_name, O_RDONLY) : -1;
+        ck_assert(fd >= 0 || one->d_type != DT_REG || errno == ENOENT);
+        if (fd >= 0) {
+            char number[16];
             size_t size = 0;
-            uint8_t *data = lib_load(from, one->d_name, &size);
+            (void) snprintf(number, sizeof(number), "%d", fd);
+            uint8_t *data = lib_load("/proc/self/fd", number, &size);
             lib_save(to, one->d_name, data, size);
             mem_free(data);
+            (void) close(fd);
         }
     }
     (void) closedir(listing);
