@@ -15,7 +15,8 @@ bool survivors_is_replica(const Railgun__ReplicaReport *report)
 
 static bool is_usable(const Railgun__ReplicaReport *report)
 {
-    return survivors_is_replica(report) && report->state != RAILGUN__REPLICA_REPORT__STATE__DAMAGED;
+    return report != NULL && survivors_is_replica(report) &&
+           report->state != RAILGUN__REPLICA_REPORT__STATE__DAMAGED;
 }
 
 /* Does the replica take part in its group? */

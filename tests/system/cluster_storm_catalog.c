@@ -89,7 +89,7 @@ void probe_change(struct probe *self, struct storm *storm, int node)
 static void check_records(const struct probe *self, struct storm *storm, int node)
 {
     for (int i = 1; i <= RECORDS; i++) {
-        char line[32];
+        char line[40];
         (void) snprintf(line, sizeof(line), "through %d: %d\n", node, i);
         ck_assert_msg(strstr(buf_text(&storm->cluster.said.out), line) != NULL,
                       "%s of %s: record %d through node %u was acknowledged, but is missing",
