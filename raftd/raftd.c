@@ -768,8 +768,11 @@ static int raftd_enter(struct raftd *self)
                                                         .token = conf->cluster_join_token,
                                                         .advertise = options.advertise,
                                                         .cluster_port = options.cluster_port});
-    if (error == 0 && conf->cluster_seeds[0] != '\0' && forming_is_needed(options.data_dir)) {
-        return forming_open(&options, &self->forming);
+    if (error == 0 && forming_is_needed(options.data_dir)) {
+        if (conf->cluster_seeds[0] != '\0') {
+            return forming_open(&options, &self->forming);
+        }
+        error = enter_check_new(options.data_dir, conf->daemon.run_dir);
     }
     return error != 0 ? error : raftd_begin(self);
 }

@@ -243,6 +243,8 @@ void core_tell(struct core *self)
         raft_trail_reads.term_at(&self->trail, self->replica->commit_index) == term) {
         self->leads = term;
         self->led = term;
+        self->led_from = self->replica->commit_index;
+        memset(self->lags, 0, sizeof(self->lags));
         self->is_in_round = false; /* nobody waits for a round of an earlier term */
         self->leader = self->id;
         self->will_lead = false;
@@ -352,9 +354,13 @@ bool core_turn(struct core *self)
         core_free(self);
         return true;
     }
+    core_watch_followers(self);
     raft_time deadline =
         self->raft != NULL && !self->is_stopped ? raft_deadline(self->raft) : UINT64_MAX;
     if (deadline != self->deadline) {
+        if (self->deadline == UINT64_MAX) {
+            self->woke_at = set->now;
+        }
         if (self->timer.position != 0) {
             heap_remove(&set->timers, &self->timer);
         }
@@ -548,7 +554,6 @@ bool replica_keeps_up(const struct replica *self, struct raft_id id)
 bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_id,
                     uint64_t *ret_entries, bool *ret_is_down)
 {
-    const struct replica_set *set = self->set;
     struct raft_progress progress;
     if (!replica_is_member(self) || !replica_leads(self) ||
         !raft_progress_read(self->core->raft, i, &progress)) {
@@ -557,9 +562,7 @@ bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_
     bool is_leader = raft_id_equal(progress.member.id, self->core->id);
     *ret_id = progress.member.id;
     *ret_entries = is_leader ? 0 : replica_last_index(self) - progress.match;
-    *ret_is_down =
-        !is_leader && !progress.asleep &&
-        progress.contact + 2 * (raft_time) set->config.election_timeout_us_max <= set->now;
+    *ret_is_down = !is_leader && !core_follower_answers(self->core, &progress);
     return true;
 }
 

@@ -60,6 +60,12 @@ struct core_offer { /* entries that were sent to a node whose disk is full */
     raft_time at;
 };
 
+struct core_lag { /* a follower that lacks entries */
+    struct raft_id id;
+    raft_index match;
+    raft_time since; /* when `match` was first seen; 0: it lacks nothing */
+};
+
 struct core { /* the Raft core of a member, and its other data */
     struct replica *replica;
     struct raft *raft; /* NULL: waits until its hard state is on disk */
@@ -106,6 +112,10 @@ struct core { /* the Raft core of a member, and its other data */
     uint64_t round;         /* see replica_confirm: the last round that has begun */
     bool is_in_round;       /* ... and has not ended */
     bool wants_round;
+    raft_time woke_at;    /* when its last sleep ended */
+    raft_index led_from;  /* the commit index when it began to lead */
+    raft_time watched_at; /* core_followers.c: when `lags` was updated */
+    struct core_lag lags[RAFT_MEMBERS_MAX];
 };
 
 struct core_message { /* a received message */
@@ -160,6 +170,14 @@ int core_restart(struct core *self, const struct replica_hard *base);
 /* Returns true if `done` is about the frame of a copied entry. */
 bool core_copy_done(struct core *self, const struct journal_done *done);
 void core_copy_drop(struct core *self);
+
+/* core_followers.c */
+/* Note which followers make progress. Cheap enough for each turn. */
+void core_watch_followers(struct core *self);
+/* Has it lacked entries for some seconds and stored none of them, or none of this leader yet? It
+ * may answer all the same. */
+bool core_follower_is_stalled(const struct core *self, const struct raft_progress *progress);
+bool core_follower_answers(const struct core *self, const struct raft_progress *progress);
 
 /* core_room.c */
 /* May this leader propose records? Returns 0; ERR_STORAGE_FULL: no majority has room;

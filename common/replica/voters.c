@@ -7,18 +7,16 @@ enum { LAG_ENTRIES_MAX = 4096 };
 
 static bool is_caught_up(const struct replica *self, const struct raft_progress *progress)
 {
-    const struct replica_set *set = self->set;
     if (raft_id_equal(progress->member.id, self->core->id)) {
         return !self->core->is_copying && !self->core->must_reopen;
     }
-    if (!replica_leads(self) || progress->state != RAFT_REPLICATE) {
+    if (!replica_leads(self) || progress->state != RAFT_REPLICATE ||
+        core_follower_is_stalled(self->core, progress)) {
         return false;
     }
-    /* The last contact is old if the group sleeps or has just woken up. */
-    bool answers =
-        progress->contact + 2 * (raft_time) set->config.election_timeout_us_max > set->now;
     return progress->match >= self->commit_index ||
-           (answers && progress->match + LAG_ENTRIES_MAX >= self->commit_index);
+           (core_follower_answers(self->core, progress) &&
+            progress->match + LAG_ENTRIES_MAX >= self->commit_index);
 }
 
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)

@@ -18,6 +18,7 @@
 #include "frontd/routers/routers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/quotas.h"
+#include "frontd/session/removal.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/switch/inlet.h"
@@ -91,6 +92,16 @@ static int frame_manage(struct session *self, const struct frame_view *view,
     return result;
 }
 
+/* On a removed node, the operator may look at everything. But changes would never reach the
+ * cluster. Other clients are sent away. */
+static bool is_refused_after_removal(const struct session *self, const struct frame_view *view,
+                                     const struct frame_kind *kind)
+{
+    return self->is_owner && removal_is_known(self->frontd->removal) &&
+           (kind->verb == ACCESS_PUB || kind->verb == ACCESS_ENSURE ||
+            kind->verb == ACCESS_MANAGE || view->field == BODY(CONSUME));
+}
+
 static int session_frame(void *ud, struct span frame, struct payload *owner)
 {
     struct session *self = ud;
@@ -110,6 +121,9 @@ static int session_frame(void *ud, struct span frame, struct payload *owner)
     if (kind == NULL) {
         /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
         return session_refuse(self, &view, ERR_UNKNOWN_FRAME, NULL);
+    }
+    if (is_refused_after_removal(self, &view, kind)) {
+        return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
     if (kind->verb != ACCESS_FREE) {
         result = self->who.rules != NULL ? frame_check_rules(self, &view, kind)

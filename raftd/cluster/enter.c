@@ -1,6 +1,7 @@
 /* enter: see the header. */
 #include "raftd/cluster/enter.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "common/base/err.h"
@@ -38,6 +39,20 @@ static int check_owner(const char *data_dir, const struct uuid *cluster)
         "dir=\"%s\" cluster=%s token_for=%s remedy=\"remove cluster.join_token; or, to join, use "
         "empty data directories for raftd and logd\"",
         data_dir, owner, wanted);
+    return ERR_WRONG_CLUSTER;
+}
+
+int enter_check_new(const char *data_dir, const char *run_dir)
+{
+    struct cluster_identity identity;
+    if (nodes_read_identity(run_dir, &identity) != 0) {
+        return 0;
+    }
+    log_error("the data directory is empty, but this node was in a cluster",
+              "dir=\"%s\" node=%" PRIu32 " remedy=\"mount its disk. If the data are lost: adminctl "
+              "node remove %" PRIu32 " on another node, then join with a new folder. To found a "
+              "new cluster instead, delete %s/node-key\"",
+              data_dir, identity.self.node, identity.self.node, run_dir);
     return ERR_WRONG_CLUSTER;
 }
 

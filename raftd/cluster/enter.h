@@ -15,4 +15,8 @@ struct enter_options {
  * Returns 0, or an error after logging the reason. */
 int enter_cluster(const struct enter_options *options);
 
+/* Call this before a node with an empty data directory founds a cluster. Returns ERR_WRONG_CLUSTER,
+ * after logging the reason, if the run directory shows that the node was in one. */
+int enter_check_new(const char *data_dir, const char *run_dir);
+
 #endif

@@ -5,12 +5,17 @@
 
 enum { NAMED_MAX = 5, VOTERS = 3 };
 
+struct obstacle {
+    uint32_t node;      /* a node that does not count; 0: none */
+    uint32_t unreached; /* the cause is that it cannot reach this node; 0: it is another one */
+};
+
 /* The voters of a group, without the node in question. */
 struct tally {
     bool has_node;
     unsigned staying;   /* they are up, and not drained */
-    unsigned caught_up; /* of these */
-    uint32_t obstacle;  /* a node that does not count; 0: none */
+    unsigned caught_up; /* of these, the most that one of them is connected with, and itself */
+    struct obstacle obstacle;
 };
 
 static bool has_node(const uint32_t *nodes, unsigned count, uint32_t node)
@@ -28,10 +33,48 @@ static bool is_up(const struct report *report, bool is_catalog)
     return is_catalog ? report->is_up : report->logd != REPORT_LOGD_DOWN;
 }
 
+static bool misses(const struct reports *reports, uint32_t from, uint32_t to, bool is_catalog)
+{
+    struct span name = span_of(is_catalog ? "raftd-0" : "logd-0");
+    struct daemon_report daemon;
+    struct span other_name;
+    uint32_t other;
+    if (!report_find_daemon(reports_find(reports, from), name, &daemon)) {
+        return false;
+    }
+    while (daemon_report_next_unreachable(&daemon.whole, &other, &other_name)) {
+        if (other == to && span_equal(other_name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The most votes that one of these nodes can get. Sets *cut if a link between them is cut. */
+static unsigned most_votes(const struct reports *reports, const uint32_t *nodes, unsigned count,
+                           bool is_catalog, struct obstacle *cut)
+{
+    unsigned most = 0;
+    for (unsigned i = 0; i < count; i++) {
+        unsigned votes = 0;
+        for (unsigned k = 0; k < count; k++) {
+            if (misses(reports, nodes[i], nodes[k], is_catalog)) {
+                *cut = (struct obstacle){nodes[i], nodes[k]};
+            } else {
+                votes += !misses(reports, nodes[k], nodes[i], is_catalog);
+            }
+        }
+        most = votes > most ? votes : most;
+    }
+    return most;
+}
+
 static struct tally tally_of(const struct reports *reports, const struct replica_voters *voters,
                              uint32_t node, bool is_catalog)
 {
     struct tally tally = {.has_node = has_node(voters->nodes, voters->count, node)};
+    uint32_t caught_up[RAFT_MEMBERS_MAX] = {0};
+    unsigned count = 0;
     for (unsigned i = 0; i < voters->count; i++) {
         if (voters->nodes[i] == node) {
             continue;
@@ -40,11 +83,14 @@ static struct tally tally_of(const struct reports *reports, const struct replica
         bool stays = report != NULL && is_up(report, is_catalog) && !report->is_drained;
         bool is_caught_up = stays && (voters->caught_up >> i & 1) != 0;
         tally.staying += stays;
-        tally.caught_up += is_caught_up;
-        if (!stays || (!is_caught_up && tally.obstacle == 0)) {
-            tally.obstacle = voters->nodes[i];
+        if (is_caught_up) {
+            caught_up[count++] = voters->nodes[i];
+        }
+        if (!stays || (!is_caught_up && tally.obstacle.node == 0)) {
+            tally.obstacle.node = voters->nodes[i];
         }
     }
+    tally.caught_up = most_votes(reports, caught_up, count, is_catalog, &tally.obstacle);
     return tally;
 }
 
@@ -59,7 +105,7 @@ static bool will_have_majority(const struct reports *reports, const struct catal
 
 static enum spare spare_for_stream(const struct reports *reports,
                                    const struct catalog_stream *stream, uint32_t node,
-                                   uint32_t *ret_obstacle)
+                                   struct obstacle *ret_obstacle)
 {
     struct stream_state state;
     reports_stream(reports, stream, &state);
@@ -77,7 +123,7 @@ static enum spare spare_for_stream(const struct reports *reports,
 }
 
 static enum spare spare_for_catalog(const struct reports *reports, uint32_t node,
-                                    uint32_t *ret_obstacle)
+                                    struct obstacle *ret_obstacle)
 {
     const struct replica_voters *voters = &reports->voters;
     struct tally tally = tally_of(reports, voters, node, true);
@@ -97,12 +143,16 @@ static enum spare spare_for_catalog(const struct reports *reports, uint32_t node
                                                                      : SPARE_NO;
 }
 
-static void put_obstacle(const struct reports *reports, uint32_t node, bool is_catalog,
+static void put_obstacle(const struct reports *reports, struct obstacle obstacle, bool is_catalog,
                          struct buf *reason)
 {
+    uint32_t node = obstacle.node;
     const struct report *report = reports_find(reports, node);
     if (node == 0) {
         buf_append_text(reason, ", because voters are being added or elected");
+    } else if (obstacle.unreached != 0) {
+        buf_printf(reason, ", because node %" PRIu32 " cannot reach node %" PRIu32, node,
+                   obstacle.unreached);
     } else if (report == NULL) {
         buf_printf(reason, ", because node %" PRIu32 " was removed and is not replaced yet", node);
     } else if (is_catalog && !report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
@@ -122,11 +172,11 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
 {
     const struct catalog_stream *stream;
     struct buf names = {0};
-    uint32_t obstacle = 0;
+    struct obstacle obstacle = {0};
     uint64_t count = 0;
     enum spare worst = SPARE_YES;
     for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
-        uint32_t other = 0;
+        struct obstacle other = {0};
         enum spare spare = for_good || stream->deleted_us == 0
                                ? spare_for_stream(reports, stream, node, &other)
                                : SPARE_YES;
@@ -141,7 +191,7 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
                        stream->deleted_us != 0 ? " (deleted)" : "");
         }
     }
-    uint32_t voter = 0;
+    struct obstacle voter = {0};
     enum spare for_catalog = spare_for_catalog(reports, node, &voter);
     if (for_catalog > worst) {
         worst = for_catalog;

@@ -127,6 +127,13 @@ TEST_WITHIN(a_removed_node_sends_its_clients_away_and_keeps_its_port_closed, 300
     rg_consumer_close(&consumer);
     rg_close(&client);
     expect_closed(&cluster, 1);
+    static const char *const changes[] = {"$A pub orders y", "$A stream ensure other",
+                                          "$A consume orders -g shop"};
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) { /* on the Unix socket */
+        ck_assert_int_ne(cluster_shell(&cluster, 1, "%s", changes[i]), 0);
+        ck_assert_msg(strstr(buf_text(&cluster.said.err), "DENIED") != NULL, "%s",
+                      buf_text(&cluster.said.err));
+    }
     cluster_down(&cluster, 1);
 
     /* This one was down when it was removed. Later it knows even if nobody can tell it. */

@@ -164,6 +164,12 @@ TEST_WITHIN(a_node_whose_key_cannot_be_read_does_not_start, 120)
             ck_assert(complained(&cluster, "node-key is missing"));
         }
         ck_assert_int_eq(rename(copy, key), 0);
+        /* Nor must a node whose disk is not mounted. */
+        ck_assert_int_eq(cluster_shell(&cluster, i, "mv $D/data $D/disk"), 0);
+        ck_assert_int_eq(cluster_up(&cluster, i, NULL), FAILED);
+        ck_assert_msg(complained(&cluster, "this node was in a cluster"), "%s",
+                      buf_text(&cluster.said.err));
+        ck_assert_int_eq(cluster_shell(&cluster, i, "rm -rf $D/data && mv $D/disk $D/data"), 0);
         ck_assert_int_eq(cluster_up(&cluster, i, NULL), OK);
     }
     ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "cluster", "status") == OK, LONG));

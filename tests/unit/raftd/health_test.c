@@ -306,6 +306,22 @@ TEST_WITH(world, a_node_may_stop_only_if_the_other_voters_are_caught_up)
     ck_assert_int_eq(spare(world, 1), SPARE_NO);
 }
 
+TEST_WITH(world, a_node_may_stop_only_if_the_other_voters_reach_each_other)
+{
+    daemon_report_unreachable(&world->nodes[2].more[RAFTD], 3, "raftd-0");
+    ck_assert_int_eq(spare(world, 1), SPARE_SOON);
+    ck_assert_str_eq(buf_text(&world->text),
+                     "the catalogue would have no majority, because node 2 cannot reach node 3");
+    ck_assert_int_eq(spare(world, 2), SPARE_YES);
+    ck_assert_int_eq(spare(world, 3), SPARE_YES);
+    buf_reset(&world->nodes[2].more[RAFTD]);
+    daemon_report_unreachable(&world->nodes[3].more[LOGD], 1, "logd-0");
+    ck_assert_int_eq(spare(world, 2), SPARE_SOON);
+    ck_assert_str_eq(buf_text(&world->text), "1 stream (default/orders) would have no majority, "
+                                             "because node 3 cannot reach node 1");
+    ck_assert_int_eq(spare(world, 1), SPARE_YES);
+}
+
 TEST_WITH(world, a_drained_node_counts_as_stopped)
 {
     world->nodes[3].is_drained = true;

@@ -10,6 +10,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/raft/message.h"
 #include "common/raft/node.h"
 #include "tests/lib/test.h"
 
@@ -124,6 +125,12 @@ static void on_behind(void *ud, uint64_t index)
     ((struct node *) ud)->behind = index;
 }
 
+static void on_confirmed(void *ud, uint64_t round)
+{
+    (void) ud;
+    ck_assert_uint_gt(round, 0);
+}
+
 /* --- starting and stopping nodes --- */
 
 struct nodes *nodes_new(uint64_t seed)
@@ -194,6 +201,7 @@ void node_open(struct nodes *self, unsigned number, bool is_alone,
                                         .lead = on_lead,
                                         .follow = on_follow,
                                         .cut = on_cut,
+                                        .confirmed = on_confirmed,
                                         .behind = on_behind};
     node->set = replica_set_new(node->journal, &handlers);
     raft_config_init(&config);
@@ -282,7 +290,10 @@ static void deliver(struct nodes *self)
     unsigned count = self->message_count;
     for (unsigned i = 0; i < count; i++) {
         struct node *to = &self->node[self->message[i].to];
-        if (to->journal != NULL && !self->cut[to->number] && !self->cut[self->message[i].from]) {
+        bool is_dropped = self->drops_large[to->number] &&
+                          payload_span(self->message[i].bytes).size > RAFT_HEADER_BYTES;
+        if (to->journal != NULL && !is_dropped && !self->cut[to->number] &&
+            !self->cut[self->message[i].from]) {
             int error =
                 replica_set_receive(to->set, self->now, payload_span(self->message[i].bytes));
             ck_assert_msg(error == 0 || error == ERR_NOT_FOUND, "%s", err_name(error));

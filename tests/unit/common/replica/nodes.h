@@ -44,6 +44,7 @@ struct nodes {
     raft_time now;
     struct node node[NODES + 1]; /* [0] is unused */
     bool cut[NODES + 1];         /* neither sends nor receives */
+    bool drops_large[NODES + 1]; /* receives no message with entries */
     struct {
         uint32_t to;
         uint32_t from;

@@ -1,6 +1,7 @@
 /* sleep: replicas without work need no messages and no time. They wake for work, and when the node
  * of their leader fails. */
 #include "common/base/err.h"
+#include "common/replica/voters.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/replica/nodes.h"
 
@@ -125,6 +126,91 @@ TEST(replicas_sleep_after_the_clock_of_a_node_was_set_back)
         nodes_agree(nodes);
     }
     (void) fall_asleep(nodes);
+    nodes_free(&nodes);
+}
+
+static unsigned count_down(const struct replica *replica)
+{
+    struct raft_id id;
+    uint64_t entries;
+    bool is_down;
+    unsigned count = 0;
+    for (unsigned i = 0; replica_behind(replica, i, &id, &entries, &is_down); i++) {
+        count += is_down;
+    }
+    return count;
+}
+
+TEST(a_leader_that_has_just_woken_up_calls_only_dead_followers_down)
+{
+    struct nodes *nodes = nodes_new(8);
+    nodes_found(nodes, 3);
+    for (unsigned dead = 0; dead <= 1; dead++) {
+        unsigned leader = fall_asleep(nodes);
+        struct replica *replica = nodes->node[leader].replica;
+        if (dead != 0) {
+            node_kill(nodes, leader % 3 + 1, 0);
+        }
+        nodes_run(nodes, LONG_US);
+        ck_assert_uint_ne(replica_confirm(replica), 0);
+        for (unsigned i = 0; i < 200; i++) {
+            ck_assert_uint_eq(count_down(replica), dead);
+            nodes_step(nodes);
+        }
+    }
+    nodes_free(&nodes);
+}
+
+static int count_caught_up(const struct replica *replica)
+{
+    struct replica_voters voters;
+    replica_voters_read(replica, &voters);
+    return __builtin_popcount(voters.caught_up);
+}
+
+TEST(a_follower_that_answers_but_gets_no_entries_is_not_caught_up)
+{
+    struct nodes *nodes = nodes_new(9);
+    uint64_t index;
+    nodes_found(nodes, 3);
+    unsigned leader = fall_asleep(nodes);
+    const struct replica *replica = nodes->node[leader].replica;
+    nodes_run(nodes, 2 * LONG_US);
+    /* Neither a sleep counts as standing still, nor to be always one entry behind. */
+    for (raft_time until = nodes->now + LONG_US + LONG_US / 2; nodes->now < until;) {
+        ck_assert_int_eq(node_propose(nodes, leader, &index), 0);
+        ck_assert_int_eq(count_caught_up(replica), 3);
+        nodes_step(nodes);
+    }
+    for (unsigned stalled = 1; stalled <= 2; stalled++) { /* with two, nothing is committed */
+        nodes_run(nodes, NODES_IDLE_US);
+        nodes->drops_large[(leader + stalled - 1) % 3 + 1] = true;
+        ck_assert_int_eq(node_propose(nodes, leader, &index), 0);
+        nodes_run(nodes, 2 * LONG_US);
+        ck_assert_uint_eq(count_down(replica), 0);
+        ck_assert_int_eq(count_caught_up(replica), 3 - (int) stalled);
+    }
+    for (unsigned i = 1; i <= 3; i++) {
+        nodes->drops_large[i] = false;
+    }
+    nodes_run(nodes, 6 * LONG_US); /* the leader repeats lost entries more and more rarely */
+    ck_assert_int_eq(count_caught_up(replica), 3);
+    nodes_free(&nodes);
+}
+
+TEST(a_new_leader_does_not_take_a_follower_that_gets_no_entries_for_caught_up)
+{
+    struct nodes *nodes = nodes_new(10);
+    nodes_found(nodes, 3);
+    unsigned leader = fall_asleep(nodes);
+    unsigned next = leader % 3 + 1;
+    nodes->drops_large[next % 3 + 1] = true;
+    ck_assert_int_eq(replica_transfer(nodes->node[leader].replica, nodes->node[next].id), 0);
+    nodes_run(nodes, NODES_IDLE_US);
+    ck_assert_uint_eq(nodes_leader(nodes), next);
+    for (raft_time until = nodes->now + LONG_US; nodes->now < until; nodes_step(nodes)) {
+        ck_assert_int_eq(count_caught_up(nodes->node[next].replica), 2);
+    }
     nodes_free(&nodes);
 }
 
