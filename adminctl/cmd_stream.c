@@ -92,30 +92,51 @@ static void put_dedup(struct output *out, const Railgun__StreamInfo *info)
     output_number_as(out, "dedup_bytes", info->dedup_bytes, output_bytes(info->dedup_bytes, human));
 }
 
+static void put_replica(struct output *out, const Railgun__StreamInfo *info, uint32_t node)
+{
+    bool leads = node == info->leader;
+    const Railgun__ReplicaBehind *behind = NULL;
+    for (size_t k = 0; k < info->n_behind; k++) {
+        behind = info->behind[k]->node == node ? info->behind[k] : behind;
+    }
+    output_object(out, NULL);
+    output_number(out, "node", node);
+    output_text(out, "role", span_of(leads ? "leader" : "follower"));
+    output_boolean(out, "leads", leads);
+    if (behind != NULL && behind->has_down) {
+        output_text(out, "state", span_of(behind->down ? "down" : "up"));
+    } else {
+        output_unknown(out, "state");
+    }
+    if (behind != NULL) {
+        output_number(out, "entries_behind", behind->entries);
+    } else {
+        output_unknown(out, "entries_behind");
+    }
+    output_end(out);
+}
+
 static void put_replicas(struct output *out, const Railgun__StreamInfo *info)
 {
     output_list(out, "replicas");
     for (size_t i = 0; i < info->n_nodes; i++) {
-        bool leads = info->nodes[i] == info->leader;
-        const Railgun__ReplicaBehind *behind = NULL;
-        for (size_t k = 0; k < info->n_behind; k++) {
-            behind = info->behind[k]->node == info->nodes[i] ? info->behind[k] : behind;
+        put_replica(out, info, info->nodes[i]);
+    }
+    output_end(out);
+}
+
+/* During a move: the nodes that still have a replica, and may be needed for the majority. */
+static void put_leaving(struct output *out, const Railgun__StreamInfo *info)
+{
+    output_list(out, "leaving");
+    for (size_t k = 0; k < info->n_behind; k++) {
+        bool stays = false;
+        for (size_t i = 0; i < info->n_nodes; i++) {
+            stays = stays || info->nodes[i] == info->behind[k]->node;
         }
-        output_object(out, NULL);
-        output_number(out, "node", info->nodes[i]);
-        output_text(out, "role", span_of(leads ? "leader" : "follower"));
-        output_boolean(out, "leads", leads);
-        if (behind != NULL && behind->has_down) {
-            output_text(out, "state", span_of(behind->down ? "down" : "up"));
-        } else {
-            output_unknown(out, "state");
+        if (!stays) {
+            put_replica(out, info, info->behind[k]->node);
         }
-        if (behind != NULL) {
-            output_number(out, "entries_behind", behind->entries);
-        } else {
-            output_unknown(out, "entries_behind");
-        }
-        output_end(out);
     }
     output_end(out);
 }
@@ -145,6 +166,9 @@ static void put_info(struct output *out, const Railgun__StreamInfo *info)
     output_number(out, "groups", info->groups);
     output_number(out, "log_group", info->log_group);
     put_replicas(out, info);
+    if (info->copying) {
+        put_leaving(out, info);
+    }
     output_boolean(out, "copying", info->copying);
     output_number(out, "term", info->term);
     output_number(out, "commit_index", info->commit_index);

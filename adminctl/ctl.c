@@ -190,6 +190,12 @@ static bool uses_login(const struct ctl *ctl, char ret_path[NODE_PATH_MAX])
            (server == NULL || server[0] == '\0') && login_path(ret_path) == 0;
 }
 
+/* Does the command connect to the node in --dir? */
+static bool uses_dir(const struct ctl *ctl)
+{
+    return ctl->dir != NULL && ctl->server == NULL && ctl->login == NULL;
+}
+
 /* If the server ended a subscription because a permission is missing, the library returns CLOSED,
  * and the detail begins with the reason: "DENIED: ...". Returns that reason, or else `error`. */
 static int find_denial(int error, const char **detail)
@@ -287,11 +293,12 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
         detail = "nobody answers there";
         remedy =
             find_default_node(".", path) != NULL
-                ? "a node runs in the folder 'run' at another address: adminctl --dir run COMMAND"
+                ? "the node in the folder 'run' has another address, or has closed its port: "
+                  "adminctl --dir run COMMAND"
                 : "start a node: adminctl up --detach; or choose a running one with --server or "
                   "--dir";
     } else if (error == ERR_CLOSED) {
-        remedy = ctl->dir != NULL && ctl->server == NULL && ctl->login == NULL
+        remedy = uses_dir(ctl)
                      ? "frontd may hang: `adminctl doctor` with the same --dir shows its pid"
                      : "check the address (--server HOST:PORT) and the network; if they are right, "
                        "frontd may hang: run `adminctl doctor` on its machine";
@@ -313,6 +320,12 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
 static void on_state(void *ud, bool up, int reason)
 {
     const struct ctl *ctl = ud;
+    if (!up && reason == ERR_AUTH_FAILED && uses_dir(ctl)) { /* no token is used */
+        _exit(ctl_fail_with(reason, "the node runs, but no longer accepts this client",
+                            "it may have been removed from its cluster: run `adminctl cluster "
+                            "status` with its --dir",
+                            "cannot connect again"));
+    }
     if (!up && reason == ERR_AUTH_FAILED) {
         _exit(ctl_fail_with(reason, "the token or the node's certificate is no longer valid",
                             "run `adminctl auth whoami`: it says which", "cannot connect again"));

@@ -23,11 +23,38 @@ enum {
     LOOK_MS = 100,
     QUIET_MS = 1000, /* a shorter wait is not mentioned */
     NOTE_MS = 10000,
+    ELECTION_MS = 5000,
 };
 
 static uint64_t now_ms(void)
 {
     return timesource_monotonic_ms(timesource_system());
+}
+
+/* The remedy for a refusal with this detail; NULL: the usual one. */
+static const char *remedy_for(const Railgun__Cluster *request, const char *detail,
+                              const char *if_needed)
+{
+    if (strstr(detail, "not enough nodes of the cluster") != NULL) {
+        return "this needs a majority of the catalogue's voters: start them, or ask a node that "
+               "reaches them. If most are lost for good: adminctl cluster recover";
+    }
+    if (strstr(detail, "streams need their replicas on node") != NULL) {
+        return "replicas move only while the node runs: start it if it is down. If it is lost for "
+               "good, add --accept-loss, then: adminctl stream repair --all";
+    }
+    if (strstr(detail, "would have no majority, because") == NULL) {
+        return NULL;
+    }
+    if (strstr(detail, "is not replaced yet") == NULL) {
+        return if_needed;
+    }
+    return request->op == RAILGUN__CLUSTER__OP__DRAIN_NODE
+               ? "wait until another node has replaced it; if there is none, add one: adminctl "
+                 "cluster token. To accept the outage, add --force"
+               : "keep this node running until another one has replaced the removed one; if there "
+                 "is none, add one: adminctl cluster token. If this node is lost for good, add "
+                 "--accept-loss, then: adminctl stream repair --all";
 }
 
 /* Send a request that drains or removes a node, again and again while the cluster says to wait.
@@ -42,9 +69,11 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
         Railgun__Error *refusal = NULL;
         int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
                                 (ProtobufCMessage **) (void *) ret_answer, &refusal);
-        if (error == ERR_NO_QUORUM && refusal != NULL && refusal->detail != NULL &&
-            strstr(refusal->detail, "would have no majority, because") != NULL) {
-            result = ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
+        const char *advice = refusal != NULL && refusal->detail != NULL
+                                 ? remedy_for(request, refusal->detail, remedy)
+                                 : NULL;
+        if (advice != NULL) {
+            result = ctl_fail_with(error, refusal->detail, advice, "cannot %s", what);
             SCAN_FREE(&refusal);
             return result;
         }
@@ -287,14 +316,52 @@ int undrain_node(struct ctl *ctl, int argc, char **argv)
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
-/* After a node was removed: if two are left, say what that means for the streams. */
-static void tell_two(struct ctl *ctl)
+static uint32_t count_incomplete(const Railgun__Health *health)
+{
+    for (size_t i = 0; health != NULL && i < health->n_reasons; i++) {
+        const Railgun__HealthReason *reason = health->reasons[i];
+        if (reason->node == 0 && reason->kind != NULL &&
+            strcmp(reason->kind, "replica_missing") == 0) {
+            return reason->stream_count;
+        }
+    }
+    return 0;
+}
+
+/* Without a leader, nobody reports which replicas a stream has. */
+static bool is_electing(const Railgun__Health *health)
+{
+    for (size_t i = 0; health != NULL && i < health->n_reasons; i++) {
+        const Railgun__HealthReason *reason = health->reasons[i];
+        if (reason->may_pass && reason->kind != NULL &&
+            (strcmp(reason->kind, "no_stream_leader") == 0 ||
+             strcmp(reason->kind, "no_catalog_leader") == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* After a node was removed, say what that means for the streams. */
+static void tell_rest(struct ctl *ctl)
 {
     Railgun__ClusterOk *answer = NULL;
     ctl->is_quiet = true; /* the node was removed, even if this request fails */
-    if (health_ask_once(ctl, NULL, &answer) == 0 && answer->n_nodes == 2) {
+    bool is_known = health_ask_once(ctl, NULL, &answer) == 0;
+    uint64_t until_ms = now_ms() + ELECTION_MS;
+    while (is_known && answer->n_nodes > 2 && is_electing(answer->health) && now_ms() < until_ms) {
+        SCAN_FREE(&answer);
+        (void) poll(NULL, 0, LOOK_MS);
+        is_known = health_ask_once(ctl, NULL, &answer) == 0;
+    }
+    uint32_t count = is_known ? count_incomplete(answer->health) : 0;
+    if (is_known && answer->n_nodes == 2) {
         ctl_note("two nodes are left: streams with replicas on both cannot be used while either is "
                  "down. Let a third node join: `adminctl cluster token` prints a token for it");
+    } else if (count != 0) {
+        ctl_note("%" PRIu32 " %s too few replicas until a node with free space has taken new ones. "
+                 "Stop no other node before `adminctl cluster status --wait` returns",
+                 count, count == 1 ? "stream has" : "streams have");
     }
     ctl->is_quiet = false;
     SCAN_FREE(&answer);
@@ -356,6 +423,12 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     output_text(out, "result", span_of("removed"));
     output_end(out);
     result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
-    tell_two(ctl);
+    if (accepts_loss) {
+        ctl_note("keep node %" PRIu64
+                 " switched off: if it runs and is cut off, it may acknowledge "
+                 "publishes that the cluster never gets",
+                 node);
+    }
+    tell_rest(ctl);
     return result;
 }

@@ -22,7 +22,9 @@ struct decision {
     struct reasons *reasons;
     uint32_t leaderless;
     uint32_t incomplete;
-    bool *is_catching_up; /* for each report */
+    bool *is_catching_up;             /* for each report */
+    uint32_t full[CLUSTER_NODES_MAX]; /* the nodes whose logd has a full disk */
+    size_t full_count;
 };
 
 void health_memory_release(struct health_memory *self)
@@ -150,7 +152,7 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
         {RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, REASON_OLD_COPY,
          "has stopped replicas, because a data directory is an old copy, or for a repair", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT, REASON_DISK_CONFLICT,
-         "has stopped replicas, because two copies of a data directory have run", NULL},
+         "has stopped replicas, because a disk in the cluster has had two histories", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG, REASON_CATALOG_BEHIND,
          "cannot tell whether its catalogue is current", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING, REASON_RECOVERY_OPEN,
@@ -232,8 +234,11 @@ static void check_silent_node(struct decision *self, const struct report *report
     if (!report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
         add_cut(self, reports->own, node);
     } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN) {
-        reasons_add(self->reasons, about(REASON_NODE_DOWN, node),
-                    "node %" PRIu32 " is down, or cannot be reached", node);
+        struct reason reason = about(REASON_NODE_DOWN, node);
+        /* without a leader of the catalogue, no node can be removed */
+        reason.remedy =
+            health_has_catalog_leader(reports) ? NULL : "start it, and check the network";
+        reasons_add(self->reasons, reason, "node %" PRIu32 " is down, or cannot be reached", node);
         return;
     } else if (!report->is_up) {
         reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node),
@@ -269,8 +274,10 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
     const struct report *report = reports_find(self->reports, node);
     if (report == NULL) {
         struct reason reason = about(REASON_REPLICA_MISSING, 0);
-        reason.remedy = "a new replica is made on a node that runs and has none of the stream; if "
-                        "there is no such node, start or add one: adminctl cluster token";
+        reason.remedy =
+            "a new replica needs a node that runs, "
+            "has free space, and has none of the stream; "
+            "if there is none, mend one, or add one: adminctl cluster token, with the role root";
         reasons_add_stream(self->reasons, reason, "with too few replicas", stream->key);
         return;
     }
@@ -320,6 +327,32 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
     self->incomplete += lacking != 0;
 }
 
+static bool has_full_disk(const struct reports *reports, uint32_t node)
+{
+    const struct report *report = reports_find(reports, node);
+    struct daemon_report logd;
+    return report != NULL && report_find_daemon(report, span_of("logd-0"), &logd) &&
+           daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0;
+}
+
+static void check_space(struct decision *self, const struct catalog_stream *stream,
+                        const struct replica_voters *voters)
+{
+    unsigned full = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        for (size_t k = 0; k < self->full_count; k++) {
+            full += self->full[k] == voters->nodes[i];
+        }
+    }
+    if (full != 0 && 2 * full >= voters->count) {
+        struct reason reason = about(REASON_DISK_FULL, 0);
+        reason.remedy = "free some space on the nodes whose disks are full";
+        reasons_add_stream(self->reasons, reason,
+                           "refusing publishes, because too many of the replicas' disks are full",
+                           stream->key);
+    }
+}
+
 /* Append the nodes in the order of their numbers, so that streams on the same nodes share a
  * reason. */
 static void put_voters(const struct reports *reports, const struct replica_voters *voters,
@@ -365,6 +398,7 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
     struct buf text = {0};
     reports_stream(self->reports, stream, &state);
     if (state.leader != 0) {
+        check_space(self, stream, &state.voters);
         check_replicas(self, stream, &state.voters);
         return;
     }
@@ -398,7 +432,11 @@ static void check_all(struct decision *self)
                     "the cluster is on hold after a recovery: it takes only local clients");
     }
     for (size_t i = 0; i < self->reports->count; i++) {
-        check_node(self, &self->reports->nodes[i]);
+        const struct report *report = &self->reports->nodes[i];
+        check_node(self, report);
+        if (has_full_disk(self->reports, report->node) && self->full_count < CLUSTER_NODES_MAX) {
+            self->full[self->full_count++] = report->node;
+        }
     }
     for (size_t at = 0; (stream = catalog_next_stream(self->input->catalog, &at)) != NULL;) {
         if (stream->deleted_us == 0) {

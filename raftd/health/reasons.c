@@ -36,13 +36,16 @@ static const struct {
     [REASON_LINK_CUT] = {"link_cut", true,
                          "check routes and firewalls: the nodes must reach each other's cluster "
                          "ports, in both directions"},
-    [REASON_OLD_COPY] =
-        {"old_copy", false,
-         "wait until the other nodes have replaced its data. If the catalogue has no leader: "
-         "adminctl cluster recover; for streams without one: adminctl stream repair --all"},
+    [REASON_OLD_COPY] = {"old_copy", false,
+                         "start all nodes that are down, and wait: a majority replaces its data "
+                         "without loss. Only if "
+                         "that leaves the catalogue without a leader: adminctl cluster recover; or "
+                         "streams: adminctl stream repair --all"},
     [REASON_DISK_CONFLICT] = {"disk_conflict", false,
-                              "stop the copy that should not run, then: adminctl stream repair "
-                              "--all, or for raftd: adminctl cluster recover"},
+                              "its log names that disk's node; if two copies of that node still "
+                              "run, stop one. Then choose a history. If the "
+                              "catalogue has no leader, first: adminctl cluster recover; then: "
+                              "adminctl stream repair --all"},
     [REASON_DISK_FULL] =
         {"disk_full", false,
          "free some space on node #, let streams keep less, or move some: adminctl "

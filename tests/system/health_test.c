@@ -71,6 +71,8 @@ TEST_WITHIN(every_display_shows_that_the_majority_is_gone, 180)
                            said(c, "replicas are on nodes "),
                        LONG));
     EXPECT(c, !said(c, "message IDs"));
+    EXPECT(c,
+           CLUSTER_CTL(c, 0, "node", "remove", "2") == UNAVAILABLE && said(c, "cluster recover"));
 }
 
 TEST_WITHIN(a_hung_daemon_is_reported_at_once_and_no_other_node_is_drained, 180)
@@ -114,6 +116,18 @@ TEST_WITHIN(a_node_is_removed_after_its_replicas_have_moved_or_by_force, 240)
     cluster_open(c, 5);
     start_with_stream(c);
     EXPECT(c, cluster_shell(c, 0,
+                            "A=\"$A --namespace shop\"; $A stream move orders --to 1,2,3 && "
+                            "until $A -o json stream info orders | grep -q 'copying.: false'; do "
+                            "$A cluster status; done >/dev/null") == 0);
+    cluster_hang(c, 4, "logd-0");
+    EXPECT(c, CLUSTER_CTL(c, 0, "--namespace", "shop", "stream", "move", "orders", "--to",
+                          "1,4,5") == 0);
+    EXPECT(c, WAIT_FOR(cluster_shell(c, 0,
+                                     "$A --namespace shop -o json stream info orders | tr -d '\\n' "
+                                     "| grep 'leaving.*node.: [23]'") == 0,
+                       LONG));
+    cluster_resume(c, 4, "logd-0");
+    EXPECT(c, cluster_shell(c, 0,
                             "A=\"$A --namespace shop\"; $A stream move orders --to 1,4,5 && "
                             "until $A -o json stream info orders | grep -q 'copying.: false'; do "
                             "$A cluster status; done >/dev/null") == 0);
@@ -129,6 +143,39 @@ TEST_WITHIN(a_node_is_removed_after_its_replicas_have_moved_or_by_force, 240)
     cluster_crash(c, 3);
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "2") == UNAVAILABLE && said(c, "shop/orders"));
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "2", "--accept-loss") == 0);
+    EXPECT(c, said(c, "keep node 2 switched off"));
+}
+
+TEST_WITHIN(a_removal_says_that_streams_are_left_with_too_few_replicas, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    cluster_open(c, 4);
+    start_with_stream(c);
+    EXPECT(c, cluster_shell(c, 0,
+                            "A=\"$A --namespace shop\"; $A stream move orders --to 1,2,3 && "
+                            "until $A -o json stream info orders | grep -q 'copying.: false'; do "
+                            "$A cluster status; done >/dev/null") == 0);
+    cluster_hang(c, 3, "logd-0"); /* so no node can take a new replica */
+    EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "3") == 0 && said(c, "1 stream has too few"));
+    EXPECT(c, CLUSTER_CTL(c, 0, "node", "drain", "2") == UNAVAILABLE && said(c, "has replaced it"));
+    cluster_resume(c, 3, "logd-0");
+}
+
+TEST_WITHIN(a_dead_node_with_an_only_replica_is_removed_only_if_the_loss_is_accepted, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    cluster_open(c, 3);
+    cluster_start(c);
+    cluster_wait_ok(c, 0);
+    EXPECT(c, CLUSTER_CTL(c, 0, "stream", "ensure", "solo", "--replicas", "1") == 0);
+    cluster_crash(c, 0); /* a single replica is on the oldest node */
+    EXPECT(c, WAIT_FOR(status_has(c, 1, UNAVAILABLE, "only replica on node 1 (no answer)"), LONG));
+    EXPECT(c, WAIT_FOR(CLUSTER_CTL(c, 1, "node", "remove", "1") == FAILED, LONG));
+    EXPECT(c, said(c, "add --accept-loss"));
+    EXPECT(c, CLUSTER_CTL(c, 1, "node", "remove", "1", "--accept-loss") == 0);
+    EXPECT(c, WAIT_FOR(status_has(c, 1, UNAVAILABLE, "too few of their nodes are left"), LONG));
 }
 
 TEST_WITHIN(a_cut_link_between_two_followers_is_reported_at_once, 180)

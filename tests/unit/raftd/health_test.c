@@ -241,6 +241,23 @@ TEST_WITH(world, a_leader_whose_followers_are_down_does_not_count)
                      "no quorum no_catalog_leader:0 node_down:2 node_down:3 no_stream_leader:0");
     ck_assert(says(world, "on nodes 1, 2 (no answer), 3 (no answer) => bring back the nodes"));
     ck_assert(says(world, "only 1 of its 3 voters") && says(world, "cluster recover"));
+    ck_assert(!says(world, "node remove"));
+}
+
+TEST_WITH(world, streams_are_named_if_most_of_their_disks_are_full)
+{
+    daemon_report_problem(&world->nodes[1].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
+    ck_assert_str_eq(health(world), "degraded disk_full:1");
+    daemon_report_problem(&world->nodes[3].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
+    ck_assert_str_eq(health(world), "degraded disk_full:1 disk_full:3 disk_full:0");
+    ck_assert(says(world, "1 stream refusing publishes"));
+}
+
+TEST_WITH(world, the_remedy_for_an_old_copy_begins_with_what_loses_nothing)
+{
+    daemon_report_problem(&world->nodes[3].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, 1);
+    ck_assert_str_eq(health(world), "degraded old_copy:3");
+    ck_assert(says(world, "=> start all nodes that are down"));
 }
 
 TEST_WITH(world, an_election_of_the_catalogue_is_not_an_outage_at_first)
