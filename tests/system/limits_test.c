@@ -23,7 +23,8 @@ static void set_limit(const struct node *node, enum node_daemon daemon,
 
 TEST_WITHIN(a_write_beyond_the_largest_file_size_is_reported, 60)
 {
-    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    /* Otherwise logd may write to its database first, and end because of that. */
+    struct node *node CLOSED_BY(node_down) = NODE_UP("logd db.save_interval=1m");
     struct process said CLOSED_BY(process_release) = {0};
     int status = 0;
     ck_assert_int_eq(SHELL("$A stream ensure s"), OK);
