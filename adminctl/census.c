@@ -132,8 +132,8 @@ static int take_catalogue(struct census *self)
         if (error == ERR_NO_QUORUM) {
             SCAN_FREE(&refusal);
             return ctl_fail_with(error, "the catalogue has no leader",
-                                 "start the nodes that are down. If they are lost for good, run "
-                                 "`adminctl cluster recover` first",
+                                 "start the nodes that are down. If none is, or they are lost for "
+                                 "good, run `adminctl cluster recover` first",
                                  "cannot repair streams");
         }
         if (error != 0) {

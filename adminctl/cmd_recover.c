@@ -276,6 +276,11 @@ static int recover(struct ctl *ctl, const Railgun__Cluster *request)
                                         : "recovered",
                       answer->recovery);
     }
+    if (result == 0 && !answer->unchanged) {
+        ctl_note("the counts of streams consider only lost nodes. Streams on restored or empty "
+                 "disks need a repair, too: `adminctl stream repair --all` lists them after the "
+                 "recovery");
+    }
     if (result == 0 && is_preview) {
         ctl_note("nothing was changed. If the lost nodes never return, add --accept-loss");
     } else if (result == 0) {

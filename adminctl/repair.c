@@ -160,6 +160,13 @@ static void describe(struct repair *self, const struct survivors *survivors,
         if (survivors_is_replica(survivors->nodes[i].report)) {
             describe_replica(&self->replicas, &survivors->nodes[i]);
         }
+        if (survivors_conflict(choice->report, survivors->nodes[i].report)) {
+            ctl_note("the replicas of stream '%s' in namespace '%s' on nodes %" PRIu32
+                     " and %" PRIu32 " have different histories. Node %" PRIu32
+                     " may have other records also before `lost_from`; a repair loses them",
+                     self->name, self->namespace_, choice->node, survivors->nodes[i].node,
+                     survivors->nodes[i].node);
+        }
     }
 }
 

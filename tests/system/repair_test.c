@@ -206,10 +206,12 @@ TEST_WITHIN(a_repair_can_be_repeated_after_logd_was_killed, 180)
     OK(&cluster, 0, "for s in $(seq 8); do $A stream ensure s$s; seq 20 | $A pub s$s; done");
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream verify --all") == 0, LONG));
     lose_two_disks(&cluster);
-    /* Kill the command and logd as soon as the first replica has stopped for its repair. */
+    /* Kill the command and logd as soon as the first replica has stopped for its repair. The
+     * command is refused if the catalogue replaces the lost replicas just then. */
     OK(&cluster, 0,
        "$A stream repair --all --accept-loss & until grep -q 'is stopped' $D/log/logd.log; do "
-       "sleep 0.005; done; kill -9 $! %d || :",
+       "kill -0 $! || { $A stream repair --all --accept-loss & }; sleep 0.005; done; "
+       "kill -9 $! %d || :",
        (int) cluster_pid(&cluster, 0, "logd-0"));
     ck_assert(
         WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all --accept-loss") == 0, LONG));
