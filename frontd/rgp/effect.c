@@ -29,11 +29,10 @@ enum {
     KEPT_ANSWER = 2,
 };
 
-static_assert(ENSURE_OK__UNCONFIRMED == (int) DELETE_OK__UNCONFIRMED &&
-                  ENSURE_OK__UNCONFIRMED == (int) UNDELETE_OK__UNCONFIRMED &&
-                  ENSURE_OK__UNCONFIRMED == (int) LOCK_OK__UNCONFIRMED &&
-                  ENSURE_OK__UNCONFIRMED == (int) ACCESS_OK__UNCONFIRMED,
-              "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == DELETE_OK__UNCONFIRMED, "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == UNDELETE_OK__UNCONFIRMED, "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == LOCK_OK__UNCONFIRMED, "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == ACCESS_OK__UNCONFIRMED, "finish sends all of them");
 
 enum state {
     UNREACHED, /* its logd has not answered, and may act on the old catalogue */
