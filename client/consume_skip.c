@@ -111,10 +111,12 @@ static void settled_remove_failed(struct ranges *settled, struct span answer)
         uint64_t first = 0;
         uint64_t last = 0;
         uint64_t code = 0;
-        if (field.number == ACK_OK__RESULTS && field.type == PB_BYTES &&
-            PB_READ(field.bytes, PB_TO(ACK_RESULT__FIRST, &first), PB_TO(ACK_RESULT__LAST, &last),
-                    PB_TO(ACK_RESULT__CODE, &code)) == 0 &&
-            first <= last && code != 0 && error_of_wire(code) != ERR_ALREADY) {
+        if (field.number != ACK_OK__RESULTS || field.type != PB_BYTES) {
+            continue;
+        }
+        int error = PB_READ(field.bytes, PB_TO(ACK_RESULT__FIRST, &first),
+                            PB_TO(ACK_RESULT__LAST, &last), PB_TO(ACK_RESULT__CODE, &code));
+        if (error == 0 && first <= last && code != 0 && error_of_wire(code) != ERR_ALREADY) {
             (void) ranges_clear_range(settled, first, last); /* the count is not needed */
         }
     }

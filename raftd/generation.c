@@ -247,12 +247,12 @@ static void take_standing(struct generation *self, uint32_t node, struct span me
             peer = &self->peers[i]; /* a node says everything again in its next session */
         }
     }
-    if (peer != NULL &&
-        PB_READ(message, PB_TO(RECOVER_GENERATION__GENERATION, &standing.generation),
-                PB_TO(RECOVER_GENERATION__BEGAN_AT, &standing.began_at),
-                PB_TO(RECOVER_GENERATION__HAS_LEFT, &standing.has_left),
-                PB_TO(RECOVER_GENERATION__LEADS, &standing.leads),
-                PB_TO(RECOVER_GENERATION__IS_NEW, &standing.is_new)) == 0) {
+    int error = PB_READ(message, PB_TO(RECOVER_GENERATION__GENERATION, &standing.generation),
+                        PB_TO(RECOVER_GENERATION__BEGAN_AT, &standing.began_at),
+                        PB_TO(RECOVER_GENERATION__HAS_LEFT, &standing.has_left),
+                        PB_TO(RECOVER_GENERATION__LEADS, &standing.leads),
+                        PB_TO(RECOVER_GENERATION__IS_NEW, &standing.is_new));
+    if (peer != NULL && error == 0) {
         *peer = (struct peer){node, standing};
         look_soon(self, 0);
     }

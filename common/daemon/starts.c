@@ -78,9 +78,9 @@ void starts_write(const struct starts *self, struct buf *out)
 static int read_start(struct starts *self, struct span message)
 {
     struct start start = {0};
-    if (PB_READ(message, PB_TO(START_NUMBER, &start.number), PB_TO(START_ID, &start.id),
-                PB_TO(START_REACHED, &start.reached)) != 0 ||
-        self->count == STARTS_MAX || start.number == 0 || start.id == 0 ||
+    int error = PB_READ(message, PB_TO(START_NUMBER, &start.number), PB_TO(START_ID, &start.id),
+                        PB_TO(START_REACHED, &start.reached));
+    if (error != 0 || self->count == STARTS_MAX || start.number == 0 || start.id == 0 ||
         (self->count != 0 && start.number != self->items[self->count - 1].number + 1)) {
         return ERR_BAD_FORMAT;
     }

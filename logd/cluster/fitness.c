@@ -62,8 +62,11 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
         clocks_lose(logd->clocks, peer->node);
     } else if (reply->status != 0) {
         peer->is_old = reply->status == ERR_UNKNOWN_FRAME;
-    } else if (PB_READ(reply->meta, PB_TO(LOG_FITNESS_OK__REAL_US, &real_us)) == 0) {
-        clocks_note(logd->clocks, peer->node, real_us, peer->asked_us, steady_us(logd->steady));
+    } else {
+        int error = PB_READ(reply->meta, PB_TO(LOG_FITNESS_OK__REAL_US, &real_us));
+        if (error == 0) {
+            clocks_note(logd->clocks, peer->node, real_us, peer->asked_us, steady_us(logd->steady));
+        }
     }
 }
 

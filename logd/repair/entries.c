@@ -126,8 +126,11 @@ static bool next_group(struct span *rest, struct span *ret_state)
     struct pb_field field;
     while (pb_next(rest, &field) == 1) {
         uint64_t floor = UINT64_MAX;
-        if (field.number == STATE_CONTENT__GROUPS && field.type == PB_BYTES &&
-            PB_READ(field.bytes, PB_TO(GROUP_STATE__FLOOR, &floor)) == 0 && floor != UINT64_MAX) {
+        if (field.number != STATE_CONTENT__GROUPS || field.type != PB_BYTES) {
+            continue;
+        }
+        int error = PB_READ(field.bytes, PB_TO(GROUP_STATE__FLOOR, &floor));
+        if (error == 0 && floor != UINT64_MAX) {
             *ret_state = field.bytes;
             return true;
         }

@@ -60,10 +60,12 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
         uint32_t port = 0;
         struct span text = {0};
         char host[CLUSTER_HOST_SIZE];
-        if (field.number == ANSWER_NODES && field.type == PB_BYTES &&
-            PB_READ(field.bytes, PB_TO(NODE_NUMBER, &node), PB_TO(NODE_HOST, &text),
-                    PB_TO(NODE_PORT, &port)) == 0 &&
-            port <= UINT16_MAX && str_copy(host, sizeof(host), text) == 0) {
+        if (field.number != ANSWER_NODES || field.type != PB_BYTES) {
+            continue;
+        }
+        int error = PB_READ(field.bytes, PB_TO(NODE_NUMBER, &node), PB_TO(NODE_HOST, &text),
+                            PB_TO(NODE_PORT, &port));
+        if (error == 0 && port <= UINT16_MAX && str_copy(host, sizeof(host), text) == 0) {
             bus_suggest_address(ud, node, host, (uint16_t) port, false);
         }
     }

@@ -13,16 +13,17 @@ int survivor_read(struct span message, uint32_t node, struct survivor *ret_survi
     struct survivor one = {.node = node};
     struct cluster_mode mode;
     struct pb_field field;
-    if (PB_READ(message, PB_TO(RECOVER_STEP_OK__LEADER, &one.leader),
-                PB_TO(RECOVER_STEP_OK__REVISION, &one.revision),
-                PB_TO(RECOVER_STEP_OK__LAST_TERM, &one.last_term),
-                PB_TO(RECOVER_STEP_OK__LAST_INDEX, &one.last_index)) != 0 ||
-        PB_READ(pb_find_bytes(message, RECOVER_STEP_OK__KNOWN),
-                PB_TO(RECOVER_KNOWN__REVISION, &one.known.revision),
-                PB_TO(RECOVER_KNOWN__TERM, &one.known.term),
-                PB_TO(RECOVER_KNOWN__LOG_GROUP, &one.known.log_group),
-                PB_TO(RECOVER_KNOWN__GROUP_ID, &one.known.group_id),
-                PB_TO(RECOVER_KNOWN__NODE, &one.known.node)) != 0 ||
+    int error = PB_READ(message, PB_TO(RECOVER_STEP_OK__LEADER, &one.leader),
+                        PB_TO(RECOVER_STEP_OK__REVISION, &one.revision),
+                        PB_TO(RECOVER_STEP_OK__LAST_TERM, &one.last_term),
+                        PB_TO(RECOVER_STEP_OK__LAST_INDEX, &one.last_index));
+    int known_error = PB_READ(pb_find_bytes(message, RECOVER_STEP_OK__KNOWN),
+                              PB_TO(RECOVER_KNOWN__REVISION, &one.known.revision),
+                              PB_TO(RECOVER_KNOWN__TERM, &one.known.term),
+                              PB_TO(RECOVER_KNOWN__LOG_GROUP, &one.known.log_group),
+                              PB_TO(RECOVER_KNOWN__GROUP_ID, &one.known.group_id),
+                              PB_TO(RECOVER_KNOWN__NODE, &one.known.node));
+    if (error != 0 || known_error != 0 ||
         cluster_mode_read(pb_find_bytes(message, RECOVER_STEP_OK__MODE), &mode) != 0) {
         return ERR_BAD_FORMAT;
     }

@@ -65,11 +65,12 @@ bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon)
     struct span whole;
     while (next_message(rest, NODE_REPORT__DAEMONS, &whole)) {
         *ret_daemon = (struct daemon_report){.whole = whole};
-        if (PB_READ(whole, PB_TO(DAEMON_REPORT__DAEMON, &ret_daemon->name),
-                    PB_TO(DAEMON_REPORT__VERSION, &ret_daemon->version),
-                    PB_TO(DAEMON_REPORT__STATE, &ret_daemon->state),
-                    PB_TO(DAEMON_REPORT__DETAIL, &ret_daemon->detail),
-                    PB_TO(DAEMON_REPORT__LEVEL, &ret_daemon->level)) == 0) {
+        int error = PB_READ(whole, PB_TO(DAEMON_REPORT__DAEMON, &ret_daemon->name),
+                            PB_TO(DAEMON_REPORT__VERSION, &ret_daemon->version),
+                            PB_TO(DAEMON_REPORT__STATE, &ret_daemon->state),
+                            PB_TO(DAEMON_REPORT__DETAIL, &ret_daemon->detail),
+                            PB_TO(DAEMON_REPORT__LEVEL, &ret_daemon->level));
+        if (error == 0) {
             return true;
         }
     }
