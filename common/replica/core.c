@@ -357,10 +357,9 @@ bool core_turn(struct core *self)
     core_watch_followers(self);
     raft_time deadline =
         self->raft != NULL && !self->is_stopped ? raft_deadline(self->raft) : UINT64_MAX;
+    self->woke_at = self->is_asleep ? set->now : self->woke_at;
+    self->is_asleep = deadline == UINT64_MAX;
     if (deadline != self->deadline) {
-        if (self->deadline == UINT64_MAX) {
-            self->woke_at = set->now;
-        }
         if (self->timer.position != 0) {
             heap_remove(&set->timers, &self->timer);
         }

@@ -47,7 +47,7 @@ bool core_follower_answers(const struct core *self, const struct raft_progress *
         return true;
     }
     /* Just after a sleep the last contact is old, so the session with the node counts. */
-    bool has_slept = self->deadline == UINT64_MAX || self->woke_at + patience > set->now;
-    return has_slept && set->sessions != NULL &&
+    bool has_slept = self->is_asleep || self->woke_at + patience > set->now;
+    return has_slept && progress->state == RAFT_REPLICATE && set->sessions != NULL &&
            raft_node_is_up(set->sessions, progress->member.id.node);
 }

@@ -112,6 +112,7 @@ struct core { /* the Raft core of a member, and its other data */
     uint64_t round;         /* see replica_confirm: the last round that has begun */
     bool is_in_round;       /* ... and has not ended */
     bool wants_round;
+    bool is_asleep;       /* its last turn has set no timer */
     raft_time woke_at;    /* when its last sleep ended */
     raft_index led_from;  /* the commit index when it began to lead */
     raft_time watched_at; /* core_followers.c: when `lags` was updated */
