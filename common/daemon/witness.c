@@ -62,7 +62,7 @@ struct witness {
 
 /* --- files --- */
 
-/* The journal's folder is opened anew each time, because raftd replaces it. */
+/* The journal's folder is opened each time, because raftd replaces it. */
 static int open_journal_dir(const char *data_dir)
 {
     struct buf path = {0};
@@ -394,7 +394,7 @@ static void meet(struct witness *self, struct bus_link *link, struct starts *lis
         self->options.on_gone(self->options.ud, list->node);
     }
     if (has_changed) {
-        greet(self, link); /* the peer may have begun anew, without ending the session */
+        greet(self, link); /* the peer may have a new list, within the same session */
     }
 }
 

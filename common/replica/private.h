@@ -176,7 +176,7 @@ void core_copy_drop(struct core *self);
 /* Note which followers make progress. Cheap enough for each turn. */
 void core_watch_followers(struct core *self);
 /* Has it lacked entries for some seconds and stored none of them, or none of this leader yet? It
- * may answer all the same. */
+ * may still answer heartbeats. */
 bool core_follower_is_stalled(const struct core *self, const struct raft_progress *progress);
 bool core_follower_answers(const struct core *self, const struct raft_progress *progress);
 

@@ -10,7 +10,7 @@
  * not run may know more. */
 enum { CATALOG_ANEW_MARGIN = 1000000 };
 
-/* The highest numbers that somebody has seen. */
+/* The highest numbers that any daemon has seen. */
 struct catalog_known {
     uint64_t revision;
     uint64_t term;
