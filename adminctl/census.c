@@ -107,11 +107,21 @@ static int compare_streams(const void *a, const void *b)
 }
 
 /* The first `sorted` streams are in order. Later ones are not found. */
+static struct census_stream *find(const struct census *self, size_t sorted, uint64_t log_group)
+{
+    struct census_stream key = {.log_group = log_group};
+    return sorted != 0 ? bsearch(&key, self->streams, sorted, sizeof(key), compare_streams) : NULL;
+}
+
+const struct census_stream *census_find(const struct census *self, uint64_t log_group)
+{
+    return find(self, self->count, log_group);
+}
+
 static struct census_stream *get_or_add(struct census *self, size_t sorted, uint64_t log_group)
 {
     struct census_stream key = {.log_group = log_group};
-    struct census_stream *stream =
-        sorted != 0 ? bsearch(&key, self->streams, sorted, sizeof(key), compare_streams) : NULL;
+    struct census_stream *stream = find(self, sorted, log_group);
     if (stream == NULL) {
         key.nodes = MEM_NEW_ARRAY(self->node_count + 1, struct survivor);
         self->streams = mem_resize(self->streams, self->count + 1, sizeof(key));

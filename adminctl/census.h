@@ -30,6 +30,8 @@ struct census {
 /* Ask the catalogue and all nodes. Returns 0, or an exit code after printing the error. */
 int census_take(struct census *self);
 void census_release(struct census *self);
+/* Returns NULL if neither the catalogue nor a node has the stream. */
+const struct census_stream *census_find(const struct census *self, uint64_t log_group);
 
 /* Send one step, and repeat it for a while if the receiver is not ready. Returns errors like
  * ask_quietly. Free *ret_answer with scan_free. */

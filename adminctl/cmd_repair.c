@@ -16,6 +16,8 @@
 #include "adminctl/repair.h"
 #include "adminctl/store.h"
 
+enum { LOOKS_MAX = 10 };
+
 struct repairing {
     struct census census;
     struct repair_options options;
@@ -136,8 +138,9 @@ static int has_store(struct ctl *ctl, bool *ret_has_store)
 static void print_repair(struct output *out, const struct repair *repair)
 {
     static const char *const results[] = {
-        [REPAIR_NOT_NEEDED] = "unchanged", [REPAIR_PLANNED] = "planned", [REPAIR_BEGUN] = "begun",
-        [REPAIR_DONE] = "repaired",        [REPAIR_REFUSED] = "refused",
+        [REPAIR_NOT_NEEDED] = "unchanged", [REPAIR_PLANNED] = "planned",
+        [REPAIR_BEGUN] = "begun",          [REPAIR_DONE] = "repaired",
+        [REPAIR_REFUSED] = "refused",      [REPAIR_OUTDATED] = "refused",
     };
     static const char *const details[] = {"node",         "source",    "records",
                                           "first_offset", "lost_from", "replicas"};
@@ -146,7 +149,7 @@ static void print_repair(struct output *out, const struct repair *repair)
     output_text(out, "stream", span_of(repair->name));
     output_text(out, "result", span_of(results[repair->state]));
     if (repair->state == REPAIR_NOT_NEEDED || repair->state == REPAIR_REFUSED ||
-        repair->only_groups) {
+        repair->state == REPAIR_OUTDATED || repair->only_groups) {
         for (size_t i = 0; i < sizeof(details) / sizeof(details[0]); i++) {
             output_unknown(out, details[i]);
         }
@@ -203,10 +206,60 @@ static int print_all(const struct repairing *self)
 
 /* --- the command --- */
 
-static int run(struct repairing *self, bool without_store)
+/* Repair the streams that are in the census. Returns an exit code. */
+static int repair_all(struct repairing *self)
 {
     struct census *census = &self->census;
     bool has_begun = false;
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->repairs[i].stream != NULL) {
+            repair_begin(&self->repairs[i], census, &self->options);
+            has_begun = has_begun || self->repairs[i].state == REPAIR_BEGUN;
+        }
+    }
+    int result = has_begun ? census_refresh(census) : 0;
+    for (size_t i = 0; result == 0 && i < self->count; i++) {
+        if (self->repairs[i].stream != NULL && self->repairs[i].state == REPAIR_BEGUN) {
+            repair_finish(&self->repairs[i], census);
+        }
+    }
+    return result;
+}
+
+static bool has_outdated(const struct repairing *self)
+{
+    size_t i = 0;
+    while (i < self->count && self->repairs[i].state != REPAIR_OUTDATED) {
+        i++;
+    }
+    return i < self->count;
+}
+
+/* Take a new census, for the streams whose replicas have changed. That is normal after a loss: the
+ * catalogue gives them new replicas on the empty disks. Returns an exit code. */
+static int look_again(struct repairing *self)
+{
+    struct census next = {.ctl = self->census.ctl, .accepts_loss = self->census.accepts_loss};
+    int result = census_take(&next);
+    for (size_t i = 0; result == 0 && i < self->count; i++) {
+        struct repair *repair = &self->repairs[i];
+        bool is_open = repair->state == REPAIR_OUTDATED;
+        const struct census_stream *now =
+            is_open ? census_find(&next, repair->stream->log_group) : NULL;
+        bool is_deleted =
+            now == NULL || (now->stream == NULL && (repair->stream->stream != NULL ||
+                                                    repair_config(now, next.node_count) == NULL));
+        repair->stream = is_deleted ? NULL : now;
+        repair->state = is_open ? REPAIR_NOT_NEEDED : repair->state;
+    }
+    census_release(&self->census);
+    self->census = next;
+    return result;
+}
+
+static int run(struct repairing *self, bool without_store)
+{
+    struct census *census = &self->census;
     int result = census_take(census);
     result = result == 0 ? select_streams(self) : result;
     if (result == 0 && !without_store) {
@@ -215,15 +268,11 @@ static int run(struct repairing *self, bool without_store)
     if (result != 0) {
         return result;
     }
-    for (size_t i = 0; i < self->count; i++) {
-        repair_begin(&self->repairs[i], census, &self->options);
-        has_begun = has_begun || self->repairs[i].state == REPAIR_BEGUN;
-    }
-    result = has_begun ? census_refresh(census) : 0;
-    for (size_t i = 0; result == 0 && i < self->count; i++) {
-        if (self->repairs[i].state == REPAIR_BEGUN) {
-            repair_finish(&self->repairs[i], census);
-        }
+    result = repair_all(self);
+    for (unsigned look = 2; result == 0 && has_outdated(self); look++) {
+        self->options.is_last_look = look == LOOKS_MAX;
+        result = look_again(self);
+        result = result == 0 ? repair_all(self) : result;
     }
     int printed = print_all(self);
     return result != 0 ? result : printed;

@@ -146,6 +146,7 @@ static void describe(struct repair *self, const struct survivors *survivors,
     bool store_wins = kind == RAILGUN__STORE_VERDICT__KIND__AHEAD ||
                       kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT;
     bool has_log = choice->report != NULL && choice->report->last_index != 0;
+    buf_reset(&self->replicas);
     self->node = choice->node;
     self->incarnation = choice->incarnation;
     self->source = store_wins ? "store" : has_log ? "replica" : "nothing";
@@ -306,11 +307,10 @@ static void send_choice(struct repair *self, struct census *census,
     message->stream = NULL;
     if (error == 0) {
         self->state = REPAIR_BEGUN;
+    } else if (error == ERR_DIFFERS) {
+        self->state = REPAIR_OUTDATED;
     } else {
-        fail(self, error,
-             error == ERR_DIFFERS ? "its replicas have changed meanwhile"
-             : refusal != NULL    ? refusal->detail
-                                  : NULL,
+        fail(self, error, refusal != NULL ? refusal->detail : NULL,
              error == ERR_UNSUPPORTED ? NULL : AGAIN);
     }
     SCAN_FREE(&answer);
@@ -427,11 +427,15 @@ static void begin_with(struct repair *self, struct census *census,
     if (options->with_store && store == NULL) {
         return;
     }
+    uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;
+    } else if (self->next_offset < next_before) {
+        fail(self, ERR_DIFFERS, "its best replica has gone while the command ran",
+             "run it without --accept-loss, to see what is left");
     } else if (!is_unchanged(census, self, round)) {
-        fail(self, ERR_NO_QUORUM, "a logd has ended or started meanwhile", AGAIN);
+        self->state = REPAIR_OUTDATED;
     } else {
         choose(self, census, &choice, round->answers[choice.survivor - round->nodes]->disk,
                store != NULL ? store->store : NULL);
@@ -459,6 +463,10 @@ void repair_begin(struct repair *self, struct census *census, const struct repai
     }
     begin_with(self, census, options, &round);
     round_release(&round);
+    if (self->state == REPAIR_OUTDATED && options->is_last_look) {
+        fail(self, ERR_DIFFERS, "its replicas keep changing",
+             "wait until no logd starts or ends, then " AGAIN);
+    }
     /* After a timeout, the choice may have been made. Then the pauses end by themselves. */
     if (pauses && self->state != REPAIR_BEGUN && self->exit_code != CTL_UNAVAILABLE) {
         round = round_ask(census, stream, RAILGUN__REPAIR__STEP__RESUME);

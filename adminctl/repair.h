@@ -12,11 +12,13 @@
 struct repair_options {
     uint32_t from; /* the node that the operator chose; 0: none */
     bool with_store;
+    bool is_last_look; /* refuse instead of REPAIR_OUTDATED */
 };
 
 enum repair_state {
     REPAIR_NOT_NEEDED,
-    REPAIR_PLANNED, /* nothing was changed, because the loss is not accepted */
+    REPAIR_PLANNED,  /* nothing was changed, because the loss is not accepted */
+    REPAIR_OUTDATED, /* nothing was changed, because the replicas have changed since the census */
     REPAIR_BEGUN,
     REPAIR_DONE,
     REPAIR_REFUSED,
@@ -40,7 +42,8 @@ struct repair {
     struct buf replicas; /* what each node has, for people */
 };
 
-/* Decide, and if the loss is accepted, begin. */
+/* Decide, and if the loss is accepted, begin. After REPAIR_OUTDATED, call it again with a new
+ * census. It then refuses to keep fewer records than it would have kept before. */
 void repair_begin(struct repair *self, struct census *census, const struct repair_options *options);
 /* Would repair_begin find something to do? Changes and prints nothing. */
 bool repair_is_needed(const struct census_stream *stream, struct census *census);

@@ -90,7 +90,8 @@ static void set_cache_problem(struct serve *self, const struct job *job)
 {
     char shown[sizeof(self->cache_problem)];
     bool failed = job->cache_problem[0] != '\0';
-    if (failed == (self->cache_problem[0] != '\0') || (!failed && job->cache_use != CACHE_TESTED)) {
+    if (job->is_outdated || failed == (self->cache_problem[0] != '\0') ||
+        (!failed && job->cache_use != CACHE_TESTED)) {
         return;
     }
     (void) snprintf(self->cache_problem, sizeof(self->cache_problem), "%s", job->cache_problem);
@@ -225,7 +226,7 @@ static bool is_one_object(const struct job *job)
 /* Does the outcome say whether the store in use works? */
 static bool is_about_store(const struct job *job)
 {
-    bool is_other = job->address != NULL || job->cache.address[0] != '\0';
+    bool is_other = job->is_outdated || job->address != NULL || job->cache.address[0] != '\0';
     bool is_cache =
         job->cache_use == CACHE_HIT || (job->kind == JOB_CHECK && job->cache_problem[0] != '\0');
     bool is_deleted = job->kind == JOB_DELETE && job->error == 0; /* a full store can delete, too */
@@ -266,6 +267,9 @@ static void on_done(void *ud, struct job *job)
         answer(self, job);
     } else {
         self->is_trying = false;
+        if (job->is_outdated) {
+            try_store(self);
+        }
     }
     look_for_end(self);
 }

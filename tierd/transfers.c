@@ -313,6 +313,7 @@ static void *worker_run(void *ud)
 static void finish(struct transfers *self, struct job *job)
 {
     self->count--;
+    job->is_outdated = job->version != self->version;
     self->done(self->ud, job);
     job_free(&job);
 }
@@ -380,6 +381,7 @@ void transfers_add(struct transfers *self, struct job *job)
     job->added_ms = timesource_monotonic_ms(timesource_system());
     job->due_ms =
         job->added_ms + (job->kind == JOB_CHECK ? TRANSFERS_CHECK_MS_MAX : TRANSFERS_MS_MAX);
+    job->version = self->version;
     self->count++;
     lock(self);
     list_push_back(&self->waiting, &job->node);

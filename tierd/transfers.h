@@ -49,7 +49,9 @@ struct job {
     /* set by transfers_add: */
     uint64_t added_ms;
     uint64_t due_ms;
+    uint64_t version;
 
+    bool is_outdated;  /* the address of the store has changed since it was added */
     int error;         /* one of store.h */
     char problem[512]; /* for the operator */
     struct buf out;    /* of a JOB_GET: the bytes; of a list: fields of a TierListOk */

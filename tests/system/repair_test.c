@@ -207,7 +207,7 @@ TEST_WITHIN(a_repair_can_be_repeated_after_logd_was_killed, 180)
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream verify --all") == 0, LONG));
     lose_two_disks(&cluster);
     /* Kill the command and logd as soon as the first replica has stopped for its repair. The
-     * command is refused if the catalogue replaces the lost replicas just then. */
+     * command is refused if a logd does not answer yet. */
     OK(&cluster, 0,
        "$A stream repair --all --accept-loss & until grep -q 'is stopped' $D/log/logd.log; do "
        "kill -0 $! || { $A stream repair --all --accept-loss & }; sleep 0.005; done; "

@@ -2,6 +2,7 @@
 #include "tierd/serve.h"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -245,6 +246,23 @@ TEST_WITH(pair, logd_learns_whether_the_store_works)
     use_folder(pair, pair->folder);
     while (!pair->works) {
         loop_turn(pair->loop);
+    }
+}
+
+TEST_WITH(pair, a_failure_at_the_previous_address_says_nothing_about_the_store)
+{
+    char missing[600];
+    struct serve_counts counts = {0};
+    (void) snprintf(missing, sizeof(missing), "%s/missing", pair->folder);
+    for (unsigned i = 0; i < 200; i++) { /* a thread has to begin the test of the first in time */
+        use_folder(pair, missing);
+        (void) sched_yield(); /* cannot fail */
+        use_folder(pair, pair->folder);
+        do {
+            loop_turn(pair->loop);
+            serve_count(pair->serve, &counts);
+            ck_assert(!counts.failing);
+        } while (counts.waiting != 0);
     }
 }
 
