@@ -41,6 +41,7 @@ struct freshness;
 struct repairer;
 struct group_index;
 struct ids_pool;
+struct lag;
 struct leads;
 struct neighbours;
 struct parking;
@@ -177,6 +178,7 @@ struct logd {
     struct release *release;
     struct wants *wants;
     struct shipper *shipper;
+    struct lag *lag;
     uint64_t store_number; /* rises when the object store changes */
     uint64_t wants_proof;  /* see ship/proof.h: log group of a stream; 0: none */
     bool needs_room;       /* the disk is nearly full, and the object store takes old records */

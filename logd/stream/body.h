@@ -47,6 +47,7 @@ struct stream {
     struct replica *replica; /* NULL during recovery */
     struct groups *groups;   /* NULL after the stream was deleted */
     uint32_t groups_known;   /* groups in logd.groups, including those without a position */
+    uint32_t groups_version; /* rises when the catalogue's groups change */
 
     /* values from the last applied EntryConfig: */
     struct buf config; /* encoded; empty: none applied yet */
