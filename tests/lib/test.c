@@ -1,13 +1,14 @@
 /* test: the main function of every test program. Zero tests, or an unknown filter, is a failure. */
 #include "tests/lib/test.h"
 
+#include "common/base/mem.h"
+
 #include <ftw.h>
-#include <net/if.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
-#include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 extern const struct test_entry __start_railgun_tests[];
@@ -96,33 +97,74 @@ const char *test_folder(void)
     return path;
 }
 
-/* TEST_PART=I/N: run every Nth test only, starting with test I. Parts may run at the same time if
- * each has its own network namespace, where the loopback interface must be switched on first. */
-static void read_part(int *ret_first, int *ret_step)
+static const char *running_test = "";
+
+void test_skip(const char *why)
 {
-    const char *part = getenv("TEST_PART");
-    if (part == NULL || sscanf(part, "%d/%d", ret_first, ret_step) != 2 || *ret_step < 1) {
-        *ret_first = 0;
-        *ret_step = 1;
-        return;
+    (void) printf("skipped %s: %s\n", running_test, why);
+    (void) fflush(stdout);
+}
+
+static double now_seconds(void)
+{
+    struct timespec now;
+    (void) clock_gettime(CLOCK_MONOTONIC, &now);
+    return (double) now.tv_sec + (double) now.tv_nsec / 1e9;
+}
+
+static double seconds_of(const struct test_entry *entry)
+{
+    return entry->timeout_s > 0 ? entry->timeout_s : TEST_SECONDS_DEFAULT;
+}
+
+/* Runs one test in a process of its own, and prints the result. Returns whether it passed. */
+static bool run_one(const struct test_entry *entry)
+{
+    const char *name = running_test = entry->test->name;
+    TCase *tcase = tcase_create(name);
+    /* Allow twice the given time, because a busy machine may be several times slower than ours. The
+     * timeout only has to stop tests that hang. */
+    tcase_set_timeout(tcase, 2 * seconds_of(entry) * test_slowness());
+    tcase_add_checked_fixture(tcase, test_begin, test_end);
+    tcase_add_test(tcase, entry->test);
+    Suite *suite = suite_create(name);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    double start = now_seconds();
+    (void) fflush(stdout);
+    srunner_run(runner, name, name, CK_SILENT);
+    bool has_passed = srunner_ntests_run(runner) == 1 && srunner_ntests_failed(runner) == 0;
+    TestResult **failures = srunner_failures(runner);
+    for (int i = 0; i < srunner_ntests_failed(runner); i++) {
+        (void) printf("%s:%d:%c:%s: %s\n", tr_lfile(failures[i]), tr_lno(failures[i]),
+                      tr_rtype(failures[i]) == CK_FAILURE ? 'F' : 'E', name, tr_msg(failures[i]));
     }
-    struct ifreq loopback = {.ifr_name = "lo", .ifr_flags = IFF_UP};
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || ioctl(fd, SIOCSIFFLAGS, &loopback) != 0) {
-        perror("the loopback interface stays off");
+    mem_free(failures);
+    srunner_free(runner);
+    (void) printf("%s %s %.2f s\n", has_passed ? "ok" : "FAILED", name, now_seconds() - start);
+    return has_passed;
+}
+
+/* An argument chooses the tests whose names contain it; "=NAME" chooses exactly one. */
+static bool is_chosen(const char *name, int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        if (argv[i][0] == '=' ? strcmp(name, argv[i] + 1) == 0 : strstr(name, argv[i]) != NULL) {
+            return true;
+        }
     }
-    (void) close(fd);
-    (void) unsetenv("TEST_PART");
+    return argc == 1;
 }
 
 int main(int argc, char **argv)
 {
-    const char *filter = argc > 1 ? argv[1] : NULL;
-    const char *program = strrchr(argv[0], '/') != NULL ? strrchr(argv[0], '/') + 1 : argv[0];
-    Suite *suite = suite_create(program);
-    int count = 0, first, step;
-
-    read_part(&first, &step);
+    const struct test_entry *entry = __start_railgun_tests;
+    if (argc == 2 && strcmp(argv[1], "--list") == 0) {
+        for (; entry < __stop_railgun_tests; entry++) {
+            (void) printf("%s %s %.0f\n", entry->test->name, entry->test->file, seconds_of(entry));
+        }
+        return 0;
+    }
     const char *parent = getenv("TEST_DIR");
     (void) snprintf(test_root, sizeof(test_root), "%s/rgt-XXXXXX",
                     parent != NULL ? parent : "/tmp");
@@ -130,31 +172,18 @@ int main(int argc, char **argv)
         perror("mkdtemp");
         return 1;
     }
-    for (const struct test_entry *entry = __start_railgun_tests; entry < __stop_railgun_tests;
-         entry++) {
-        if (filter != NULL && strstr(entry->test->name, filter) == NULL) {
-            continue;
+    int count = 0, passed = 0;
+    for (; entry < __stop_railgun_tests; entry++) {
+        if (is_chosen(entry->test->name, argc, argv)) {
+            count++;
+            passed += run_one(entry);
         }
-        if (count++ % step != first) {
-            continue;
-        }
-        TCase *tcase = tcase_create(entry->test->name);
-        double seconds = entry->timeout_s > 0 ? entry->timeout_s : TEST_SECONDS_DEFAULT;
-        /* Allow twice the given time, because a busy machine may be several times slower than ours.
-         * The timeout only has to stop tests that hang. */
-        tcase_set_timeout(tcase, 2 * seconds * test_slowness());
-        tcase_add_checked_fixture(tcase, test_begin, test_end);
-        tcase_add_test(tcase, entry->test);
-        suite_add_tcase(suite, tcase);
     }
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
     (void) nftw(test_root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
     if (count == 0) {
-        (void) fprintf(stderr, "%s: no test matches '%s'\n", program, filter != NULL ? filter : "");
+        (void) fprintf(stderr, "%s: no test matches '%s'\n", argv[0], argc > 1 ? argv[1] : "");
         return 1;
     }
-    return failed == 0 ? 0 : 1;
+    (void) printf("%d passed, %d failed\n", passed, count - passed);
+    return passed == count ? 0 : 1;
 }

@@ -61,6 +61,9 @@ const char *test_folder(void);
  * meets damage, and ZeroMQ when it ends in the middle of a message. */
 void test_allow_leaks(void);
 
+/* Say that this machine lacks what the test needs. The test then returns, and counts as skipped. */
+void test_skip(const char *why);
+
 /* Returns the factor for timeouts: above 1 if a sanitizer or valgrind slows everything down. */
 double test_slowness(void);
 

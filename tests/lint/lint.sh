@@ -1,6 +1,7 @@
 #!/bin/sh
 # lint: run all static checks. Usage: lint.sh BUILD_DIR GENERATED_DIR
-# Prints one line for each check, and exits with 1 if any failed.
+# LINT_ONLY=fast, slow or changed runs a part. Prints one line for each check, and exits with 1
+# if any failed.
 set -u
 build=$1 gen=$2
 here=tests/lint
@@ -29,28 +30,11 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
 }
 # The files in tests/compat stay as users of an earlier release have them, so they are not checked.
 sources=$(git ls-files '*.c' '*.h' | grep -Ev "^($here/bad|tests/compat)/")
-ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'adminctl/*.c')
+ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'adminctl/*.c')
 python=$(git ls-files '*.py' | grep -Ev "^(bench|tests/compat|$here/bad)/") # bench.py is older than this rule
 scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
-# Large files first, so that both processors end together.
-tidy_all() { echo "$ours" | xargs ls -S | xargs -P 2 -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
-# Find unused functions. The tests are included, so that a function which only they call counts as
-# used. The other checks of cppcheck do not understand the macros of Check, so they are off here.
-# Hooks of sanitizers are called by name.
-unused() {
-    found=$(cppcheck --quiet --std=c11 --enable=unusedFunction --suppress=unusedFunction:tests/lib/test.c \
-        --suppress=unusedFunction:tests/fuzz/conf_fuzz.c -D__linux__ -I. --template='{file}:{line}: {message} [{id}]' "$@" 2>&1 |
-        grep '\[unusedFunction\]' | while read -r line; do
-        # cppcheck does not understand all macros of the tests. So a name inside a function or a
-        # macro counts as used, and so does the end of a fixture of TEST_WITH.
-        name=$(echo "$line" | sed "s/.*The function '\([^']*\)'.*/\1/")
-        { grep -hw "$name" "$@" | grep -v '^ \*' | grep '^[[:space:]]'
-            grep -h "^TEST_WITH(${name%_end}," "$@"
-            git grep -hw "$name" -- '*.h' | grep '^#define'; } | grep -q . || echo "$line"
-    done)
-    echo "$found"
-    [ -z "$found" ]
-}
+# Large files first, so that all processors end together.
+tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
 # SECURITY.md says which tests show that a defence works.
 named_tests() {
     missing=0
@@ -61,6 +45,19 @@ named_tests() {
     done
     return $missing
 }
+if [ "${LINT_ONLY:-}" = changed ]; then
+    changed=$({ git diff --name-only --diff-filter=d HEAD; git ls-files -o --exclude-standard; } | grep -Ev "^($here/bad|tests/compat)/")
+    only() { echo "$changed" | grep -E "$1"; }
+    run floors python3 $here/floors.py
+    run planted python3 tests/planted/planted.py
+    run tidy sh $here/tidy.sh
+    # shellcheck disable=SC2046 # lists of files
+    {
+        [ -z "$(only '\.[ch]$')" ] || run clang-format clang-format --dry-run -Werror $(only '\.[ch]$')
+        [ -z "$(only '\.sh$')" ] || run shellcheck shellcheck -S warning $(only '\.sh$')
+        [ -z "$(only '\.py$')" ] || run pyflakes pyflakes3 $(only '\.py$')
+    }
+fi
 case ${LINT_ONLY:-all} in all | fast)
     run floors python3 $here/floors.py
     refuses floors "may not use" python3 $here/floors.py $here/bad
@@ -70,6 +67,9 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses headers "the guard should be" sh $here/headers.sh "$PWD/$gen" $here/bad
     run symbols sh $here/symbols.sh "$build"
     run named_tests named_tests
+    # shellcheck disable=SC2046 # a list of files
+    run unused python3 $here/unused.py $(git ls-files '*.c' '*.h' | grep -v "^$here/bad/")
+    refuses unused "'bad' is never used" python3 $here/unused.py $here/bad/common/base/bad.c
     run tidy sh $here/tidy.sh
     refuses tidy "use str_copy" sh $here/tidy.sh $here/bad
     run clang-format sh -c "echo \"$sources\" | xargs clang-format --dry-run -Werror"
@@ -88,15 +88,12 @@ case ${LINT_ONLY:-all} in all | slow)
     refuses clang-tidy NullDereference clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     # The style checks are off: what cppcheck 2.10 says of conditions and unread variables is mostly
     # wrong for our C code. ctuuninitvar does not see that a struct was filled field by field.
-    cppcheck="cppcheck --quiet -j2 --std=c11 --error-exitcode=1 --enable=warning,portability,performance
+    cppcheck="cppcheck --quiet -j$(nproc) --std=c11 --error-exitcode=1 --enable=warning,portability,performance
         --suppress=missingIncludeSystem --suppress=missingInclude --suppress=unknownMacro --suppress=ctuuninitvar
         -D__linux__ -I."
     # shellcheck disable=SC2086,SC2046 # lists of words
     run cppcheck $cppcheck $ours
     refuses cppcheck nullPointer $cppcheck $here/bad/common/base/bad.c
-    # shellcheck disable=SC2046 # a list of files
-    run unused unused $(git ls-files '*.c' | grep -v "^$here/bad/")
-    refuses unused "'bad' is never used" unused $here/bad/common/base/bad.c
     ;;
 esac
 echo "lint: $passed passed, $failed failed"

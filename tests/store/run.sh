@@ -33,4 +33,4 @@ END
     done
     S3="s3://railgun-test/a/prefix?endpoint=https://127.0.0.1:8333&ca_file=$folder/cert.pem"
 fi
-RAILGUN_TEST_STORE=$S3 CK_RUN_CASE=a_real_store_behaves_in_the_same_way "$build/tests/unit/tierd_store"
+RAILGUN_TEST_STORE=$S3 "$build/tests/unit/tierd_store" =a_real_store_behaves_in_the_same_way

@@ -35,8 +35,7 @@ static bool mount_small_disk(const struct node *node)
     (void) snprintf(options, sizeof(options), "size=%dm,mode=0700", DISK_MIB);
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         mount("none", node_path(node, "data/logd", path), "tmpfs", 0, options) != 0) {
-        (void) fprintf(stderr, "SKIPPED: a small disk cannot be mounted here: %s\n",
-                       strerror(errno));
+        test_skip("a small disk cannot be mounted here");
         return false;
     }
     return true;

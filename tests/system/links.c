@@ -90,7 +90,7 @@ static bool connect_node(struct cluster *cluster, int node, int bridge)
 bool links_open(struct cluster *cluster)
 {
     if (unshare(CLONE_NEWNET) != 0) {
-        (void) printf("skipped: no network namespaces: %s\n", strerror(errno));
+        test_skip("no network namespaces");
         return false;
     }
     int bridge = own_network();
@@ -103,7 +103,7 @@ bool links_open(struct cluster *cluster)
     }
     (void) close(bridge);
     if (!is_made) {
-        (void) printf("skipped: no links between network namespaces\n");
+        test_skip("no links between network namespaces");
     }
     return is_made;
 }

@@ -44,7 +44,7 @@ bool machines_open(const struct cluster *cluster)
         is_open = disk_open(cluster, i);
     }
     if (!is_open) {
-        (void) printf("skipped: no disks of their own for nodes: %s\n", strerror(errno));
+        test_skip("no disks of their own for nodes");
     }
     ck_assert_int_eq(setenv("LD_PRELOAD", program_path("tests/machine.so", library), 1), 0);
     /* the address sanitizer wants to be loaded first, but does not need it */

@@ -25,7 +25,7 @@ static void run(const char *const *words)
 TEST_WITHIN(each_alert_fires_when_it_should, 180)
 {
     if (access(promtool, X_OK) != 0) {
-        (void) printf("skipped: promtool is missing (Debian package prometheus)\n");
+        test_skip("promtool is missing (Debian package prometheus)");
         return;
     }
     run((const char *const[]){promtool, "check", "config", "monitoring/prometheus.yml", NULL});

@@ -693,7 +693,7 @@ bool node_can_trace(void)
     struct process strace CLOSED_BY(process_release) = {0};
     bool can = process_run(&strace, 10, words, NULL) == 0 && strace.err.size == 0;
     if (!can) {
-        (void) fprintf(stderr, "SKIPPED: strace cannot trace here: %s\n", buf_text(&strace.err));
+        test_skip("strace cannot trace here");
     }
     return can;
 }

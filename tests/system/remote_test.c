@@ -45,7 +45,7 @@ static bool own_network(void)
     struct ifreq other = {.ifr_name = "lo:1"};
     struct sockaddr_in address = {.sin_family = AF_INET};
     if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0) {
-        (void) printf("skipped: no network of its own: %s\n", strerror(errno));
+        test_skip("no network of its own");
         return false;
     }
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);

@@ -331,7 +331,7 @@ TEST_WITHIN(nodes_find_each_other_by_records_that_change, 240)
     cluster_open(&cluster, 3);
     const char *dir = cluster.homes[0].dir;
     if (!isolate(dir)) {
-        (void) printf("skipped: needs root and unbound\n");
+        test_skip("needs root and unbound");
         cluster_close(&cluster);
         return;
     }

@@ -58,8 +58,7 @@ static bool begin(struct full_disk *self)
     (void) snprintf(options, sizeof(options), "size=%dm,mode=0700", DISK_MIB);
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         mount("none", path, "tmpfs", 0, options) != 0) {
-        (void) fprintf(stderr, "SKIPPED: a small disk cannot be mounted here: %s\n",
-                       strerror(errno));
+        test_skip("a small disk cannot be mounted here");
         return false;
     }
     cluster_start(&self->cluster);

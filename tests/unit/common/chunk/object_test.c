@@ -65,7 +65,7 @@ TEST(a_wrapped_key_needs_the_master_key_and_its_id)
     static const uint8_t KEY[CHUNK_KEY_BYTES] = "the key of a stream";
     static const struct uuid ID = {{1}};
     static const struct uuid OTHER_ID = {{2}};
-    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES] = {0};
     uint8_t key[CHUNK_KEY_BYTES];
     struct span bytes = span_make(wrapped, sizeof(wrapped));
     struct span master = span_make(MASTER, sizeof(MASTER));
@@ -89,7 +89,7 @@ TEST(a_wrapped_key_names_its_master_key)
     static const uint8_t MASTER[CHUNK_KEY_BYTES] = "the master key";
     static const uint8_t OTHER[CHUNK_KEY_BYTES] = "another master key";
     static const uint8_t KEY[CHUNK_KEY_BYTES] = "the key of a stream";
-    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES] = {0};
     uint8_t name[CHUNK_MASTER_NAME_BYTES];
     ck_assert_int_eq(chunk_key_wrap(MASTER, &OBJECT.stream, KEY, wrapped), 0);
     chunk_master_name(MASTER, name);
@@ -106,7 +106,7 @@ TEST(a_stream_head_needs_the_master_key)
     static const struct uuid ID = {{1}};
     struct buf object CLOSED_BY(buf_release) = {0};
     struct buf state CLOSED_BY(buf_release) = {0};
-    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES] = {0};
     ck_assert_int_eq(chunk_key_wrap(MASTER, &ID, KEY, wrapped), 0);
     ck_assert_int_eq(stream_head_write(span_make(MASTER, sizeof(MASTER)), &ID,
                                        span_make(wrapped, sizeof(wrapped)), span_of("the state"),
@@ -135,7 +135,7 @@ TEST(a_stream_head_with_a_damaged_key_does_not_ask_for_another_master_key)
     struct span masters = span_make(MASTERS, sizeof(MASTERS));
     struct buf object CLOSED_BY(buf_release) = {0};
     struct buf state CLOSED_BY(buf_release) = {0};
-    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES] = {0};
     ck_assert_int_eq(chunk_key_wrap(MASTERS + CHUNK_KEY_BYTES, &ID, KEY, wrapped), 0);
     ck_assert_int_eq(stream_head_write(masters, &ID, span_make(wrapped, sizeof(wrapped)),
                                        span_of("the state"), &object),

@@ -203,7 +203,7 @@ static void forbid_faccessat2(void)
     struct sock_fprog filter = {sizeof(steps) / sizeof(steps[0]), steps};
     ck_assert_int_eq(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
     if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) != 0) {
-        (void) fprintf(stderr, "SKIPPED: system calls cannot be forbidden here\n");
+        test_skip("system calls cannot be forbidden here");
     }
 }
 

@@ -611,7 +611,7 @@ TEST_WITHIN(a_full_btrfs_holds_the_room_that_the_journal_reserved, 60)
                     dir, dir, dir, dir, dir, dir);
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         system(command) != 0) {
-        (void) fprintf(stderr, "SKIPPED: a btrfs cannot be mounted here\n");
+        test_skip("a btrfs cannot be mounted here");
         return;
     }
     (void) snprintf(path, sizeof(path), "%s/mounted/journal", dir);

@@ -449,7 +449,7 @@ TEST(an_entry_smaller_than_a_page_can_be_read_from_the_disk_again)
     uint64_t at = 0;
     ck_assert_int_eq(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
     if (is_page_cached(cached.page)) {
-        (void) fprintf(stderr, "SKIPPED: this file system keeps all files in memory\n");
+        test_skip("this file system keeps all files in memory");
     } else {
         ck_assert_int_eq(
             journal_read(journal, 1, UINT64_C(1) << 32 | 4096, 720, count_and_stop, &count, &at),

@@ -1,0 +1,59 @@
+# Installing, packages and images. PREFIX (or prefix) and DESTDIR work as usual; below a PREFIX in a
+# home directory no root is needed.
+.PHONY: install uninstall deb check-deb pods chart
+
+PREFIX ?= /usr/local
+prefix ?= $(PREFIX)
+override prefix := $(abspath $(patsubst ~%,$(HOME)%,$(prefix)))
+sysconfdir ?= $(if $(filter /usr /usr/local,$(prefix)),/etc,$(prefix)/etc)
+libdir ?= $(prefix)/lib
+TO := $(DESTDIR)$(prefix)
+LIB_TO := $(DESTDIR)$(libdir)
+unitdir ?= $(prefix)/lib/systemd/system
+# Folder of the programs that print the manual pages and the shell completion. If they are built for
+# another machine, set it to a folder with programs that run on this one.
+NATIVE ?= build/release/bin
+PAGES := man/man1/adminctl.1 $(DAEMONS:%=man/man8/%.8) bash-completion/completions/adminctl zsh/site-functions/_adminctl
+UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
+install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, configuration (an existing one stays), units, files for monitoring, docs, manual pages, completion
+	@$(BUILD_NOW) BUILD=release programs lib
+	install -d $(TO)/bin $(LIB_TO)/pkgconfig $(TO)/include $(DESTDIR)$(unitdir) $(TO)/lib/sysusers.d $(TO)/share/doc/railgun \
+	    $(TO)/share/railgun/monitoring $(DESTDIR)$(sysconfdir)/railgun
+	install -m 755 $(PROGRAMS:%=build/release/bin/%) $(TO)/bin
+	install -m 644 client/railgun.h $(TO)/include
+	install -m 644 build/release/lib/librailgun.a $(LIB_TO)
+	install -m 755 build/release/lib/librailgun.so $(LIB_TO)/librailgun.so.0
+	ln -sf librailgun.so.0 $(LIB_TO)/librailgun.so
+	umask 022 && sed 's|@prefix@|$(prefix)|; s|@libdir@|$(libdir)|; s|@version@|$(VERSION)|' client/railgun.pc.in > $(LIB_TO)/pkgconfig/railgun.pc
+	for f in etc/*.conf; do \
+	    [ -e $(DESTDIR)$(sysconfdir)/railgun/$${f#etc/} ] || install -m 644 $$f $(DESTDIR)$(sysconfdir)/railgun || exit 1; done
+	umask 022 && for unit in $(UNITS); do \
+	    sed 's|/usr/local|$(prefix)|; s|/etc/railgun|$(sysconfdir)/railgun|' systemd/$$unit > $(DESTDIR)$(unitdir)/$$unit || exit 1; done
+	install -m 644 systemd/railgun.sysusers $(TO)/lib/sysusers.d/railgun.conf
+	install -m 644 LICENSE README.md docs/*.md common/wire/client.proto examples/*.c $(TO)/share/doc/railgun
+	install -m 644 monitoring/* $(TO)/share/railgun/monitoring
+	sh docs/manuals.sh $(NATIVE) $(TO)/share
+	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
+	@$(if $(filter /usr /usr/local,$(prefix)),,echo 'To use it: export PATH=$(prefix)/bin:$$PATH PKG_CONFIG_PATH=$(prefix)/lib/pkgconfig LD_LIBRARY_PATH=$(prefix)/lib')
+uninstall: ## remove what install put there; configuration and data stay
+	rm -f $(PROGRAMS:%=$(TO)/bin/%) $(TO)/include/railgun.h $(TO)/lib/librailgun.a $(TO)/lib/librailgun.so $(LIB_TO)/librailgun.so.0 \
+	    $(TO)/lib/pkgconfig/railgun.pc $(UNITS:%=$(DESTDIR)$(unitdir)/%) $(TO)/lib/sysusers.d/railgun.conf
+	rm -f $(PAGES:%=$(TO)/share/%)
+	rm -rf $(TO)/share/doc/railgun $(TO)/share/railgun
+	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
+	@echo 'left in place: $(DESTDIR)$(sysconfdir)/railgun'
+
+deb: ## build Debian packages of the node, the library and its development files, in build/deb
+	@sh tests/lib/deps.sh deb
+	@$(BUILD_NOW) BUILD=release programs lib
+	@rm -rf build/deb && mkdir -p build/deb/source/build
+	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run . | tar -x -C build/deb/source
+	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release | tar -x -C build/deb/source
+	@cd build/deb/source && DEB_BUILD_OPTIONS=noautodbgsym dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
+	@rm -r build/deb/source && ls build/deb/*.deb
+check-deb: deb ## install, upgrade, remove and purge the packages in a small Debian booted for it (needs root)
+	@bash tests/packages/run.sh
+pods: ## build the container images, run a node as a pod, and three that form a cluster; kill some while they are used (needs root)
+	@bash tests/pods/run.sh
+chart: ## give the Helm chart to an API server of Kubernetes, which checks it (needs root)
+	@bash tests/pods/chart.sh

@@ -1,0 +1,164 @@
+# How the tests are built and run. HACKING.md says when to use which target.
+.PHONY: test-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mutants \
+        kills partitions planted store caches fuzz fuzz-bins docs compat lint
+
+UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
+UNIT_BINS := $(UNIT_DIRS:tests/unit/%=$(B)/tests/unit/%)
+SYSTEM_BIN := $(if $(wildcard tests/system/*.c),$(B)/tests/system/system)
+FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
+FUZZ_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/fuzz/%)
+REPLAY_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/tests/fuzz/%)
+SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life
+test-bins: $(UNIT_BINS) $(SYSTEM_BIN) $(REPLAY_BINS) $(SIM_BINS)
+
+# One program for each folder of tests/unit, so that no folder can depend on another.
+TEST_LIB := $(call objects,tests/lib)
+# Tests of a daemon's module (tests/unit/logd_consumers) are linked with the daemon. Fakes may
+# replace its functions.
+unit_daemon = $(firstword $(subst _, ,$(1)))
+unit_own = $(if $(wildcard $(unit_daemon)/$(unit_daemon).c),$(call archive,$(unit_daemon)))$(if $(filter sim,$(1)),$(B)/lib/tests_sim.a)
+# A test program has the name of its folder, so its objects are in another one: tests/obj.
+unit_objects = $(patsubst tests/unit/%.c,$(B)/tests/obj/%.o,$(wildcard tests/unit/$(1)/*.c))
+$(B)/tests/obj/%.o: tests/unit/%.c | $(PB_HDR)
+	@mkdir -p $(@D)
+	$(call say,cc,$<)
+	$(Q)$(CC) $(CFLAGS_ALL) $(TEST_FLAGS) $(WARN) -MMD -MP -c $< -o $@
+
+# Tests compile much faster without optimisation.
+TEST_FLAGS := -O0 -U_FORTIFY_SOURCE
+$(B)/tests/system/%.o: private CFLAGS_ALL += $(TEST_FLAGS)
+
+define unit_rule
+$(B)/tests/unit/$(1): $(call unit_objects,$(1)) $(TEST_LIB) $(call unit_own,$(1)) $(call stand_on,$(1))
+	@mkdir -p $$(@D)
+	$$(call say,link,$$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -Wl,--allow-multiple-definition -o $$@ $$(filter %.o,$$^) $(call unit_own,$(1)) $(call stand_on,$(1)) -lcheck -lsubunit -lrt $(LIBS)
+endef
+$(foreach d,$(UNIT_DIRS:tests/unit/%=%),$(eval $(call unit_rule,$(d))))
+
+$(B)/tests/system/system: $(call objects,tests/system) $(TEST_LIB) $(COMMON_LIBS) | $(B)/tests/machine.so
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)
+# Daemons of system tests load it, so that the test can set their clocks and slow down their disks.
+$(B)/tests/machine.so: tests/machine/daemon.c tests/machine/daemon.h
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
+
+# The simulator of common/raft. One seed determines all that happens in a run (tests/sim/sim.h).
+$(B)/tests/sim/sim: $(call objects,tests/sim) $(call archive,common/raft) $(call archive,common/base)
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+
+# The simulator without its main function, for tests/unit/sim, which tests its checker.
+$(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim))
+	@mkdir -p $(@D)
+	@rm -f $@
+	$(Q)ar rcs $@ $^
+
+# The search through all small states of common/raft (tests/sim/bfs/search.c).
+$(B)/tests/sim/search: $(call objects,tests/sim/bfs) $(call archive,common/raft) $(call archive,common/base)
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+
+# The life of a stream: its replicas run common/raft (tests/sim/life/life.h).
+$(B)/tests/sim/life/life: $(call objects,tests/sim/life) $(call archive,common/raft) $(call archive,common/base)
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+
+# Fuzz targets are linked with all of common, but with no daemon, except for two that test a module
+# of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
+$(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
+$(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
+$(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(filter %/routerd.a %/tierd.a,$^) $(COMMON_LIBS) $(LIBS)
+$(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
+	@mkdir -p $(@D)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_fuzz) -o $@ $(filter %.o,$^) $(filter %/routerd.a %/tierd.a,$^) $(COMMON_LIBS) $(LIBS)
+
+# --- targets for people ---
+RUN    := python3 -B tests/lib/run.py $(B)
+CHOOSE := python3 -B tests/lib/choose.py
+check: ## install what is missing, build, run every test; BUILD=asan: with ASan and UBSan
+	@sh tests/lib/deps.sh check
+	@$(BUILD_NOW) all test-bins
+	@$(RUN) unit sim replay docs system tls
+test: ## run the tests of a folder or file, or by a part of their names: T=logd/group; TLS=1: with encrypted clients
+	@sh tests/lib/deps.sh check
+	@programs=$$($(CHOOSE) programs $(or $(T),$(error say which tests, such as T=logd/group))) && \
+	    $(BUILD_NOW) $$(printf '$(B)/%s ' $$programs) $$(case $$programs in *system*) echo all ;; esac)
+	@$(RUN) $(T)
+quick: ## lint the files that `git diff HEAD` shows, and run the unit tests nearest to them
+	@sh tests/lib/deps.sh lint
+	@$(BUILD_NOW) $(PB_HDR) && LINT_ONLY=changed sh tests/lint/lint.sh $(B) $(GEN)
+	@words=$$($(CHOOSE) changed) && if [ -n "$$words" ]; then $(MAKE) --no-print-directory test T="$$words"; fi
+unit: ## the unit tests alone
+	@$(BUILD_NOW) $(UNIT_BINS) && $(RUN) unit
+system: ## the system tests alone (real daemons, killed and restarted); TLS=1: with encrypted clients that have a token
+	@$(BUILD_NOW) all $(SYSTEM_BIN) && $(RUN) system
+replay: ## the corpora of the fuzz targets
+	@$(BUILD_NOW) $(REPLAY_BINS) && $(RUN) replay
+unsanitized: ## what BUILD=asan shortens or leaves out: simulations, limits of memory, core files
+	@$(BUILD_NOW) unsanitized-bins && $(RUN) sim unsanitized
+unsanitized-bins: all $(SIM_BINS)
+	@$(MAKE) --no-print-directory $$(printf '$(B)/%s ' $$($(CHOOSE) programs unsanitized))
+sim: ## simulate SEEDS (1000) clusters of the consensus core, and play its scripts; SEED=n replays one, SIM_ARGS=--trace tells
+	@$(BUILD_NOW) $(SIM_BINS)
+	@$(if $(SEED),$(B)/tests/sim/sim --seed $(SEED) $(SIM_ARGS),$(B)/tests/sim/sim --scripts tests/script && \
+	    $(B)/tests/sim/sim --file tests/sim/seeds.txt --first $(or $(FIRST),1) --seeds $(or $(SEEDS),1000) $(SIM_ARGS))
+search: ## search all small states of the consensus core (STATES, 1000000)
+	@$(BUILD_NOW) BUILD=release build/release/tests/sim/search
+	@build/release/tests/sim/search --states $(or $(STATES),1000000)
+PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(LDFLAGS_ALL)"
+life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROKEN=all breaks each rule, which a seed must find
+	@$(BUILD_NOW) BUILD=release build/release/tests/sim/life/life
+	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))
+mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
+	@$(BUILD_NOW) $(B)/tests/sim/sim
+	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
+kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
+	@$(BUILD_NOW) all $(SYSTEM_BIN)
+	@: > $(B)/kills.log
+	@for i in $$(seq $(or $(KILLS),1000) -200 1); do \
+	    KILLS=$$((i < 200 ? i : 200)) CK_TIMEOUT_MULTIPLIER=10 $(SYSTEM_BIN) survives_killed_leaders 2>> $(B)/kills.log || exit 1; done
+	@awk '/^pause:/ { print $$2 }' $(B)/kills.log | sort -n | awk '{ ms[NR] = $$1 } END { \
+	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
+partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times three storms, from seed FIRST (1) on
+	@$(BUILD_NOW) all $(SYSTEM_BIN)
+	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
+	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
+	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
+planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit)
+	@$(BUILD_NOW) all $(SYSTEM_BIN) $(addprefix $(B)/tests/unit/,logd logd_chunk raftd common/chunk common/store)
+	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(call archive,logd) $(call stand_on,logd) $(LIBS)" python3 tests/planted/planted.py logd $(B) $(or $(COUNT),0)
+	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(DAEMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py history $(B) $(or $(COUNT),0)
+store: ## test tierd with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
+	@$(BUILD_NOW) $(B)/tests/unit/tierd_store
+	@sh tests/store/run.sh $(B)
+caches: ## test tierd with real caches: redis-server, with and without TLS, and memcached
+	@$(BUILD_NOW) $(B)/tests/unit/tierd_cache
+	@unshare --map-root-user --net sh tests/store/caches.sh $(B)
+fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer
+	@sh tests/lib/deps.sh lint
+	@$(BUILD_NOW) BUILD=fuzz fuzz-bins
+	@for t in $(FUZZ_SRC:tests/fuzz/%.c=%); do mkdir -p build/fuzz/found/$$t && echo "== $$t" && \
+	    build/fuzz/fuzz/$$t -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
+	        build/fuzz/found/$$t tests/fuzz/corpus/$${t%_fuzz} || exit 1; done
+fuzz-bins: $(FUZZ_BINS)
+FUZZ_SECONDS ?= 60
+docs: ## run the commands of README and guide
+	@$(BUILD_NOW) programs && $(RUN) docs
+compat: ## what users of earlier releases have: data, programs, scripts (tests/compat); also installs and uninstalls
+	@sh tests/lib/deps.sh check
+	@bash tests/compat/run.sh
+lint: ## layers, headers, symbols, house rules, clang-format, clang-tidy, cppcheck, unused functions
+	@sh tests/lib/deps.sh lint
+	@$(BUILD_NOW) all
+	@sh tests/lint/lint.sh $(B) $(GEN)

@@ -1,0 +1,253 @@
+#!/usr/bin/env python3
+"""run: run tests from one queue, the longest first, and end with "N passed, N failed".
+
+    run.py BUILD_DIR WORD...
+
+A word is sim, replay, docs or tls, or else a folder, a file or a part of a test's name (choose.py).
+With TLS=1 in the environment, all system tests have encrypted clients with a token.
+
+Most tests wait most of the time. So more are started while a processor has time to spare, up to
+TEST_JOBS. Each job has a network namespace of its own, so that ports never collide; where that is
+not allowed, one job runs at a time. Logs and times stay in BUILD_DIR/tests/log/.
+
+A test that fails is run once more, alone. If it then passes, it is listed as flaky.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import choose
+
+RESULT = re.compile(r"^(ok|FAILED) (\w+) ([0-9.]+) s$", re.M)
+SKIPPED = re.compile(r"^skipped (\w+): .*", re.M)
+CHECKS = re.compile(r"^[0-9]+%: Checks: ([0-9]+)|^([0-9]+) passed, [0-9]+ failed$", re.M)
+CAUSE = re.compile(r".*(?::[0-9]+:[FE]:|ERROR: |runtime error:|SUMMARY: |FAILED ).*")
+CHATTER = re.compile(r"time=.* level=(debug|info) |ok \w+ [0-9.]+ s$")
+OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+USUAL_TIMEOUT = 30
+PROCESSORS = len(os.sched_getaffinity(0))
+
+
+@dataclass
+class Job:
+    """One command: some tests of a test program, or another check."""
+
+    name: str
+    command: list[str]
+    guess: float  # of its seconds, until it was timed
+    tests: list[str] = field(default_factory=list)
+    environment: dict[str, str] = field(default_factory=dict)
+    seconds: float = 0
+    processor_seconds: float = 0
+    status: int = 0
+    output: str = ""
+
+    def results(self) -> dict[str, float]:
+        """Return the tests that passed, with their seconds."""
+        return {name: float(s) for how, name, s in RESULT.findall(self.output) if how == "ok"}
+
+    def failures(self) -> list[str]:
+        """Return the tests that did not pass, or the job's name if it failed in another way."""
+        missing = [test for test in self.tests if test not in self.results()]
+        return missing or ([self.name] if self.status != 0 else [])
+
+    def causes(self) -> list[str]:
+        """Return the lines that say why it failed."""
+        return [line[:600] for line in self.output.splitlines() if CAUSE.match(line)][:10]
+
+
+def test_jobs(build: Path, files: dict[Path, str], environment: dict[str, str]) -> list[Job]:
+    """Return a job for each system test and each long test, and one for the rest of each file."""
+    jobs: dict[str, Job] = {}
+    for program in sorted(set(map(choose.program_of, files))):
+        listed = subprocess.check_output([build / program, "--list"], text=True)
+        is_system = program.is_relative_to(choose.SYSTEM)
+        own = dict(environment) if is_system else {}
+        # The tests of logd would mostly wait for the disk, and need little space.
+        if program == choose.UNIT / "logd" and shutil.disk_usage("/dev/shm").free > 4e9:
+            own["TEST_DIR"] = "/dev/shm"
+        for test, file, timeout in map(str.split, listed.splitlines()):
+            if files.get(Path(file), "/") not in test:
+                continue
+            name = file.removeprefix("tests/").removesuffix("_test.c")
+            if is_system or int(timeout) > USUAL_TIMEOUT:
+                name += f"/{test}" + "+tls" * ("SYSTEM_TLS" in own)
+            job = jobs.setdefault(name, Job(name, [str(build / program)], 0, [], own))
+            job.tests.append(test)
+            job.guess += int(timeout) / (6 if is_system or int(timeout) > USUAL_TIMEOUT else 100)
+    return list(jobs.values())
+
+
+def simulations(build: Path) -> list[Job]:
+    """Return the checks of the consensus core: transcripts, all small states, random clusters."""
+    sim, search = f"{build}/tests/sim/sim", f"{build}/tests/sim/search"
+    is_slow = build.name in ("asan", "tsan")
+    seeds = os.environ.get("SIM_SEEDS", "500" if is_slow else "6000")
+    states = ["--states", os.environ.get("SEARCH_STATES", "30000" if is_slow else "150000")]
+    members = ["--crashes", "0", "--messages", "3", "--terms", "3"]
+    life = [f"{build}/tests/sim/life/life", "--seeds", os.environ.get("LIFE_SEEDS", "30")]
+    return [
+        Job("sim/scripts", [sim, "--scripts", "tests/script"], 1),
+        Job("sim/search", [search, *states], 20),
+        Job("sim/search_members", [search, *states, *members], 20),
+        Job("sim/keys", ["python3", "tests/sim/keys.py"], 5),
+        Job("sim/seeds", [sim, "--file", "tests/sim/seeds.txt", "--seeds", seeds], 40),
+        Job("sim/life", life, 20),
+    ]
+
+
+def jobs_of(build: Path, word: str) -> list[Job]:
+    """Return the jobs that a word of the command line stands for."""
+    tls = {"SYSTEM_TLS": "1"}
+    if word == "sim":
+        return simulations(build)
+    if word == "replay":
+        targets = sorted(file.stem for file in Path("tests/fuzz").glob("*_fuzz.c"))
+        return [
+            Job(f"replay/{t}", [f"{build}/tests/fuzz/{t}", f"tests/fuzz/corpus/{t[:-5]}"], 1)
+            for t in targets
+        ]
+    if word == "docs":
+        runner = ["python3", "tests/docs/run.py", f"{build}/bin"]
+        return [Job(page, [*runner, page], 100) for page in ("README.md", "docs/guide.md")]
+    if word == "tls":
+        return test_jobs(build, {file: "_member_" for file in choose.below("system")}, tls)
+    return test_jobs(build, choose.choose(word), tls if os.environ.get("TLS") else {})
+
+
+def processor_ticks() -> tuple[int, int]:
+    """Return the time that was idle or went to programs with a low priority, and all time."""
+    ticks = [int(number) for number in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[1] + ticks[3] + ticks[4], sum(ticks)
+
+
+class Queue:
+    """Runs jobs, as many at a time as the machine bears."""
+
+    def __init__(self, logs: Path) -> None:
+        self.logs = logs
+        trial = subprocess.run([*OWN_NETWORK, "true"], capture_output=True, check=False)
+        self.prefix = OWN_NETWORK if trial.returncode == 0 else []
+        self.most = int(os.environ.get("TEST_JOBS", 6 * PROCESSORS)) if self.prefix else 1
+        self.running: dict[int, tuple[Job, float, subprocess.Popen[bytes]]] = {}
+
+    def log_of(self, job: Job) -> Path:
+        """Return the file for the output of a job."""
+        return self.logs / f"{job.name.replace('/', '.')}.log"
+
+    def start(self, job: Job) -> None:
+        """Start a job."""
+        command = [*self.prefix, *job.command, *(f"={test}" for test in job.tests)]
+        with self.log_of(job).open("w") as log:
+            process = subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=os.environ | job.environment,
+            )
+        self.running[process.pid] = job, time.monotonic(), process
+
+    def collect(self) -> None:
+        """Take the results of the jobs that have ended."""
+        while self.running:
+            pid, status, usage = os.wait4(-1, os.WNOHANG)
+            if pid == 0:
+                return
+            job, start, process = self.running.pop(pid)
+            process.returncode = job.status = os.waitstatus_to_exitcode(status)
+            job.seconds = time.monotonic() - start
+            job.processor_seconds = usage.ru_utime + usage.ru_stime
+            job.output = self.log_of(job).read_text(errors="replace")
+            if job.failures():
+                print(f"FAILED {job.name} ({self.log_of(job)})", flush=True)
+
+    def run(self, jobs: list[Job], most: int) -> None:
+        """Run the jobs in their order."""
+        waiting = jobs[::-1]
+        least = min(most, PROCESSORS + 1)
+        ticks, measured, told = processor_ticks(), time.monotonic(), time.monotonic()
+        while waiting or self.running:
+            has_room = len(self.running) < least
+            if time.monotonic() > measured + 0.4:
+                (spare, total), ticks, measured = ticks, processor_ticks(), time.monotonic()
+                has_room |= len(self.running) < most and ticks[0] - spare > 0.2 * (ticks[1] - total)
+            if time.monotonic() > told + 60:
+                told = time.monotonic()
+                print(f"{len(waiting)} of {len(jobs)} jobs wait, {len(self.running)} run", flush=True)
+            if waiting and has_room:
+                self.start(waiting.pop())
+            else:
+                time.sleep(0.02)
+            self.collect()
+
+
+def try_again(queue: Queue, jobs: list[Job]) -> tuple[list[str], int, int]:
+    """Run failed tests alone. Return what to report, and how many failed and were flaky."""
+    report: list[str] = []
+    failed = flaky = 0
+    for job in jobs:
+        for name in job.failures():
+            last = job
+            if name in job.tests and failed < 10:
+                last = Job(f"{job.name}/{name}.again", job.command, 0, [name], job.environment)
+                queue.run([last], 1)
+            if last.failures():
+                failed += 1
+                lines = [line for line in last.output.splitlines() if not CHATTER.match(line)]
+                print(*lines[-40:], sep="\n")
+                report += [f"FAILED {name} ({queue.log_of(last)})", *last.causes()]
+            else:
+                flaky += 1
+                report += [f"flaky: {name} failed, then passed alone", *job.causes()]
+    return report, failed, flaky
+
+
+def count_passed(job: Job) -> int:
+    """Return how many checks of a job passed at the first attempt, without skipped tests."""
+    if job.tests:
+        return len(job.results().keys() - set(SKIPPED.findall(job.output)))
+    counts = [int(one or other) for one, other in CHECKS.findall(job.output)]
+    return 0 if job.status != 0 else sum(counts) or 1
+
+
+def print_slowest(jobs: list[Job]) -> None:
+    """Print the 20 slowest tests, and the processor time of all."""
+    times = [(s, test) for job in jobs for test, s in job.results().items()]
+    times += [(job.seconds, job.name) for job in jobs if not job.tests]
+    for seconds, name in sorted(times, reverse=True)[:20]:
+        if seconds >= 1:
+            print(f"{seconds:6.1f} s  {name}")
+    print(f"{sum(job.processor_seconds for job in jobs):6.1f} s  of processor time in all")
+
+
+def main(build: Path, words: list[str]) -> int:
+    """Run the tests. Return 1 if one failed, or none ran."""
+    logs = build / "tests/log"
+    logs.mkdir(parents=True, exist_ok=True)
+    times_file = logs / "times.json"
+    times: dict[str, list[float]] = json.loads(times_file.read_text()) if times_file.exists() else {}
+    jobs = list({job.name: job for word in words for job in jobs_of(build, word)}.values())
+    jobs.sort(key=lambda job: -times.get(job.name, [job.guess])[0])
+    queue = Queue(logs)
+    queue.run(jobs, queue.most)
+    times |= {job.name: [round(job.seconds, 2), round(job.processor_seconds, 2)] for job in jobs}
+    times_file.write_text(json.dumps(times))
+    report, failed, flaky = try_again(queue, jobs)
+    print_slowest(jobs)
+    skipped = {match[1]: match[0] for job in jobs for match in SKIPPED.finditer(job.output)}
+    passed = sum(map(count_passed, jobs)) + flaky
+    print(*skipped.values(), *report, f"{len(skipped)} skipped, {flaky} flaky", sep="\n")
+    print(f"{passed} passed, {failed} failed")
+    return int(failed > 0 or passed + len(skipped) == 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main(Path(sys.argv[1]), sys.argv[2:]) if len(sys.argv) > 2 else __doc__)
