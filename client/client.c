@@ -459,8 +459,7 @@ struct reach client_ask_reach(const struct login *login, const struct address *a
 {
     struct rg_client *self = client_new(
         &(struct rg_options){.namespace_ = login->namespace_, .connect_timeout_ms = timeout_ms});
-    self->token = login->token != NULL ? mem_strdup(login->token) : NULL;
-    self->ca = login->ca != NULL ? mem_strdup(login->ca) : NULL;
+    login_use(self, login);
     self->addresses.items[self->addresses.count++] =
         (struct address){.host = mem_strdup(address->host), .port = address->port};
     names_add_all(&self->scout.asked, streams);

@@ -23,6 +23,7 @@
 #include "common/base/rand.h"
 #include "common/base/span.h"
 #include "common/base/topic.h"
+#include "common/base/uuid.h"
 #include "common/tls/tls.h"
 #include "common/wire/frame.h"
 
@@ -235,7 +236,7 @@ struct subscriptions {
     bool is_malformed; /* a delivery was malformed: the connection must be closed */
 };
 
-/* Names of streams, which are owned. */
+/* Names of streams or hosts, which are owned. */
 enum { NAMES_MAX = 32 };
 struct names {
     char *items[NAMES_MAX];
@@ -243,8 +244,10 @@ struct names {
 };
 
 struct reach {
-    uint64_t node;  /* 0: none has answered */
-    size_t streams; /* how many of those in Hello it reaches */
+    uint64_t node;       /* 0: none has accepted the client */
+    struct uuid cluster; /* nil: not known */
+    size_t streams;      /* how many of those in Hello it reaches */
+    bool has_refused;    /* a server has answered with an error */
 };
 
 /* The search for a node that reaches the client's streams (scout.c). */
@@ -262,11 +265,20 @@ struct scout {
     struct reach reach; /* from HelloOk */
 };
 
+/* Whether the client's node still answers (silence.c). */
+struct silence {
+    uint64_t look_us;   /* when to look next */
+    uint64_t pinged_us; /* when the quiet node was last pinged */
+    bool has_other;     /* it does not answer a new connection either, but another node does */
+    size_t other;       /* index of that node's address */
+};
+
 /* A copy of what a client needs to log in. All texts are owned, and may be NULL. */
 struct login {
     char *token;
     char *ca;
     char *namespace_;
+    struct names hosts;
 };
 
 struct state_report {
@@ -282,9 +294,10 @@ struct rg_client {
     struct rg_options options;
     char *name;
     char *namespace_;
-    char *login_file; /* path of a file with a connection string; NULL: none */
-    char *token;      /* NULL: none */
-    char *ca;         /* the pin of the cluster; NULL: none, so nothing is encrypted */
+    char *login_file;   /* path of a file with a connection string; NULL: none */
+    char *token;        /* NULL: none */
+    char *ca;           /* the pin of the cluster; NULL: none, so nothing is encrypted */
+    struct names hosts; /* those that the program gave */
 
     pthread_t thread;
     struct keeper keeper;
@@ -315,6 +328,8 @@ struct rg_client {
     uint64_t round_deadline_us;
     uint64_t attempt_deadline_us;
     uint64_t up_since_us;
+    uint64_t greeting_us; /* how long it took to connect and to get HelloOk */
+    uint64_t attempt_us;  /* when the last attempt began */
     uint32_t backoff_ms;
     struct prng prng;
     bool was_up;
@@ -324,8 +339,11 @@ struct rg_client {
     char last_detail[CLIENT_DETAIL_SIZE];
     int refusal; /* the error with which a server has answered Hello in this round; 0: none */
     char refusal_detail[CLIENT_DETAIL_SIZE];
+    uint32_t distrusting;  /* a bit for each given address with AUTH_FAILED in this round */
+    bool is_token_refused; /* in this round, by a node with a valid certificate */
     pthread_cond_t first_over;
     struct scout scout;
+    struct silence silence;
 
     struct hash64 *pending; /* requests by correlation number */
     uint64_t next_corr;
@@ -399,6 +417,8 @@ struct reach client_ask_reach(const struct login *login, const struct address *a
 
 /* The server does not reach the leaders of these streams. */
 void scout_report(struct rg_client *client, char *const *streams, size_t count);
+/* The server is silent: ask whether it lives, and if not, who does. Ends in silence_searched. */
+void scout_find_live(struct rg_client *client);
 /* Begin to leave the server if a better one was found. On the I/O thread. */
 void scout_check(struct rg_client *client);
 /* The connection has ended. Returns true if a better server was found: it is tried next. */
@@ -410,6 +430,16 @@ void scout_wait(struct rg_client *client);
 void names_add_all(struct names *self, const struct names *others);
 void names_release(struct names *self);
 
+/* --- silence.c; lock held --- */
+
+/* Returns an error if the connection must be closed. `read_us`: when the socket was last read. */
+int silence_check(struct rg_client *client, uint64_t read_us);
+uint64_t silence_next_us(const struct rg_client *client);
+/* Has nothing come since the node was pinged? */
+bool silence_lasts(const struct rg_client *client);
+/* The result of scout_find_live: whether to move, and the index of the address. */
+void silence_searched(struct rg_client *client, bool has_other, size_t other);
+
 /* --- login.c --- */
 
 /* Take the server's address and the credential. Returns 0, or an error, noted for rg_last_error. */
@@ -419,6 +449,8 @@ void login_read_again(struct rg_client *client);
 void login_release(struct rg_client *client);
 void login_copy(const struct rg_client *client, struct login *ret_login);
 void login_copy_release(struct login *login);
+/* Give a new client a copy. */
+void login_use(struct rg_client *client, const struct login *login);
 
 /* --- fork.c --- */
 
@@ -486,8 +518,8 @@ int session_take_frame(struct rg_client *client, struct span frame);
 /* Send a heartbeat if one is due. Returns an error if the connection must be closed, for example
  * because no heartbeats come from the server. `now_us`: when the socket was last read. */
 int session_check(struct rg_client *client, uint64_t now_us);
-/* Leave this server: give the consumers `drain_ms` to finish, and end the connection when nothing is
- * open, or after `end_ms`. */
+/* Leave this server: give the consumers `drain_ms` to finish, and end the connection when nothing
+ * is open, or after `end_ms`. */
 void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms);
 void session_ping_if_quiet(struct rg_client *client, uint64_t now_us);
 /* Keep a reference to these bytes. Small ones are copied instead, so that they do not keep a large
@@ -506,6 +538,9 @@ void lead_wait(struct rg_client *client, struct waiter *waiter, uint64_t corr);
 void reconnect_step(struct rg_client *client, uint64_t now_us);
 /* The socket is writable or has an error: check whether it is connected. */
 void reconnect_writable(struct rg_client *client);
+/* Does the node that has accepted the client belong to another cluster than the last one? A node
+ * that accepts the token never does, even if a recovery has changed the ID of its cluster. */
+bool reach_is_foreign(const struct reach *last, const struct reach *next, const char *token);
 /* HelloOk has arrived: the connection is ready. */
 void reconnect_up(struct rg_client *client);
 /* The connection is lost, or could not be established. */

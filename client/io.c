@@ -67,6 +67,7 @@ static uint64_t io_next_us(const struct rg_client *self, uint64_t now_us, uint64
         /* fallthrough */
     case CLIENT_UP:
         at_us = earlier(at_us, self->conn.sent_us + self->heartbeat_us);
+        at_us = earlier(at_us, silence_next_us(self));
         if (!subscriptions_are_full(self)) { /* when a queue is full, nothing is read */
             at_us = earlier(at_us, self->conn.received_us + 3 * self->heartbeat_us);
         }

@@ -29,6 +29,7 @@ void login_release(struct rg_client *client)
     secret_free(&client->token);
     mem_free(client->ca);
     mem_free(client->login_file);
+    names_release(&client->hosts);
 }
 
 static char *text_or_null(struct span text)
@@ -36,11 +37,26 @@ static char *text_or_null(struct span text)
     return text.size != 0 ? mem_text(text.data, text.size) : NULL;
 }
 
+static void hosts_copy(struct names *self, const struct names *others)
+{
+    for (self->count = 0; self->count < others->count; self->count++) {
+        self->items[self->count] = mem_strdup(others->items[self->count]);
+    }
+}
+
 void login_copy(const struct rg_client *client, struct login *ret_login)
 {
     *ret_login = (struct login){.token = client->token != NULL ? mem_strdup(client->token) : NULL,
                                 .ca = client->ca != NULL ? mem_strdup(client->ca) : NULL,
                                 .namespace_ = mem_strdup(client->namespace_)};
+    hosts_copy(&ret_login->hosts, &client->hosts);
+}
+
+void login_use(struct rg_client *client, const struct login *login)
+{
+    client->token = login->token != NULL ? mem_strdup(login->token) : NULL;
+    client->ca = login->ca != NULL ? mem_strdup(login->ca) : NULL;
+    hosts_copy(&client->hosts, &login->hosts);
 }
 
 void login_copy_release(struct login *login)
@@ -48,6 +64,7 @@ void login_copy_release(struct login *login)
     secret_free(&login->token);
     MEM_FREE(login->ca);
     MEM_FREE(login->namespace_);
+    names_release(&login->hosts);
 }
 
 static int take_string(struct rg_client *client, struct span text)
@@ -103,7 +120,7 @@ static int take_file(struct rg_client *client)
     return result;
 }
 
-int login_take(struct rg_client *client, const char *server)
+static int take_server(struct rg_client *client, const char *server)
 {
     if (url_is(span_of(server))) {
         return take_string(client, span_of(server));
@@ -116,6 +133,16 @@ int login_take(struct rg_client *client, const char *server)
     return result < 0
                ? error_note(result, "not of the form host:port[,host:port...]: \"%s\"", server)
                : 0;
+}
+
+int login_take(struct rg_client *client, const char *server)
+{
+    _Static_assert((int) ADDRESSES_MAX <= (int) NAMES_MAX, "each host has a place");
+    int result = take_server(client, server);
+    for (size_t i = 0; i < client->addresses.count; i++) {
+        client->hosts.items[client->hosts.count++] = mem_strdup(client->addresses.items[i].host);
+    }
+    return result;
 }
 
 void login_read_again(struct rg_client *client)

@@ -10,7 +10,7 @@
  *     rg_close(&client);
  *
  * An rg_client is one connection with its own I/O thread. It reconnects with back-off, leaves a
- * node that is cut off for a better one, batches what you publish, and serves many consumers.
+ * silent or cut-off node for a better one, batches what you publish, and serves many consumers.
  *
  * Threads: any thread may call any function, unless its comment says otherwise. Callbacks run on
  * the I/O thread, one at a time. Blocking functions return RG_ERR_USAGE there. A callback may take
@@ -149,7 +149,7 @@ struct rg_options {
     bool repeat_with_ids;
     const char *namespace_; /* the user's namespace, else "default". Invalid: RG_ERR_USAGE */
     /* Called when the connection is lost (up = false, with the reason) or made again. Called once
-     * with RG_ERR_AUTH_FAILED if the server refuses the credential on reconnecting. May be NULL */
+     * with RG_ERR_AUTH_FAILED if its cluster refuses the credential on reconnecting. May be NULL */
     void (*on_state)(void *ud, bool up, int reason);
     void *ud;
 };

@@ -40,8 +40,26 @@ static void reconnect_later(struct rg_client *self)
     self->retry_at_us = reconnect_back_off(self, &self->backoff_ms);
 }
 
+static void reconnect_report(struct rg_client *self, bool up, int reason)
+{
+    INVARIANT(self->report_count < CLIENT_STATE_REPORTS_MAX);
+    self->reports[self->report_count++] = (struct state_report){up, reason};
+}
+
+/* Is it the program's own cluster that refuses it? Any single address may belong to a stranger by
+ * now, and nodes on other machines refuse a program that needs no token on its own. */
+static bool reconnect_is_refused(const struct rg_client *self)
+{
+    return self->is_token_refused ||
+           (size_t) __builtin_popcount(self->distrusting) * 2 > self->hosts.count;
+}
+
 static void reconnect_round_over(struct rg_client *self)
 {
+    if (self->was_up && !self->is_refused && reconnect_is_refused(self)) {
+        self->is_refused = true; /* the server may accept the credential again later */
+        reconnect_report(self, false, ERR_AUTH_FAILED);
+    }
     if (self->refusal != 0) { /* this says more than that another node is down */
         self->last_reason = self->refusal;
         memcpy(self->last_detail, self->refusal_detail, sizeof(self->last_detail));
@@ -95,7 +113,8 @@ static int reconnect_try(struct rg_client *self, size_t index)
         return ERR_CLOSED;
     }
     self->state = CLIENT_CONNECTING;
-    self->attempt_deadline_us = client_now_us() + reconnect_part_us(self);
+    self->attempt_us = client_now_us();
+    self->attempt_deadline_us = self->attempt_us + reconnect_part_us(self);
     return 0;
 }
 
@@ -167,6 +186,8 @@ void reconnect_step(struct rg_client *self, uint64_t now_us)
         self->target_index = 0;
         self->tried = 0;
         self->refusal = 0;
+        self->distrusting = 0;
+        self->is_token_refused = false;
         login_read_again(self);
         self->round_deadline_us = now_us + (uint64_t) self->options.connect_timeout_ms * 1000;
         reconnect_next(self);
@@ -198,16 +219,18 @@ void reconnect_writable(struct rg_client *self)
     session_greet(self);
 }
 
-static void reconnect_report(struct rg_client *self, bool up, int reason)
+bool reach_is_foreign(const struct reach *last, const struct reach *next, const char *token)
 {
-    INVARIANT(self->report_count < CLIENT_STATE_REPORTS_MAX);
-    self->reports[self->report_count++] = (struct state_report){up, reason};
+    return token == NULL && !uuid_is_nil(&last->cluster) && !uuid_is_nil(&next->cluster) &&
+           !uuid_equal(&last->cluster, &next->cluster);
 }
 
 void reconnect_up(struct rg_client *self)
 {
     self->state = CLIENT_UP;
     self->up_since_us = client_now_us();
+    self->greeting_us = self->up_since_us - self->attempt_us;
+    self->silence = (struct silence){.look_us = 0};
     self->is_first_over = true;
     self->tried = 0;
     self->last_detail[0] = 0;
@@ -246,6 +269,25 @@ static void reconnect_lost_up(struct rg_client *self, int reason)
     }
 }
 
+/* An attempt has failed. `is_certified`: the server has shown a valid certificate. */
+static void reconnect_note_refusal(struct rg_client *self, int reason, bool is_certified)
+{
+    const struct err_info *info = err_find(reason);
+    if (info == NULL || info->class_ == ERR_CLASS_LOCAL) {
+        return;
+    }
+    self->scout.reach.has_refused = true;
+    if (self->refusal != ERR_AUTH_FAILED) {
+        self->refusal = reason;
+        memcpy(self->refusal_detail, self->last_detail, sizeof(self->refusal_detail));
+    }
+    if (reason == ERR_AUTH_FAILED) {
+        self->is_token_refused |= is_certified;
+        self->distrusting |= (uint32_t) (self->address_index < self->hosts.count)
+                             << self->address_index;
+    }
+}
+
 void reconnect_lost(struct rg_client *self, int reason, const char *detail)
 {
     if (self->is_led) {
@@ -255,6 +297,7 @@ void reconnect_lost(struct rg_client *self, int reason, const char *detail)
         return;
     }
     bool was_up = self->state == CLIENT_UP || self->state == CLIENT_DRAINING;
+    bool is_certified = self->conn.tls != NULL && tls_is_open(self->conn.tls);
     if (detail == NULL && self->last_detail[0] != 0) {
         char text[CLIENT_DETAIL_SIZE];
         (void) snprintf(text, sizeof(text), "%s", self->last_detail);
@@ -268,15 +311,7 @@ void reconnect_lost(struct rg_client *self, int reason, const char *detail)
         reconnect_lost_up(self, reason);
         self->last_detail[0] = 0;
     } else {
-        const struct err_info *info = err_find(reason);
-        if (info != NULL && info->class_ != ERR_CLASS_LOCAL && self->refusal != ERR_AUTH_FAILED) {
-            self->refusal = reason;
-            memcpy(self->refusal_detail, self->last_detail, sizeof(self->refusal_detail));
-        }
-        if (reason == ERR_AUTH_FAILED && self->was_up && !self->is_refused) {
-            self->is_refused = true; /* the server may accept the credential again later */
-            reconnect_report(self, false, reason);
-        }
+        reconnect_note_refusal(self, reason, is_certified);
         reconnect_next(self);
     }
 }

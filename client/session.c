@@ -119,12 +119,20 @@ static int session_hello_ok(struct rg_client *client, struct span body)
     if (result < 0) {
         return result;
     }
+    struct reach reach = {.node = ok->node, .streams = ok->reached};
+    /* without a valid ID, the cluster stays unknown */
+    (void) uuid_from_bytes(span_make(ok->cluster.data, ok->cluster.len), &reach.cluster);
+    bool is_learned = client->address_index >= client->hosts.count && client->was_up;
     if (ok->has_version && ok->version != PROTOCOL_VERSION) {
         result = ERR_VERSION;
+    } else if (is_learned && reach_is_foreign(&client->scout.reach, &reach, client->token)) {
+        (void) snprintf(client->last_detail, sizeof(client->last_detail),
+                        "a node of another cluster is at this address now");
+        result = ERR_AUTH_FAILED;
     } else {
         session_take_limits(client, ok);
         session_learn_peers(client, ok->peers, ok->n_peers);
-        client->scout.reach = (struct reach){.node = ok->node, .streams = ok->reached};
+        client->scout.reach = reach;
         reconnect_up(client);
     }
     SCAN_FREE(&ok);
@@ -397,5 +405,5 @@ int session_check(struct rg_client *client, uint64_t now_us)
         return ERR_HEARTBEAT_LOST;
     }
     session_ping_if_quiet(client, now_us);
-    return 0;
+    return silence_check(client, now_us);
 }

@@ -1,5 +1,5 @@
-/* Programs that know one node of a cluster continue when that node dies, even if the others joined
- * after they had connected. */
+/* Programs that know one node of a cluster continue when that node dies or hangs, even if the
+ * others joined after they had connected. */
 #include <stdio.h>
 #include <string.h>
 
@@ -71,4 +71,46 @@ TEST_WITHIN(a_program_that_knows_one_node_goes_on_when_it_dies, 180)
     check(early);
     rg_close(&early);
     rg_close(&late);
+}
+
+/* Heartbeats are so rare here that they would end the connection only after all deadlines. */
+TEST_WITHIN(a_program_leaves_a_hung_frontd_and_what_that_sends_later_is_not_stored, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct rg_client *writer = NULL;
+    struct rg_client *waiter = NULL;
+    struct rg_consumer *consumer = NULL;
+    struct rg_record record;
+    const struct rg_options options = {
+        .connect_timeout_ms = 30000, .request_timeout_ms = 90000, .heartbeat_ms = 60000};
+    unsigned stored = 0;
+    uint64_t offset = 0;
+    cluster_open(&cluster, NODES);
+    ck_assert_int_eq(
+        cluster_shell(&cluster, 0,
+                      "mkdir -p $D/etc && printf 'run_dir = \"%%s\"; data_dir = \"%%s\"; "
+                      "timeouts = {heartbeat = \"60s\";};' "
+                      "$D/run $D/data/frontd > $D/etc/frontd.conf"),
+        0);
+    cluster_start(&cluster);
+    cluster_wait_ok(&cluster, 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "orders"), 0);
+    ck_assert_int_eq(rg_connect(cluster.addresses[0], &options, &writer), 0);
+    ck_assert_int_eq(rg_connect(cluster.addresses[0], &options, &waiter), 0);
+    ck_assert_int_eq(rg_consume(waiter, "orders", "shop", NULL, &consumer), 0);
+    cluster_hang(&cluster, 0, "frontd-0");
+    publish(writer, 1, RECORDS, &stored);
+    ck_assert_int_eq(rg_flush(writer, 90000), 0);
+    ck_assert_uint_eq(stored, RECORDS);
+    ck_assert_int_eq(rg_consumer_next(consumer, 60000, &record), 0);
+    rg_consumer_close(&consumer);
+
+    /* The frontd goes on, and finds the first copies in its socket. */
+    cluster_resume(&cluster, 0, "frontd-0");
+    cluster_wait_ok(&cluster, 0);
+    ck_assert_int_eq(rg_publish(writer, "orders", "last", 4, &offset), 0);
+    ck_assert_uint_eq(offset, RECORDS + 1);
+    check(waiter);
+    rg_close(&writer);
+    rg_close(&waiter);
 }
