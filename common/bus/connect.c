@@ -29,6 +29,7 @@ static void peer_close(struct bus_peer *peer, int linger_ms)
 {
     wheel_cancel(loop_wheel(peer->bus->loop), &peer->timer);
     resolve_cancel(&peer->lookup);
+    peer->awaits_name = false;
     bus_monitor_stop(&peer->monitor);
     loop_socket_remove(&peer->watch);
     if (peer->socket != NULL) {
@@ -166,20 +167,14 @@ static void peer_connect(struct bus_peer *peer, const struct bus_known *known, c
     }
 }
 
-static void peer_on_resolved(void *ud, const struct resolved *addresses)
+static void peer_dial(struct bus_peer *peer, const struct resolved *addresses)
 {
-    struct bus_peer *peer = ud;
     const struct bus_known *known = bus_node_find(peer->bus, peer->number);
     char endpoint[RESOLVE_TEXT_SIZE + 16];
 
-    peer->lookup = NULL;
+    peer->awaits_name = false;
     if (peer->restart || known == NULL) {
         return;
-    }
-    if (peer->next == 0 && addresses->count != 0) {
-        peer->resolved = *addresses;
-    } else if (peer->next == 0) {
-        addresses = &peer->resolved; /* the name server may be down */
     }
     if (addresses->count == 0) {
         bus_peer_restart(peer, BUS_RETRY_MS_MAX);
@@ -194,7 +189,45 @@ static void peer_on_resolved(void *ud, const struct resolved *addresses)
                     bare); /* the text fits */
     (void) snprintf(endpoint, sizeof(endpoint), "tcp://%s:%u", text,
                     (unsigned) bus_port(peer->tried.cluster_port, peer->name)); /* the text fits */
+    loop_timer_start(peer->bus->loop, &peer->timer, BUS_HELLO_MS);
     peer_connect(peer, known, endpoint);
+}
+
+static void peer_on_suggestion(void *ud, const struct resolved *addresses)
+{
+    struct bus_peer *peer = ud;
+    peer->lookup = NULL;
+    peer_dial(peer, addresses);
+}
+
+static void peer_on_name(void *ud, const struct resolved *addresses)
+{
+    struct bus_peer *peer = ud;
+    peer->own_lookup = NULL;
+    if (addresses->count != 0) { /* otherwise the name server may be down */
+        peer->resolved = *addresses;
+    }
+    if (peer->awaits_name) {
+        peer_dial(peer, &peer->resolved);
+    }
+}
+
+/* Look up the address to be tried. The lookup of the node's own address outlives the attempt,
+ * because the system waits longer than that for a silent name server before it asks the next. */
+static bool peer_look_up(struct bus_peer *peer)
+{
+    struct loop *loop = peer->bus->loop;
+    peer->awaits_name = peer->next == 0;
+    loop_timer_start(loop, &peer->timer,
+                     peer->awaits_name && peer->resolved.count != 0 ? BUS_NAME_MS : BUS_HELLO_MS);
+    if (!peer->awaits_name) {
+        peer->lookup = resolve_start(loop, peer->tried.host, peer_on_suggestion, peer);
+        return peer->lookup != NULL;
+    }
+    if (peer->own_lookup == NULL) {
+        peer->own_lookup = resolve_start(loop, peer->tried.host, peer_on_name, peer);
+    }
+    return peer->own_lookup != NULL;
 }
 
 static void peer_open(struct bus_peer *peer)
@@ -214,12 +247,10 @@ static void peer_open(struct bus_peer *peer)
         return; /* bus_know_node or bus_set_identity will open the peer */
     }
     sm_move(&peer->sm, BUS_PEER_CONNECTING);
-    loop_timer_start(self->loop, &peer->timer, BUS_HELLO_MS);
     peer->stays = false;
     peer->next = peer->next < known->address_count ? peer->next : 0;
     peer->tried = known->addresses[peer->next];
-    peer->lookup = resolve_start(self->loop, peer->tried.host, peer_on_resolved, peer);
-    if (peer->lookup == NULL) {
+    if (!peer_look_up(peer)) {
         bus_peer_restart(peer, BUS_RETRY_MS_MAX);
         bus_peer_refused(peer, ERR_IO);
     }
@@ -231,6 +262,8 @@ static void peer_on_timer(struct wheel_timer *timer, void *ud)
     (void) timer;
     if (peer->sm.state == BUS_PEER_WAITING) {
         peer_open(peer);
+    } else if (peer->awaits_name && peer->resolved.count != 0) {
+        peer_dial(peer, &peer->resolved); /* the name server is slow: use its last answer */
     } else {
         bus_peer_restart(peer, BUS_RETRY_MS_MIN); /* no connection, or no answer to HELLO */
     }
@@ -273,6 +306,7 @@ void bus_peer_wake(struct bus_peer *peer, unsigned address)
     if (known == NULL || (address == 0 && peer->next == 0 &&
                           strcmp(known->addresses[0].host, peer->tried.host) != 0)) {
         peer->resolved.count = 0; /* forget the addresses of the old host */
+        resolve_cancel(&peer->own_lookup);
     }
     peer->next = address;
     peer->stays = true;
@@ -327,6 +361,7 @@ struct bus_peer *bus_connect(struct bus *self, const char *name)
 void bus_peer_free(struct bus_peer *peer)
 {
     peer_close(peer, BUS_LINGER_MS);
+    resolve_cancel(&peer->own_lookup);
     mem_free(peer);
 }
 

@@ -34,6 +34,7 @@ enum {
     BUS_SUGGESTIONS_MAX = 24,     /* for one node */
     /* time limit for the answer to HELLO, and for connecting to another node */
     BUS_HELLO_MS = 5000,
+    BUS_NAME_MS = 300,     /* how long to wait for a name server if its last answer is known */
     BUS_RETRY_MS_MIN = 10, /* pause between two sessions; doubles each time */
     BUS_RETRY_MS_MAX = 1000,
     /* if a session lasted this long, the delay begins again at the minimum */
@@ -95,6 +96,8 @@ struct bus_peer {
     uint32_t number; /* number of the peer's node; 0: this node */
     char name[BUS_NAME_MAX + 1];
     struct resolve *lookup;          /* the open lookup of another node's host; NULL: none */
+    struct resolve *own_lookup;      /* of the node's own address; may outlive an attempt */
+    bool awaits_name;                /* this attempt waits for own_lookup */
     struct resolved resolved;        /* the last result for the node's own address */
     struct bus_address tried;        /* the address of the present attempt or session */
     char numeric[RESOLVE_TEXT_SIZE]; /* ... as it was resolved, without brackets */

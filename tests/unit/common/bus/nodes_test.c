@@ -2,9 +2,13 @@
 #include "common/bus/nodes.h"
 
 #include <arpa/inet.h>
+#include <dlfcn.h>
 #include <errno.h>
+#include <netdb.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -291,6 +295,41 @@ TEST(a_session_continues_at_the_new_address_of_a_node)
     ck_assert_int_eq(node_know(&two.client, &two.server, "localhost"), 0);
     run_until(two.loop, two_are_up, &two);
     ck_assert_uint_ne(bus_link_epoch(two.client.side.link), epoch);
+    two_close(&two);
+}
+
+/* A name server for "one.test". It is silent while a test holds the lock. */
+static pthread_mutex_t names_lock = PTHREAD_MUTEX_INITIALIZER;
+static atomic_uint names_asked;
+
+int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                struct addrinfo **ret)
+{
+    int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **) = NULL;
+    void *found = dlsym(RTLD_NEXT, "getaddrinfo");
+    memcpy(&real, &found, sizeof(real));
+    if (host != NULL && strcmp(host, "one.test") == 0 && (hints->ai_flags & AI_NUMERICHOST) == 0) {
+        names_asked++;
+        pthread_mutex_lock(&names_lock);
+        pthread_mutex_unlock(&names_lock);
+        host = "127.0.0.1";
+    }
+    return real(host, port, hints, ret);
+}
+
+TEST(a_node_is_reached_at_its_last_address_while_the_name_server_is_silent)
+{
+    struct two two = {0};
+    two_open(&two, "one.test");
+    unsigned asked = names_asked;
+    pthread_mutex_lock(&names_lock);
+    for (int i = 0; i < 2; i++) {
+        bus_link_fail(two.client.side.link);
+        run_until(two.loop, side_is_down, &two.client.side);
+        run_until(two.loop, two_are_up, &two);
+    }
+    ck_assert_uint_le(names_asked, asked + 1); /* a late answer would still be used */
+    pthread_mutex_unlock(&names_lock);
     two_close(&two);
 }
 
