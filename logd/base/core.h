@@ -179,9 +179,7 @@ struct logd {
     struct wants *wants;
     struct shipper *shipper;
     struct lag *lag;
-    uint64_t store_number; /* rises when the object store changes */
-    uint64_t wants_proof;  /* see ship/proof.h: log group of a stream; 0: none */
-    bool needs_room;       /* the disk is nearly full, and the object store takes old records */
+    bool needs_room; /* the disk is nearly full, and the object store takes old records */
     struct sealer *sealer;
     struct rereader *rereader;
     struct catalog_client *catalog;

@@ -134,16 +134,6 @@ int piece_read_records(struct stream *stream, uint64_t from, size_t bytes_max, s
     return error == 0 && out->size == 0 ? ERR_CORRUPT : error;
 }
 
-/* Can the other replica get this record from the object store? As long as nobody has made sure of
- * that (ship/proof.h), only records that are not on this disk come from there. */
-static bool is_stored(const struct stream *stream, uint64_t offset)
-{
-    struct logd *logd = stream->logd;
-    bool is_proven = stream->proof == logd->store_number;
-    logd->wants_proof = is_proven ? logd->wants_proof : stream->log_group;
-    return is_proven || chunks_is_evicted(logd->chunks, &stream->id, offset);
-}
-
 int piece_find_evicted(const struct stream *stream, uint64_t from, uint64_t *ret_last)
 {
     const struct chunks *chunks = stream->logd->chunks;
@@ -163,7 +153,8 @@ int piece_read_heads(const struct stream *stream, uint64_t from, size_t bytes_ma
     from = from > stream->first_offset ? from : stream->first_offset;
     while (error == 0 && out->size < bytes_max &&
            (place = chunks_find(chunks, &stream->id, from)) != NULL && place->first <= from &&
-           place->last < shipped_lacks(&stream->shipped, from).first && is_stored(stream, from)) {
+           place->last < shipped_lacks(&stream->shipped, from).first &&
+           chunks_is_evicted(chunks, &stream->id, from)) {
         error = chunks_read(chunks, place, 0, place->head_bytes, out);
         from = place->last + 1;
     }

@@ -153,7 +153,7 @@ void sealer_look(struct sealer *self)
     struct plan plan;
     self->count = 0;
     while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
-        uint64_t due = stream->ship_upto > stream->extents.first_offset ? UINT64_MAX : position;
+        uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
         if (due != 0 && can_seal(stream) && plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
             add_due(self, (struct due){stream, plan.bytes, 0, 0});
         }

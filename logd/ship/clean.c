@@ -363,10 +363,10 @@ static bool is_due(const struct cleaner *self, struct stream *stream)
 {
     static const uint8_t erased[CHUNK_WRAPPED_BYTES];
     uint64_t now_ms = loop_now_ms(self->logd->loop);
-    bool is_fresh = stream->deleted && stream->ship_after_ms <= now_ms &&
+    bool is_fresh = stream->deleted && stream->ship.after_ms <= now_ms &&
                     memcmp(stream->shipped.key, erased, sizeof(erased)) != 0;
     if (is_fresh) {
-        stream->ship_after_ms = now_ms + self->logd->options.ship_look_ms * FAILED_LOOKS;
+        stream->ship.after_ms = now_ms + self->logd->options.ship_look_ms * FAILED_LOOKS;
     }
     return is_fresh;
 }

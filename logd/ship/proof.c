@@ -19,6 +19,8 @@ enum { LIST_MAX = 1000, MISSING_PAUSE_MS = 600000 };
 struct proof {
     struct logd *logd;
     struct store *store;
+    uint64_t store_number; /* rises when the object store changes */
+    struct hash64 *proven; /* streams */
     bool is_busy;
     /* what it looks for: */
     uint64_t log_group;
@@ -47,7 +49,7 @@ static void look(struct proof *self, struct stream *stream)
     self->offset = lacks.first == self->offset ? lacks.last + 1 : self->offset; /* lost records */
     const struct shipped_mark *mark = shipped_find(shipped, self->offset);
     if (self->offset >= self->end) {
-        stream->proof = self->logd->store_number;
+        (void) hash64_put(self->proven, stream->log_group, stream);
     } else if (mark != NULL) {
         bool is_last = mark == &shipped->marks[shipped->count - 1];
         self->mark = *mark;
@@ -95,7 +97,7 @@ static void on_listed(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct stream *stream = streams_find(self->logd, self->log_group);
     self->is_busy = false;
     if (outcome != BUS_OK || reply->status != 0 || stream == NULL ||
-        self->for_number != self->logd->store_number) {
+        self->for_number != self->store_number) {
         return;
     }
     enum found found = find(self, stream, reply->meta);
@@ -106,7 +108,7 @@ static void on_listed(void *ud, enum bus_outcome outcome, const struct bus_messa
                   "log_group=%" PRIu64 " offset=%" PRIu64
                   " action=\"the stream's files stay on this disk\"",
                   self->log_group, self->offset);
-        stream->proof_after_ms = loop_now_ms(self->logd->loop) + MISSING_PAUSE_MS;
+        stream->ship.check_after_ms = loop_now_ms(self->logd->loop) + MISSING_PAUSE_MS;
     } else if (found == FOUND) {
         self->offset = self->mark_end;
         look(self, stream);
@@ -118,13 +120,13 @@ uint64_t proof_stored_below(void *ud, const struct uuid *id)
     struct proof *self = ud;
     uint64_t below = trim_stored_below(self->logd, id);
     struct stream *stream = hash_get(self->logd->stream_ids, uuid_span(id));
-    if (below == 0 || stream == NULL || stream->proof == self->logd->store_number) {
+    if (below == 0 || stream == NULL || hash64_get(self->proven, stream->log_group) != NULL) {
         return below;
     }
     if (!self->is_busy && stream->shipped.end > stream->first_offset &&
-        loop_now_ms(self->logd->loop) >= stream->proof_after_ms) {
+        loop_now_ms(self->logd->loop) >= stream->ship.check_after_ms) {
         self->log_group = stream->log_group;
-        self->for_number = self->logd->store_number;
+        self->for_number = self->store_number;
         self->offset = stream->first_offset;
         self->end = stream->shipped.end;
         look(self, stream);
@@ -149,19 +151,12 @@ void proof_forget(struct proof *self)
 {
     size_t cursor = 0;
     struct stream *stream;
-    self->logd->store_number++;
+    self->store_number++;
+    hash64_destroy(&self->proven);
+    self->proven = hash64_new();
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         forget_missing(stream);
     }
-}
-
-void proof_turn(struct proof *self)
-{
-    const struct stream *stream = streams_find(self->logd, self->logd->wants_proof);
-    if (stream != NULL && store_is_usable(self->store)) {
-        (void) proof_stored_below(self, &stream->id); /* if it is busy, somebody asks again */
-    }
-    self->logd->wants_proof = 0;
 }
 
 struct proof *proof_new(struct logd *logd, struct store *store)
@@ -169,11 +164,14 @@ struct proof *proof_new(struct logd *logd, struct store *store)
     struct proof *self = MEM_NEW(struct proof);
     self->logd = logd;
     self->store = store;
-    logd->store_number = 1;
+    self->proven = hash64_new();
     return self;
 }
 
 void proof_destroy(struct proof **self)
 {
-    MEM_FREE(*self);
+    if (*self != NULL) {
+        hash64_destroy(&(*self)->proven);
+        MEM_FREE(*self);
+    }
 }

@@ -23,7 +23,4 @@ void proof_forget(struct proof *self);
  * as the store was not seen to have the records. */
 uint64_t proof_stored_below(void *ud, const struct uuid *stream);
 
-/* Look for the records of the stream that logd.wants_proof names. Call it at the end of a turn. */
-void proof_turn(struct proof *self);
-
 #endif

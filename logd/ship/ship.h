@@ -1,10 +1,6 @@
-/* ship: uploads records to the object store, and then deletes them from this disk when there is
- * little room.
- *
- * The leader of a stream uploads one object after the other. It reads each object back, compares
- * it, and then writes to the stream's log that the records are in the store. Replicas may evict
- * them when this entry is committed. chunk/shipped.h says how readers recognise the right object if
- * several leaders, or copies of a data directory, have uploaded. */
+/* ship: connects the parts of this module. They upload records to the object store (upload.h),
+ * delete them from this disk when there is little room (evict.h), fetch them again (load.h), and
+ * delete objects that are no longer needed (clean.h). */
 #ifndef LOGD_SHIP_SHIP_H
 #define LOGD_SHIP_SHIP_H
 

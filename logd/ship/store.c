@@ -120,7 +120,7 @@ static void end_pauses(const struct store *self)
     size_t cursor = 0;
     struct stream *stream;
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
-        stream->ship_after_ms = 0;
+        stream->ship.after_ms = 0;
     }
 }
 

@@ -13,6 +13,7 @@
 #include "logd/records/extents.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
+#include "logd/stream/ship_state.h"
 #include "logd/stream/stream.h"
 #include "logd/records/tail.h"
 #include "logd/records/timeline.h"
@@ -114,13 +115,7 @@ struct stream {
     struct list restores;      /* the same */
 
     struct shipped shipped; /* what is in the object store */
-    uint64_t ship_upto;     /* upload the records below this offset as soon as possible */
-    bool wants_head;        /* ... and then the stream's head */
-    uint64_t head_index;    /* the last entry in the head that this node uploaded; 0: none */
-    bool has_new_groups;    /* since the last head, the catalogue's groups have changed */
-    uint64_t ship_after_ms; /* its records or key could not be read: other streams go first */
-    uint64_t proof;         /* see ship/proof.c; 0: not sure that the store has its records */
-    uint64_t proof_after_ms;
+    struct ship_state ship;
     struct extents extents;
     struct tail_stream tail;
     struct ranges *corrupt; /* offsets that cannot be read; NULL: none */

@@ -74,7 +74,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
         pb_append_varint(meta, STREAM_INFO__SHIPPED, stream->shipped.end);
     }
     /* Nobody waits for the state of a stream that is being restored. It may take days. */
-    pb_append_varint(meta, STREAM_INFO__SHIPPING, stream->wants_head && !stream->is_restoring);
+    pb_append_varint(meta, STREAM_INFO__SHIPPING, stream->ship.wants_head && !stream->is_restoring);
     pb_append_varint(meta, STREAM_INFO__BYTES, trim_live_bytes(stream));
     pb_append_fixed64(meta, STREAM_INFO__LAST_TS_US, stream->last_ts_us);
     pb_append_varint(meta, STREAM_INFO__GROUPS, groups_count(stream->groups));

@@ -40,6 +40,8 @@ struct stream *stream_new(struct logd *logd, uint64_t log_group)
     list_init(&self->restores);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
+    list_init(&self->ship.due_link);
+    list_init(&self->ship.check_link);
     self->groups = groups_new(self);
     return self;
 }
@@ -64,6 +66,7 @@ void stream_destroy(struct stream **self)
     extents_release(&stream->extents);
     ranges_destroy(&stream->corrupt);
     shipped_release(&stream->shipped);
+    ranges_destroy(&stream->ship.missing);
     buf_release(&stream->config);
     buf_release(&stream->wanted);
     buf_release(&stream->fence);

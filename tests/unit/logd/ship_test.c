@@ -91,7 +91,7 @@ TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_has_lost_older_ones)
     depot_open(&empty, node);
     uint64_t end = shipping_publish(shipping, 10000);
     stream = node_stream(node, NODE_STREAM);
-    while (stream->shipped.end < end - 4000 || stream->proof_after_ms == 0) {
+    while (stream->shipped.end < end - 4000 || stream->ship.check_after_ms == 0) {
         loop_turn(node->loop);
         ck_assert(!shipping_is_away(shipping, 1));
     }
@@ -118,7 +118,7 @@ TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_lacks_some_in_the_midd
     node->options.local_bytes = 1;
     shipping_restart(shipping);
     stream = node_stream(node, NODE_STREAM);
-    while (stream->proof_after_ms == 0) {
+    while (stream->ship.check_after_ms == 0) {
         loop_turn(node->loop);
     }
     ck_assert(!shipping_is_away(shipping, 1));
@@ -423,7 +423,7 @@ TEST_WITH(shipping, everything_is_uploaded_on_request)
     struct stream *stream = node_stream(node, NODE_STREAM);
     (void) shipping_publish(shipping, 300);
     shipper_ship(node->logd->shipper, stream);
-    while (stream->wants_head) {
+    while (stream->ship.wants_head) {
         loop_turn(node->loop);
     }
     ck_assert_uint_eq(stream->shipped.end, 301);
@@ -431,7 +431,7 @@ TEST_WITH(shipping, everything_is_uploaded_on_request)
     ck_assert_uint_eq(shipping->depot.count, 3);
     ck_assert_int_eq(shipping->depot.objects[1].name[0], 'h');
     shipper_ship(node->logd->shipper, stream);
-    ck_assert(!stream->wants_head); /* nothing has changed */
+    ck_assert(!stream->ship.wants_head); /* nothing has changed */
     struct buf state CLOSED_BY(buf_release) = {0};
     ck_assert_int_eq(stream_head_read(span_make(SHIPPING_KEY, sizeof(SHIPPING_KEY)),
                                       buf_span(&shipping->depot.objects[1].content), &state),
@@ -464,7 +464,7 @@ TEST_WITH(shipping, a_stream_gets_no_state_in_the_store_while_it_is_restored)
     for (unsigned i = 0; i < 5; i++) { /* the streams take turns */
         (void) shipping_publish(shipping, 100);
         shipper_ship(node->logd->shipper, node_stream(node, NODE_STREAM));
-        while (stream->wants_head) {
+        while (stream->ship.wants_head) {
             loop_turn(node->loop);
         }
     }
@@ -472,7 +472,7 @@ TEST_WITH(shipping, a_stream_gets_no_state_in_the_store_while_it_is_restored)
     struct answer answer CLOSED_BY(answer_clear);
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, NODE_STREAM + 1, (struct span){0}, NULL,
              &answer);
-    ck_assert(restored->wants_head);
+    ck_assert(restored->ship.wants_head);
     ck_assert_uint_eq(meta_number(buf_span(&answer.meta), STREAM_INFO__SHIPPING), 0);
 }
 
@@ -506,7 +506,7 @@ TEST_WITH(shipping, the_newest_state_is_the_last_one_after_a_clock_was_corrected
         struct stream *stream = node_stream(node, NODE_STREAM);
         (void) shipping_publish(shipping, 300);
         shipper_ship(node->logd->shipper, stream);
-        while (stream->wants_head) {
+        while (stream->ship.wants_head) {
             loop_turn(node->loop);
         }
         ahead_us = 0;
@@ -552,7 +552,7 @@ static bool has_new_head(void *ud)
 {
     const struct wanted *wanted = ud;
     const struct stream *stream = node_stream(&wanted->shipping->node, NODE_STREAM);
-    return stream->head_index >= wanted->end;
+    return stream->ship.head_index >= wanted->end;
 }
 
 /* Without a new state, a restored cluster would have old positions of groups. */
@@ -675,7 +675,7 @@ static void ship_head(struct shipping *self)
 {
     struct stream *stream = node_stream(&self->node, NODE_STREAM);
     shipper_ship(self->node.logd->shipper, stream);
-    while (stream->wants_head) {
+    while (stream->ship.wants_head) {
         loop_turn(self->node.loop);
     }
 }
@@ -715,7 +715,7 @@ static void add_group(struct node *node, uint64_t group_id, const char *name)
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, ++node->revision);
     pb_append_bytes(&changes, CATALOG_CHANGES__GROUPS, buf_span(&group));
     node_send_changes(node, &changes);
-    while (!node_stream(node, NODE_STREAM)->has_new_groups) {
+    while (!node_stream(node, NODE_STREAM)->ship.has_new_groups) {
         loop_turn(node->loop);
     }
 }

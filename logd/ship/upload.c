@@ -1,0 +1,491 @@
+/* upload: see the header. Owns the upload that is going on. Must never propose an object that it
+ * has not read back. */
+#include "logd/ship/upload.h"
+
+#include <inttypes.h>
+
+#include <openssl/crypto.h>
+
+#include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/base/rand.h"
+#include "common/chunk/stream_head.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/kinds.h"
+#include "logd/chunk/chunks.h"
+#include "logd/chunk/pack.h"
+#include "logd/recovery/snapshot.h"
+#include "logd/ship/keys.h"
+#include "logd/stream/body.h"
+#include "logd/stream/lead.h"
+
+enum {
+    FAILED_LOOKS = 5,    /* after a failure, wait for so many intervals */
+    DAMAGED_LOOKS = 300, /* the same for a stream whose records or key cannot be read */
+};
+
+enum stage {
+    IDLE,
+    LOOKING, /* whether the store has an earlier state of a stream that has no key */
+    WRITING, /* an entry without an object is proposed: the stream's key, or lost records */
+    PUTTING_HEAD,
+    WRAPPING,   /* the head with the newly wrapped key is stored; its entry is not proposed yet */
+    PACKING,    /* a thread makes the object */
+    UPLOADING,  /* the store has not answered yet */
+    PROPOSING,  /* the object is stored; its entry is not proposed yet */
+    COMMITTING, /* the entry is proposed */
+};
+
+struct uploader {
+    struct logd *logd;
+    struct store *store;
+    struct due_queue *due;
+    uint64_t seed;
+    uint64_t *uploads; /* counters */
+    uint64_t *errors;
+    uint64_t pause_until_ms;
+    enum stage stage;
+    /* the upload that is going on: */
+    uint64_t log_group;
+    uint64_t mark;
+    uint64_t from;  /* `shipped.end` of the stream when the upload began */
+    uint64_t index; /* of the proposed entry, or of the last one in a head */
+    struct pack *pack;
+    struct chunk_object object;
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    struct slice content;
+    bool wraps; /* the head has the stream's key, encrypted with the new master key: */
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+};
+
+/* --- the end of an upload --- */
+
+static void end(struct uploader *self, int error)
+{
+    if (error != 0 && error != ERR_NOT_LEADER) {
+        bool lacks_key = error == ERR_CORRUPT && self->stage == IDLE;
+        ++*self->errors;
+        log_warn("records cannot be uploaded to the object store",
+                 "log_group=%" PRIu64 " offset=%" PRIu64
+                 " error=%s action=\"they stay on this disk; tried again\" remedy=\"%s\"",
+                 self->log_group, self->from, err_name(lacks_key ? ERR_DENIED : error),
+                 lacks_key ? "the cluster lacks the master key of this stream: `adminctl store "
+                             "take-over --key FILE --yes` gives it back"
+                           : "");
+        self->pause_until_ms =
+            loop_now_ms(self->logd->loop) + self->logd->options.ship_look_ms * FAILED_LOOKS;
+    }
+    /* If a chunk file is not found, it was replaced meanwhile: try again soon. */
+    if (error != 0 && error != ERR_NOT_FOUND && (self->stage == PACKING || self->stage == IDLE)) {
+        streams_find(self->logd, self->log_group)->ship.after_ms =
+            loop_now_ms(self->logd->loop) + self->logd->options.ship_look_ms * DAMAGED_LOOKS;
+    }
+    if (error != 0 && error != ERR_CLOSED && self->name[0] != '\0') {
+        store_delete(self->store, self->name); /* it may stay: readers ignore such objects */
+    }
+    self->name[0] = '\0';
+    self->wraps = false;
+    self->stage = IDLE;
+    pack_destroy(&self->pack);
+    slice_release(&self->content);
+    loop_wake(self->logd->loop); /* look for the next one */
+}
+
+/* The mark for what this node uploads while it leads the stream. It changes with each start and
+ * election. It also changes when the wall clock is set, because a virtual machine may be set back
+ * together with its memory. */
+static uint64_t mark_of(const struct uploader *self, const struct stream *stream)
+{
+    uint64_t facts[] = {stream->log_group, stream->term, *self->logd->count.clock_jumps};
+    return hash_bytes(span_make(facts, sizeof(facts)), self->seed) | 1;
+}
+
+/* --- entries --- */
+
+static int propose(struct uploader *self, struct stream *stream,
+                   const struct shipped_upload *upload)
+{
+    struct buf entry = {0};
+    shipped_put_entry(upload, &entry);
+    int error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
+    buf_release(&entry);
+    return error;
+}
+
+static void make_key(struct uploader *self, struct stream *stream)
+{
+    uint8_t wrapped[CHUNK_WRAPPED_BYTES];
+    struct uuid id;
+    int error = keys_make(self->store, stream, &id, wrapped);
+    struct shipped_upload upload = {
+        .from = self->from, .end = self->from, .key_id = &id, .key = wrapped};
+    error = error == 0 ? propose(self, stream, &upload) : error;
+    self->stage = WRITING;
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+/* Write to the log that the next records are lost, so that uploads can go on after them. */
+static void skip(struct uploader *self, struct stream *stream, uint64_t end_offset)
+{
+    int error =
+        propose(self, stream, &(struct shipped_upload){.from = self->from, .end = end_offset});
+    self->stage = WRITING;
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+/* If the store already has a state of the stream, this disk has lost the records and the key. A new
+ * state would replace the old one, and nobody could restore the records. */
+static void on_earlier(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct uploader *self = ud;
+    struct stream *stream = streams_find(self->logd, self->log_group);
+    int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
+    if (error == 0 && pb_find_bytes(reply->meta, TIER_LIST_OK__OBJECTS).data != NULL) {
+        log_error("the object store has records of a stream that this node has lost",
+                  "log_group=%" PRIu64 " stream=\"%.*s\" action=\"nothing of it is uploaded\" "
+                  "remedy=\"delete the stream, then get it back with `adminctl restore`\"",
+                  self->log_group, (int) stream_name(stream).size,
+                  (const char *) stream_name(stream).data);
+        stream->ship.after_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
+        end(self, 0);
+    } else if (error != 0 || !due_can_ship(stream)) {
+        end(self, error != 0 ? error : ERR_NOT_LEADER);
+    } else {
+        make_key(self, stream);
+    }
+}
+
+static void look_for_earlier(struct uploader *self, const struct stream *stream)
+{
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    chunk_object_folder(&stream->id, folder);
+    folder[0] = 'h';
+    self->stage = LOOKING;
+    int error = store_list(self->store, folder, folder, 1, on_earlier, self);
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+/* --- uploading --- */
+
+static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct uploader *self = ud;
+    int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
+    if (error == 0 && !span_equal(reply->body.bytes, self->content.bytes)) {
+        error = ERR_CORRUPT;
+    }
+    if (error != 0) {
+        end(self, error);
+        return;
+    }
+    slice_release(&self->content);
+    if (self->stage == UPLOADING) {
+        self->stage = PROPOSING;
+        return;
+    }
+    struct stream *stream = streams_find(self->logd, self->log_group);
+    if (stream->deleted) {
+        end(self, ERR_NOT_LEADER); /* also deletes the head */
+        return;
+    }
+    stream->ship.head_index = self->index;
+    stream->ship.wants_head =
+        stream->ship.wants_head && (stream->ship.has_new_groups || !due_is_done(stream));
+    memcpy(stream->ship.head, self->name, sizeof(stream->ship.head));
+    self->name[0] = '\0'; /* do not delete the head */
+    self->stage = WRAPPING;
+    if (!self->wraps) {
+        end(self, 0);
+    }
+}
+
+static void on_uploaded(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct uploader *self = ud;
+    int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
+    if (error == 0) {
+        error = store_get(self->store, self->name, 0, 0, on_read_back, self);
+    }
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+/* --- the stream's head --- */
+
+static void put_head(struct uploader *self, struct stream *stream, const uint8_t *wrapped)
+{
+    struct snapshot snapshot = {0};
+    struct buf object = {0};
+    struct shipped shipped = stream->shipped;
+    memcpy(stream->shipped.key, wrapped, CHUNK_WRAPPED_BYTES);
+    snapshot_make(&snapshot, stream);
+    snapshot_add_unused_groups(&snapshot);
+    stream->shipped = shipped;
+    self->index = snapshot.applied_index;
+    int error = stream_head_write(store_master_keys(self->store), &stream->shipped.key_id,
+                                  span_make(wrapped, CHUNK_WRAPPED_BYTES),
+                                  buf_span(&snapshot.content), &object);
+    snapshot_drop(&snapshot);
+    self->content.owner = error == 0 ? payload_copy(buf_span(&object)) : NULL;
+    buf_release(&object);
+    if (self->content.owner != NULL) {
+        self->stage = PUTTING_HEAD;
+        self->content.bytes = payload_span(self->content.owner);
+        /* a head with a new key must have the newest name */
+        stream_head_name(&stream->id, stream->ts_us + self->wraps, self->name);
+        error = store_put(self->store, self->name, &self->content, on_uploaded, self);
+    }
+    if (error != 0 || self->content.owner == NULL) {
+        end(self, error != 0 ? error : ERR_NO_MEMORY);
+    }
+}
+
+/* Encrypt the stream's key with the new master key. The result is first stored in a new head, then
+ * written to the stream's log. So when no log needs the old master key any more, no newest head
+ * needs it either. */
+static void wrap(struct uploader *self, struct stream *stream)
+{
+    int error = keys_wrap_again(self->store, stream, self->wrapped);
+    if (error != 0) {
+        end(self, error);
+        return;
+    }
+    self->wraps = true;
+    put_head(self, stream, self->wrapped);
+}
+
+/* --- the object --- */
+
+static void on_packed(void *ud)
+{
+    loop_wake(ud);
+}
+
+static void pack(struct uploader *self, struct stream *stream)
+{
+    struct logd *logd = self->logd;
+    uint8_t key[CHUNK_KEY_BYTES];
+    struct chunk_options options = {
+        .stream = stream->id, .key = key, .key_id = stream->shipped.key_id};
+    int error = keys_open(self->store, stream, key);
+    uint64_t offset = due_begin(stream);
+    self->pack = error == 0 ? pack_new(logd->chunks, &options, offset) : NULL;
+    OPENSSL_cleanse(key, sizeof(key));
+    const struct chunk_place *place;
+    uint64_t bytes = 0;
+    struct range damaged = {.first = UINT64_MAX};
+    if (stream->corrupt != NULL) {
+        (void) ranges_find_from(stream->corrupt, offset, &damaged);
+    }
+    while (error == 0 && bytes < 2 * logd->options.ship_above && offset < damaged.first &&
+           (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL &&
+           place->first <= offset) {
+        struct chunk_place part = *place;
+        part.last = part.last < damaged.first ? part.last : damaged.first - 1;
+        pack_add(self->pack, &part);
+        bytes += part.raw_bytes;
+        offset = part.last + 1;
+    }
+    self->stage = error == 0 ? PACKING : IDLE;
+    error = error == 0 ? pack_start(self->pack, on_packed, logd->loop) : error;
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+static void release_content(void *hint)
+{
+    mem_free(hint);
+}
+
+/* A chunk on this disk cannot be read. Find out which records are damaged: then they are repaired,
+ * or lost. Returns whether the next upload can go on before them. */
+static bool find_damage(struct uploader *self)
+{
+    struct stream *stream = streams_find(self->logd, self->log_group);
+    struct cold_run run;
+    uint64_t offset = pack_damaged(self->pack);
+    uint64_t last;
+    if (offset < stream->first_offset || offset >= stream->next_offset) {
+        return false;
+    }
+    cold_drop(self->logd->cold, stream->log_group); /* it may have a good copy from before */
+    int error = stream_read_run(stream, offset, &run);
+    return error == ERR_IO || stream_is_corrupt(stream, offset, &last);
+}
+
+static void upload(struct uploader *self)
+{
+    struct buf content = {0};
+    int error = pack_take(self->pack, &content, &self->object);
+    if ((error == ERR_CORRUPT || error == ERR_IO) && find_damage(self)) {
+        self->stage = UPLOADING; /* so that the stream need not wait */
+    }
+    pack_destroy(&self->pack);
+    if (error == 0) {
+        self->content.owner =
+            payload_wrap(content.data, content.size, release_content, content.data);
+        error = self->content.owner == NULL ? ERR_NO_MEMORY : 0;
+    }
+    if (error != 0) {
+        buf_release(&content);
+        end(self, error);
+        return;
+    }
+    self->content.bytes = payload_span(self->content.owner);
+    self->object.mark = self->mark;
+    self->object.random = entropy_u64();
+    chunk_object_name(&self->object, self->name);
+    self->stage = UPLOADING;
+    error = store_put(self->store, self->name, &self->content, on_uploaded, self);
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+/* --- turns --- */
+
+/* The catalogue's groups have changed, so a new head is needed. The time of the last entry is in its
+ * name, so that needs a new entry: one with the same key. */
+static void add_entry(struct uploader *self, struct stream *stream)
+{
+    struct shipped_upload upload = {.from = self->from,
+                                    .end = self->from,
+                                    .key_id = &stream->shipped.key_id,
+                                    .key = stream->shipped.key};
+    int error = propose(self, stream, &upload);
+    self->stage = WRITING;
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
+static void begin(struct uploader *self)
+{
+    struct logd *logd = self->logd;
+    if (!logd->ready || !store_is_usable(self->store) || logd->draining || logd->failed ||
+        loop_now_ms(logd->loop) < self->pause_until_ms) {
+        return;
+    }
+    uint64_t bytes = 0;
+    struct stream *stream = due_next(self->due, &bytes);
+    if (stream == NULL) {
+        return;
+    }
+    self->log_group = stream->log_group;
+    self->from = stream->shipped.end;
+    self->mark = mark_of(self, stream);
+    if (uuid_is_nil(&stream->shipped.key_id)) {
+        look_for_earlier(self, stream);
+    } else if (!keys_has(self->store, stream)) {
+        make_key(self, stream);
+    } else if (store_needs_wrap(self->store, stream)) {
+        wrap(self, stream);
+    } else if (stream->ship.has_new_groups) {
+        add_entry(self, stream);
+    } else if (bytes == 0 ||
+               stream->ship.head_index == 0) { /* the key is stored before the first object */
+        put_head(self, stream, stream->shipped.key);
+    } else if (due_skip_lost(stream, due_begin(stream)) != due_begin(stream)) {
+        skip(self, stream, due_skip_lost(stream, due_begin(stream)));
+    } else {
+        due_add(self->due, stream); /* then the others have their turn */
+        pack(self, stream);
+    }
+}
+
+/* Returns whether the entry was committed. */
+static bool go_on(struct uploader *self)
+{
+    struct stream *stream = streams_find(self->logd, self->log_group);
+    if (self->stage == PACKING && pack_is_done(self->pack)) {
+        upload(self);
+        return false;
+    }
+    if (self->stage != WRITING && self->stage != WRAPPING && self->stage != PROPOSING &&
+        self->stage != COMMITTING) {
+        return false;
+    }
+    if (!due_can_write(stream) || self->mark != mark_of(self, stream)) {
+        end(self, ERR_NOT_LEADER);
+    } else if (self->stage == PROPOSING) {
+        int error =
+            propose(self, stream,
+                    &(struct shipped_upload){
+                        .from = self->from, .end = self->object.last + 1, .mark = self->mark});
+        if (error == 0) {
+            self->stage = COMMITTING;
+            self->name[0] = '\0'; /* never delete it: the next leader may commit the entry */
+        } else if (error != ERR_AGAIN) {
+            end(self, error);
+        }
+    } else if (self->stage == WRAPPING) {
+        int error = propose(self, stream,
+                            &(struct shipped_upload){.from = self->from,
+                                                     .end = self->from,
+                                                     .key_id = &stream->shipped.key_id,
+                                                     .key = self->wrapped});
+        self->stage = error == 0 ? WRITING : WRAPPING;
+        if (error != 0 && error != ERR_AGAIN) {
+            end(self, error);
+        }
+    } else if (stream->applied_index >= self->index) {
+        *self->uploads += self->stage == COMMITTING;
+        stream->ship.has_new_groups = stream->ship.has_new_groups && self->stage == COMMITTING;
+        stream->ship.wants_head =
+            stream->ship.wants_head || !self->wraps; /* the head must get the new object's mark */
+        const struct shipped *shipped = &stream->shipped;
+        bool has_new_mark = self->stage == COMMITTING && shipped->count != 0 &&
+                            shipped->marks[shipped->count - 1].from == self->from;
+        end(self, 0);
+        if (has_new_mark) { /* without it, `adminctl restore` does not find the next objects */
+            put_head(self, stream, stream->shipped.key);
+        }
+        return true;
+    }
+    return false;
+}
+
+bool uploader_turn(struct uploader *self)
+{
+    bool is_committed = self->stage != IDLE && go_on(self);
+    if (self->stage == IDLE) {
+        begin(self);
+    }
+    return is_committed;
+}
+
+void uploader_hurry(struct uploader *self)
+{
+    self->pause_until_ms = 0;
+}
+
+struct uploader *uploader_new(struct logd *logd, struct store *store, struct due_queue *due)
+{
+    struct uploader *self = MEM_NEW(struct uploader);
+    self->logd = logd;
+    self->store = store;
+    self->due = due;
+    self->seed = entropy_u64();
+    self->uploads = metrics_counter(logd->options.metrics, "railgun_ship_uploads_total");
+    self->errors = metrics_counter(logd->options.metrics, "railgun_ship_upload_errors_total");
+    return self;
+}
+
+void uploader_destroy(struct uploader **self)
+{
+    if (*self != NULL) {
+        pack_destroy(&(*self)->pack);
+        slice_release(&(*self)->content);
+        MEM_FREE(*self);
+    }
+}

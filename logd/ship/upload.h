@@ -1,0 +1,24 @@
+/* upload: the leader of a stream uploads one object after the other. It reads each object back,
+ * compares it, and then writes to the stream's log that the records are in the store.
+ * chunk/shipped.h says how readers recognise the right object if several leaders, or copies of a
+ * data directory, have uploaded. */
+#ifndef LOGD_SHIP_UPLOAD_H
+#define LOGD_SHIP_UPLOAD_H
+
+#include <stdbool.h>
+
+#include "logd/ship/due.h"
+#include "logd/ship/store.h"
+
+struct uploader;
+
+struct uploader *uploader_new(struct logd *logd, struct store *store, struct due_queue *due);
+void uploader_destroy(struct uploader **self); /* waits for its thread; accepts NULL */
+
+/* Go on with the upload, or begin the next one. Call it at the end of each turn. Returns whether an
+ * entry about an upload was committed. */
+bool uploader_turn(struct uploader *self);
+/* Do not wait any longer after a failure. */
+void uploader_hurry(struct uploader *self);
+
+#endif

@@ -1,0 +1,39 @@
+/* ship_state: what logd/ship remembers about a stream, in memory and on this node only. Other
+ * modules read it; they set only has_new_groups. */
+#ifndef LOGD_STREAM_SHIP_STATE_H
+#define LOGD_STREAM_SHIP_STATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/list.h"
+#include "common/base/ranges.h"
+#include "common/chunk/object.h"
+
+/* How well the objects of a stream are checked. Each step includes those before it. */
+enum ship_check {
+    SHIP_CHECK_NONE,
+    SHIP_CHECK_NAMES,  /* their names and sizes */
+    SHIP_CHECK_NEWEST, /* the newest ones are read */
+    SHIP_CHECK_ALL,    /* all are read */
+};
+
+struct ship_state {
+    uint64_t upto;       /* upload the records below this offset as soon as possible */
+    bool wants_head;     /* ... and then the stream's head */
+    bool has_new_groups; /* since the last head, the catalogue's groups have changed */
+    uint64_t head_index; /* the last entry in the head that this node uploaded; 0: none */
+    char head[CHUNK_OBJECT_NAME_BYTES]; /* the name of that head */
+    uint64_t after_ms; /* its records or key could not be read: other streams go first */
+    struct list due_link;
+
+    enum ship_check wants_check; /* a check that has not begun yet */
+    bool is_checking;            /* until the check has ended, and what it found is mended */
+    bool check_failed;           /* the store did not answer */
+    uint64_t check_after_ms;     /* when to check again; 0: there is no need */
+    uint64_t check_pause_ms;
+    struct list check_link;
+    struct ranges *missing; /* offsets that the store has lost; NULL: none */
+};
+
+#endif
