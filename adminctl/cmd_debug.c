@@ -30,7 +30,8 @@ static const struct part {
     const char *command; /* a command line for the shell */
 } parts[] = {
     {"status.json", "state and counters of the daemons", CTL "status --counters"},
-    {"streams.json", "names, sizes and rates of streams and groups", CTL "top --once"},
+    {"namespaces.json", "names of the namespaces", CTL "namespace ls"},
+    {"streams.json", "names, sizes and rates of all streams and groups", CTL "top --once"},
     {"cluster.json", "nodes of the cluster", CTL "cluster status"},
     {"doctor.json", "what adminctl doctor finds", CTL "doctor"},
     {"versions.txt", "versions of programs and system",

@@ -8,12 +8,14 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
 #include "adminctl/message.h"
+#include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/top.h"
 
@@ -28,34 +30,51 @@ enum {
 
 /* --- asking --- */
 
-/* Add the streams or groups to the sample. Returns 0 or an exit code. For `what`, see ask. */
-static int add_items(struct ctl *ctl, Railgun__Kind kind, const char *what,
-                     struct top_sample *sample)
+struct adding {
+    struct top_sample *sample;
+    const char *namespace_; /* is put before the names; NULL: nothing is */
+};
+
+static int add_item(void *ud, const Railgun__ListItem *item)
 {
-    char after[600] = "";
+    const struct adding *self = ud;
+    char path[NAME_PATH_SIZE_MAX + 1];
+    Railgun__ListItem named = *item;
+    if (self->namespace_ != NULL && strcmp(self->namespace_, NAME_NAMESPACE) != 0) {
+        (void) snprintf(path, sizeof(path), "%s/%s", self->namespace_, item->name);
+        named.name = path;
+    }
+    top_add_item(self->sample, &named);
+    return 0;
+}
+
+/* Add the streams and groups of a namespace; NULL: of the client's own. Returns 0 or an exit code.
+ * For `what`, see ask. */
+static int add_items(struct ctl *ctl, char *namespace_, const char *what, struct top_sample *sample)
+{
+    struct adding adding = {sample, namespace_};
     Railgun__List request = RAILGUN__LIST__INIT;
-    request.has_kind = true;
-    request.kind = kind;
+    request.kind = RAILGUN__KIND__KIND_STREAM;
     request.has_counts = true;
     request.counts = true;
-    request.after = after;
-    for (bool more = true; more;) {
-        Railgun__ListOk *answer = NULL;
-        int result = ASK(ctl, ASK_LIST, &request, railgun__list_ok, what, &answer);
-        if (result != 0) {
-            return result;
-        }
-        for (size_t i = 0; i < answer->n_items; i++) {
-            const Railgun__ListItem *item = answer->items[i];
-            bool is_group = item->group != NULL && item->group[0] != '\0';
-            top_add_item(sample, item);
-            (void) snprintf(after, sizeof(after), "%s%s%s", item->name != NULL ? item->name : "",
-                            is_group ? "/" : "", is_group ? item->group : "");
-        }
-        more = answer->more && answer->n_items > 0;
-        SCAN_FREE(&answer);
+    request.namespace_ = namespace_;
+    int result = namespaces_walk(ctl, &request, what, add_item, &adding);
+    request.kind = RAILGUN__KIND__KIND_GROUP;
+    return result == 0 ? namespaces_walk(ctl, &request, what, add_item, &adding) : result;
+}
+
+static int add_namespaces(struct ctl *ctl, const char *what, struct top_sample *sample)
+{
+    struct namespaces all = {0};
+    int result = ctl->namespace_ == NULL ? namespaces_list(ctl, what, &all) : 0;
+    if (result == 0 && all.count == 0) {
+        result = add_items(ctl, NULL, what, sample);
     }
-    return 0;
+    for (size_t i = 0; result == 0 && i < all.count; i++) {
+        result = all.items[i].streams != 0 ? add_items(ctl, all.items[i].name, what, sample) : 0;
+    }
+    namespaces_release(&all);
+    return result;
 }
 
 static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret_sample)
@@ -67,8 +86,7 @@ static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret
         top_add_daemon(&sample, answer->node->daemons[i]);
     }
     SCAN_FREE(&answer);
-    result = result == 0 ? add_items(ctl, RAILGUN__KIND__KIND_STREAM, what, &sample) : result;
-    result = result == 0 ? add_items(ctl, RAILGUN__KIND__KIND_GROUP, what, &sample) : result;
+    result = result == 0 ? add_namespaces(ctl, what, &sample) : result;
     if (result != 0) {
         top_release(&sample);
         return result;
@@ -219,7 +237,8 @@ int cmd_top(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl top [--once] [--interval TIME]",
         "Show streams, groups and daemons with their rates, the busiest first, until you press q.\n"
-        "If the output is no terminal, or with -o json, it is printed once."};
+        "It covers all namespaces, and shows NAMESPACE/STREAM for others than default; with -N, "
+        "only that one. If the output is no terminal, or with -o json, it is printed once."};
     struct options_result args;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;

@@ -15,6 +15,7 @@
 #include "adminctl/ask.h"
 #include "adminctl/compare.h"
 #include "adminctl/ctl.h"
+#include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/pace.h"
 
@@ -80,7 +81,7 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
     Railgun__Verify request = RAILGUN__VERIFY__INIT;
     Railgun__VerifyOk *answer = NULL;
     Railgun__Error *refusal = NULL;
-    char what[320];
+    char what[NAMESPACES_WHAT_SIZE + 32];
     memcpy(&request.stream, &self->name, sizeof(request.stream)); /* casts away const */
     request.has_stream_id = request.has_node = request.has_first = request.has_before = 1;
     request.stream_id = self->id;
@@ -98,8 +99,8 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
         SCAN_FREE(&refusal);
         return 1;
     }
-    (void) snprintf(what, sizeof(what), "verify stream '%.255s' on node %" PRIu32, self->name,
-                    node);
+    size_t size = strlen(namespaces_what(self->ctl, "verify", self->name, what));
+    (void) snprintf(what + size, sizeof(what) - size, " on node %" PRIu32, node);
     self->exit_code = ask_explain(self->ctl, error, refusal, what);
     return error;
 }
@@ -130,6 +131,9 @@ static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t
         output_unknown(self->out, "first");
         output_unknown(self->out, "last");
     }
+    if (self->ctl->namespace_ != NULL) {
+        output_text(self->out, "namespace", span_of(self->ctl->namespace_));
+    }
     output_end(self->out);
     if (state != COMPARE_OK && self->exit_code == CTL_OK) {
         self->exit_code = VERIFY_DEGRADED;
@@ -157,20 +161,21 @@ static size_t put_nodes(const Railgun__StreamInfo *info, uint32_t nodes[COMPARE_
     return count;
 }
 
-/* Returns false if there is no point in continuing with other streams. */
-static bool verify_stream(struct verifying *self, const char *name)
+/* Returns 0 if the stream was compared, or an exit code after printing why not. */
+static int verify_stream(void *ud, struct ctl *ctl, const char *name)
 {
+    struct verifying *self = ud;
     const struct compare_events events = {on_ask, on_wait, on_found, on_progress, self};
     uint32_t nodes[COMPARE_REPLICAS_MAX];
     Railgun__DescribeOk *answer = NULL;
-    char what[320];
-    (void) snprintf(what, sizeof(what), "verify stream '%.255s'", name);
-    int result = ask_describe(self->ctl, name, NULL, what, &answer);
+    char what[NAMESPACES_WHAT_SIZE];
+    int result = ask_describe(ctl, name, NULL, namespaces_what(ctl, "verify", name, what), &answer);
     if (result != 0) {
         self->exit_code = result;
-        return result == CTL_NOT_FOUND;
+        return result;
     }
     const Railgun__StreamInfo *info = answer->stream;
+    self->ctl = ctl;
     self->name = name;
     self->id = info->stream_id;
     self->next = info->first_offset;
@@ -179,41 +184,15 @@ static bool verify_stream(struct verifying *self, const char *name)
                               info->next_offset);
     (void) pace_stop(&self->pace);
     SCAN_FREE(&answer);
-    return result == 0;
-}
-
-static void verify_all(struct verifying *self)
-{
-    char after[600] = "";
-    bool more = true;
-    while (more) {
-        Railgun__List request = RAILGUN__LIST__INIT;
-        Railgun__ListOk *answer = NULL;
-        request.has_kind = true;
-        request.kind = RAILGUN__KIND__KIND_STREAM;
-        request.after = after;
-        int result = ASK(self->ctl, ASK_LIST, &request, railgun__list_ok, "list streams", &answer);
-        if (result != 0) {
-            self->exit_code = result;
-            return;
-        }
-        more = answer->more && answer->n_items > 0;
-        for (size_t i = 0; i < answer->n_items; i++) {
-            (void) snprintf(after, sizeof(after), "%s", answer->items[i]->name);
-            if (!verify_stream(self, after)) {
-                more = false;
-                break;
-            }
-        }
-        SCAN_FREE(&answer);
-    }
+    return result == 0 ? 0 : self->exit_code;
 }
 
 int stream_verify(struct ctl *ctl, int argc, char **argv)
 {
     bool all = false;
     const struct option_spec specs[] = {
-        {"all", 0, OPTION_FLAG, &all, NULL, "all streams of the namespace"},
+        {"all", 0, OPTION_FLAG, &all, NULL,
+         "all streams of all namespaces; with -N, only of that one"},
     };
     const struct command_help help = {
         "adminctl stream verify STREAM...|--all",
@@ -235,10 +214,10 @@ int stream_verify(struct ctl *ctl, int argc, char **argv)
     }
     struct verifying self = {.ctl = ctl, .out = output_new(ctl->format)};
     output_list(self.out, NULL);
-    if (all) {
-        verify_all(&self);
-    }
-    for (int i = 0; i < args.count && verify_stream(&self, args.arguments[i]); i++) {
+    int result = all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
+    self.exit_code = result != 0 ? result : self.exit_code;
+    for (int i = 0; i < args.count && (result == 0 || result == CTL_NOT_FOUND); i++) {
+        result = verify_stream(&self, ctl, args.arguments[i]);
     }
     output_end(self.out);
     if (self.exit_code != CTL_OK && !self.has_rows) { /* only an error was printed */

@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 
 #include "adminctl/ctl.h"
+#include "adminctl/namespaces.h"
 #include "adminctl/suggest.h"
 
 static const struct manual_command commands[] = {
@@ -25,6 +26,7 @@ static const struct manual_command commands[] = {
     {"restore", cmd_restore, "make all streams again from the object store"},
     {"cert", cmd_cert, "list and change the certificate authorities for TLS"},
     {"user", cmd_user, "add, list and delete users and their tokens"},
+    {"namespace", cmd_namespace, "list the namespaces"},
     {"quota", cmd_quota, "limit what may be used in a namespace"},
     {"login", cmd_login, "keep a connection string for all later commands"},
     {"auth", cmd_auth, "show who you are, and what you may do"},

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/name.h"
 #include "common/chunk/object.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -15,6 +16,7 @@
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
 #include "adminctl/lost.h"
+#include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
 
@@ -26,7 +28,8 @@ enum {
     TERMINAL_MS = 1000,    /* on a terminal, when to say it for the first time */
 };
 
-struct shipping { /* a stream that is not in the store yet */
+struct shipping {     /* a stream that is not in the store yet */
+    char *namespace_; /* NULL: that of the command's own connection */
     char *name;
     uint64_t end;  /* wait until the records below this offset are there */
     uint64_t left; /* records */
@@ -37,39 +40,12 @@ struct shipping { /* a stream that is not in the store yet */
 struct ships {
     struct shipping *items;
     size_t count;
-    uint64_t left;   /* records */
+    size_t done;        /* this many at the beginning need nothing more */
+    int say_ms;         /* time until the next note */
+    uint64_t said_left; /* records, at the last note */
+    size_t said_done;
     struct buf wait; /* why uploads to the store wait; "": they do not */
 };
-
-static void add(struct ships *self, const char *name)
-{
-    self->items = mem_resize(self->items, self->count + 1, sizeof(*self->items));
-    self->items[self->count++] = (struct shipping){.name = mem_text(name, strlen(name))};
-}
-
-static int list_streams(struct ctl *ctl, struct ships *streams)
-{
-    char after[600] = "";
-    bool more = true;
-    while (more) {
-        Railgun__List request = RAILGUN__LIST__INIT;
-        Railgun__ListOk *answer = NULL;
-        request.has_kind = true;
-        request.kind = RAILGUN__KIND__KIND_STREAM;
-        request.after = after;
-        int result = ASK(ctl, ASK_LIST, &request, railgun__list_ok, "list streams", &answer);
-        if (result != 0) {
-            return result;
-        }
-        more = answer->more && answer->n_items > 0;
-        for (size_t i = 0; i < answer->n_items; i++) {
-            (void) snprintf(after, sizeof(after), "%s", answer->items[i]->name);
-            add(streams, after);
-        }
-        SCAN_FREE(&answer);
-    }
-    return 0;
-}
 
 static void look(struct shipping *stream, const Railgun__StreamInfo *info)
 {
@@ -92,14 +68,14 @@ static int ship_stream(struct ctl *ctl, struct shipping *stream, bool *ret_is_do
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     Railgun__DescribeOk *answer = NULL;
-    char what[320];
+    char what[NAMESPACES_WHAT_SIZE];
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.name = stream->name;
     request.has_ship = true;
     request.ship = !stream->is_going_on;
-    (void) snprintf(what, sizeof(what), "upload stream '%.255s'", stream->name);
-    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok, what, &answer);
+    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok,
+                     namespaces_what(ctl, "upload", stream->name, what), &answer);
     *ret_is_done = result == CTL_NOT_FOUND;
     if (result != 0) {
         return *ret_is_done ? 0 : result;
@@ -116,59 +92,87 @@ static int ship_stream(struct ctl *ctl, struct shipping *stream, bool *ret_is_do
     return 0;
 }
 
-/* Ask for all streams, and forget those that are done. */
-static int ship_all(struct ctl *ctl, struct ships *streams)
+/* Ask for the upload of a stream, and remember the stream unless it is done. */
+static int begin_stream(void *ud, struct ctl *ctl, const char *name)
 {
-    size_t left = 0;
-    int result = 0;
-    streams->left = 0;
-    for (size_t i = 0; i < streams->count; i++) {
-        bool is_done = false;
-        result = result == 0 ? ship_stream(ctl, &streams->items[i], &is_done) : result;
-        if (is_done) {
-            mem_free(streams->items[i].name);
-        } else {
-            streams->left += streams->items[i].left;
-            streams->items[left++] = streams->items[i];
-        }
+    struct ships *self = ud;
+    struct shipping stream = {.name = mem_strdup(name)};
+    bool is_done = false;
+    int result = ship_stream(ctl, &stream, &is_done);
+    if (result != 0 || is_done) {
+        mem_free(stream.name);
+        return result;
     }
-    streams->count = left;
+    stream.namespace_ = ctl->namespace_ != NULL ? mem_strdup(ctl->namespace_) : NULL;
+    if ((self->count & (self->count - 1)) == 0) { /* full at each power of two */
+        self->items =
+            mem_resize(self->items, self->count != 0 ? 2 * self->count : 1, sizeof(stream));
+    }
+    self->items[self->count++] = stream;
+    return 0;
+}
+
+static bool is_in(const struct shipping *stream, const char *namespace_)
+{
+    return namespace_ == NULL || strcmp(stream->namespace_, namespace_) == 0;
+}
+
+/* Ask about the next streams in the namespace of `inside`, up to the first that is not done. */
+static int look_again(struct ctl *inside, struct ships *self)
+{
+    int result = 0;
+    bool is_done = true;
+    while (result == 0 && is_done && self->done < self->count &&
+           is_in(&self->items[self->done], inside->namespace_)) {
+        result = ship_stream(inside, &self->items[self->done], &is_done);
+        self->done += is_done;
+    }
     return result;
 }
 
 /* Say what is left, and if nothing has changed since the last time, why. */
-static void say(struct ships *streams, bool is_stuck)
+static void say(struct ships *self)
 {
-    const struct shipping *first = &streams->items[0];
+    const struct shipping *first = &self->items[self->done];
     struct buf why = {0};
-    if (streams->wait.size != 0) {
-        buf_printf(&why, ": %s", buf_text(&streams->wait));
-    } else if (is_stuck) {
-        buf_printf(&why, ". Stream '%s' does not go on: %s", first->name, first->fact);
+    uint64_t left = 0;
+    for (size_t i = self->done; i < self->count; i++) {
+        left += self->items[i].left;
     }
-    ctl_note("records left to upload: %" PRIu64 ", streams: %zu%s", streams->left, streams->count,
+    if (self->wait.size != 0) {
+        buf_printf(&why, ": %s", buf_text(&self->wait));
+    } else if (left == self->said_left && self->done == self->said_done) {
+        bool is_plain = first->namespace_ == NULL || strcmp(first->namespace_, NAME_NAMESPACE) == 0;
+        buf_printf(&why, ". Stream '%s%s%s' does not go on: %s", is_plain ? "" : first->namespace_,
+                   is_plain ? "" : "/", first->name, first->fact);
+    }
+    ctl_note("records left to upload: %" PRIu64 ", streams: %zu%s", left, self->count - self->done,
              buf_text(&why));
+    self->said_left = left;
+    self->said_done = self->done;
     buf_release(&why);
 }
 
-static int wait_for_all(struct ctl *ctl, struct ships *streams)
+/* Wait for the streams of the first namespace that has some left. */
+static int wait_for_namespace(struct ctl *ctl, struct ships *self)
 {
-    int result = 0;
-    int say_ms = isatty(STDERR_FILENO) == 1 ? TERMINAL_MS : SAY_MS;
-    uint64_t left = UINT64_MAX; /* when it was said last */
-    size_t count = 0;
-    while (result == 0 && streams->count != 0) {
-        (void) poll(NULL, 0, LOOK_MS);
-        result = store_require(ctl, &streams->wait);
-        result = result == 0 ? ship_all(ctl, streams) : result;
-        say_ms -= LOOK_MS;
-        if (result == 0 && streams->count != 0 && say_ms <= 0) {
-            say(streams, streams->left == left && streams->count == count);
-            left = streams->left;
-            count = streams->count;
-            say_ms = SAY_MS;
+    struct ctl inside;
+    int result = namespaces_enter(ctl, self->items[self->done].namespace_, &inside);
+    while (result == 0) {
+        result = store_require(ctl, &self->wait);
+        result = result == 0 ? look_again(&inside, self) : result;
+        if (result != 0 || self->done == self->count ||
+            !is_in(&self->items[self->done], inside.namespace_)) {
+            break;
         }
+        if (self->say_ms <= 0) {
+            say(self);
+            self->say_ms = SAY_MS;
+        }
+        (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
+        self->say_ms -= LOOK_MS;
     }
+    namespaces_leave(ctl, &inside);
     return result;
 }
 
@@ -180,10 +184,11 @@ int store_ship(struct ctl *ctl, int argc, char **argv)
     };
     const struct command_help help = {
         "adminctl store ship [--wait]",
-        "Upload all records that the streams of the namespace have now. Without this command, it "
-        "happens once a day, and earlier for streams with many records."};
+        "Upload now all records that the streams of all namespaces have; with -N, only those of "
+        "that namespace. If a stream is left out, it says why, and the exit code is not 0."};
     struct options_result args;
-    struct ships streams = {0};
+    struct ships streams = {.said_left = UINT64_MAX,
+                            .say_ms = isatty(STDERR_FILENO) == 1 ? TERMINAL_MS : SAY_MS};
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -191,15 +196,17 @@ int store_ship(struct ctl *ctl, int argc, char **argv)
     if (result == 0 && streams.wait.size != 0) {
         ctl_note("%s", buf_text(&streams.wait));
     }
-    result = result == 0 ? list_streams(ctl, &streams) : result;
-    result = result == 0 ? ship_all(ctl, &streams) : result;
-    result = result == 0 && waits ? wait_for_all(ctl, &streams) : result;
+    int left_out = result == 0 ? namespaces_each_stream(ctl, begin_stream, &streams) : 0;
+    while (result == 0 && waits && streams.done < streams.count) {
+        result = wait_for_namespace(ctl, &streams);
+    }
     for (size_t i = 0; i < streams.count; i++) {
         mem_free(streams.items[i].name);
+        mem_free(streams.items[i].namespace_);
     }
     mem_free(streams.items);
     buf_release(&streams.wait);
-    return result;
+    return result != 0 ? result : left_out;
 }
 
 /* What is left of some streams in the store. */

@@ -502,6 +502,11 @@ const struct catalog_stream *catalog_walk_streams(const struct catalog *self, si
     return NULL;
 }
 
+const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self, size_t *cursor)
+{
+    return catalog_exchanges_walk(self->exchanges, cursor);
+}
+
 uint64_t catalog_undelete_until_us(const struct catalog_stream *stream)
 {
     uint64_t grace_ms = pb_find_varint(stream->spec, STREAM_SPEC__DELETE_GRACE_MS);

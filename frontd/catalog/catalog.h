@@ -91,6 +91,8 @@ bool catalog_stream_has_dedup(const struct catalog_stream *stream);
 const struct catalog_stream *catalog_next_deleted(const struct catalog *self, size_t *cursor);
 /* Iterate in the same way over the streams that are not deleted. */
 const struct catalog_stream *catalog_walk_streams(const struct catalog *self, size_t *cursor);
+/* Iterate in the same way over the exchanges of all namespaces. */
+const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self, size_t *cursor);
 
 /* The functions below ignore deleted entries. They return NULL if nothing is found. */
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span namespace_,

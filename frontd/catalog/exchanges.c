@@ -155,6 +155,13 @@ const struct catalog_exchange *catalog_exchanges_find(const struct catalog_excha
     return entry != NULL ? &entry->view : NULL;
 }
 
+const struct catalog_exchange *catalog_exchanges_walk(const struct catalog_exchanges *self,
+                                                      size_t *cursor)
+{
+    const struct exchange_entry *entry = hash_next(self->by_key, cursor);
+    return entry != NULL ? &entry->view : NULL;
+}
+
 /* --- in order of name --- */
 
 static int exchange_compare(struct span a, struct span b)

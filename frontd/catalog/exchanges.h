@@ -22,6 +22,9 @@ int catalog_exchanges_drop(struct catalog_exchanges *self, struct span message);
 void catalog_exchanges_sweep(struct catalog_exchanges *self, uint64_t generation);
 
 size_t catalog_exchanges_count(const struct catalog_exchanges *self);
+/* See catalog_walk_exchanges. */
+const struct catalog_exchange *catalog_exchanges_walk(const struct catalog_exchanges *self,
+                                                      size_t *cursor);
 /* See catalog_find_exchange and catalog_next_exchange. */
 const struct catalog_exchange *catalog_exchanges_find(const struct catalog_exchanges *self,
                                                       struct span namespace_, struct span name);

@@ -11,6 +11,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/rgp/gathering.h"
+#include "frontd/rgp/namespaces.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/base/upstream.h"
@@ -20,6 +21,12 @@ enum {
     LIST_BYTES_MAX = 1 << 20, /* the largest page, whatever its limit of names */
     COUNTS_TIMEOUT_MS = 2000,
 };
+
+/* The namespace that the request is about. */
+static struct span namespace_of(const struct session *self, const Railgun__List *list)
+{
+    return list->namespace_ != NULL ? span_of(list->namespace_) : self->namespace_;
+}
 
 /* Append an item to the question for logd. */
 static void count_append(struct buf *counts, uint64_t log_group, uint64_t group_id)
@@ -70,7 +77,8 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
     struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
     const struct catalog_stream *stream = NULL;
     for (size_t cursor = 0; (stream = catalog_next_deleted(catalog, &cursor)) != NULL;) {
-        if (!span_equal(stream->namespace_, self->namespace_) || stream->name.size < prefix.size ||
+        if (!span_equal(stream->namespace_, namespace_of(self, list)) ||
+            stream->name.size < prefix.size ||
             !span_equal(span_make(stream->name.data, prefix.size), prefix) ||
             !auth_sees(self, stream->name)) {
             continue;
@@ -91,7 +99,7 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
     struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
     struct span after = span_of(list->after != NULL ? list->after : "");
     const struct catalog_stream *stream = NULL;
-    for (; (stream = catalog_next_stream(catalog, self->namespace_, after, prefix)) != NULL;
+    for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
          after = stream->name) {
         if (!auth_sees(self, stream->name)) {
             continue;
@@ -130,8 +138,8 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
     struct span after_group;
     const struct catalog_group *group = NULL;
     after_split(span_of(list->after != NULL ? list->after : ""), &after_stream, &after_group);
-    while ((group = catalog_next_group(catalog, self->namespace_, after_stream, after_group, only,
-                                       prefix)) != NULL) {
+    while ((group = catalog_next_group(catalog, namespace_of(self, list), after_stream, after_group,
+                                       only, prefix)) != NULL) {
         after_stream = group->stream;
         after_group = group->name;
         if (!auth_sees(self, group->stream)) {
@@ -174,6 +182,36 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
         pb_end(out, item);
         after = exchange->name;
     }
+}
+
+static void list_namespaces(const struct session *self, const Railgun__List *list, uint32_t limit,
+                            struct buf *out)
+{
+    const char *after = list->after != NULL ? list->after : "";
+    const char *prefix = list->prefix != NULL ? list->prefix : "";
+    bool is_operator = (self->who.verbs & ACCESS_OPERATE) != 0;
+    struct namespaces all = {0};
+    namespaces_find(&all, self);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct namespace_use *use = all.items[i];
+        if (strcmp(use->name, after) <= 0 || strncmp(use->name, prefix, strlen(prefix)) != 0) {
+            continue;
+        }
+        if (page_is_full(out, &limit)) {
+            break;
+        }
+        size_t item = pb_begin(out, LIST_OK__ITEMS);
+        pb_append_bytes(out, LIST_ITEM__NAME, span_of(use->name));
+        pb_append_varint(out, LIST_ITEM__STREAMS, use->streams);
+        pb_append_varint(out, LIST_ITEM__GROUPS, use->groups);
+        pb_append_varint(out, LIST_ITEM__EXCHANGES, use->exchanges);
+        if (is_operator) {
+            pb_append_varint(out, LIST_ITEM__USERS, use->users);
+            pb_append_varint(out, LIST_ITEM__HIDES_STREAMS, use->hides_streams);
+        }
+        pb_end(out, item);
+    }
+    namespaces_release(&all);
 }
 
 /* --- the numbers --- */
@@ -251,9 +289,13 @@ static int list_answer(struct session *self, const struct frame_view *view,
     uint32_t limit =
         list->has_limit && list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
     if (list->kind != RAILGUN__KIND__KIND_STREAM && list->kind != RAILGUN__KIND__KIND_GROUP &&
-        list->kind != RAILGUN__KIND__KIND_EXCHANGE) {
+        list->kind != RAILGUN__KIND__KIND_EXCHANGE && list->kind != RAILGUN__KIND__KIND_NAMESPACE) {
         return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "kind: stream, group or exchange is needed");
+                              "kind: stream, group, exchange or namespace is needed");
+    }
+    if (!span_equal(namespace_of(self, list), self->namespace_) &&
+        !auth_allows(self, view, ACCESS_OPERATE)) {
+        return 0; /* answered */
     }
     if (!catalog_is_known(frontd->catalog)) {
         if (loop_now_ms(frontd->loop) < frontd->started_ms + frontd->settings->catalog_wait_ms) {
@@ -263,8 +305,9 @@ static int list_answer(struct session *self, const struct frame_view *view,
     }
     struct span only = span_of(list->stream != NULL ? list->stream : "");
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
-        catalog_find_stream(frontd->catalog, self->namespace_, only) == NULL) {
-        bool is_deleted = catalog_find_deleted(frontd->catalog, self->namespace_, only) != NULL;
+        catalog_find_stream(frontd->catalog, namespace_of(self, list), only) == NULL) {
+        bool is_deleted =
+            catalog_find_deleted(frontd->catalog, namespace_of(self, list), only) != NULL;
         return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
                               is_deleted ? NULL : "no such stream");
     }
@@ -275,7 +318,9 @@ static int list_answer(struct session *self, const struct frame_view *view,
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
         list_streams(self, list, limit, &body, &counts);
     } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        list_exchanges(frontd->catalog, self->namespace_, list, limit, &body);
+        list_exchanges(frontd->catalog, namespace_of(self, list), list, limit, &body);
+    } else if (list->kind == RAILGUN__KIND__KIND_NAMESPACE) {
+        list_namespaces(self, list, limit, &body);
     } else {
         list_groups(self, list, limit, &body, &counts);
     }
