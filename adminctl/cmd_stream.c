@@ -99,11 +99,17 @@ static void put_replica(struct output *out, const Railgun__StreamInfo *info, uin
     for (size_t k = 0; k < info->n_behind; k++) {
         behind = info->behind[k]->node == node ? info->behind[k] : behind;
     }
+    bool is_removed = false;
+    for (size_t k = 0; k < info->n_removed_nodes; k++) {
+        is_removed = is_removed || info->removed_nodes[k] == node;
+    }
     output_object(out, NULL);
     output_number(out, "node", node);
     output_text(out, "role", span_of(leads ? "leader" : "follower"));
     output_boolean(out, "leads", leads);
-    if (behind != NULL && behind->has_down) {
+    if (is_removed) {
+        output_text(out, "state", span_of("removed"));
+    } else if (behind != NULL && behind->has_down) {
         output_text(out, "state", span_of(behind->down ? "down" : "up"));
     } else {
         output_unknown(out, "state");

@@ -10,7 +10,7 @@
 
 #include "common/bus/bus.h"
 #include "common/daemon/daemon.h"
-#include "raftd/catalog/anew.h"
+#include "raftd/catalog/new_generation.h"
 #include "raftd/catalog/log.h"
 
 struct generation;

@@ -8,6 +8,7 @@
 #include "common/run/log.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/logd_disks.h"
+#include "raftd/joining.h"
 #include "raftd/membership.h"
 #include "raftd/raftd.h"
 
@@ -69,6 +70,7 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     }
     if (error == 0 && request->client != NULL) {
         membership_set_client(raftd_membership(self), request->client);
+        joining_set_everywhere(raftd_joining(self), request->everywhere);
     }
     if (error == 0) {
         error = handle_watch_lost(self, request->known);

@@ -54,6 +54,7 @@ struct joining {
     struct list joins;                  /* questions whose commands are not applied yet, in order */
     struct list invitations; /* invitations whose commands are not applied yet, in order */
     size_t opening_count;
+    bool is_everywhere;
     struct wheel_timer timer;          /* closes the port when the last token expires */
     uint8_t new_key[CLUSTER_KEY_SIZE]; /* key for the ports, until the catalogue has one */
 };
@@ -434,8 +435,13 @@ static void write_token(struct joining *self, const uint8_t secret[KEYS_SIZE], s
             add_place(&invitation, hosts[i], own->port);
         }
     }
-    invitation.is_open = client_address_is_name(own->client);
+    invitation.is_open = self->is_everywhere || client_address_is_name(own->client);
     invitation_write(&invitation, out);
+}
+
+void joining_set_everywhere(struct joining *self, bool is_everywhere)
+{
+    self->is_everywhere = is_everywhere;
 }
 
 int joining_invite(struct joining *self, uint64_t ticket, uint64_t ttl_ms, uint32_t uses,

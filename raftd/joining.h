@@ -26,6 +26,9 @@ void joining_look(struct joining *self);
 int joining_open_port(struct joining *self);
 void joining_close_port(struct joining *self);
 
+/* This node's frontd listens on all addresses. Then nodes that join with its tokens do so, too. */
+void joining_set_everywhere(struct joining *self, bool is_everywhere);
+
 /* Make a token. Call joining_token to get it when the command of `ticket` has been applied. Returns
  * 0, or an error with a detail for people. */
 int joining_invite(struct joining *self, uint64_t ticket, uint64_t ttl_ms, uint32_t uses,

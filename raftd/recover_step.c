@@ -85,7 +85,7 @@ static int begin(struct raftd *raftd, struct catalog *whole, const struct catalo
 {
     uint8_t packed[REPLICA_HARD_BYTES_MAX];
     struct buf copy = {0};
-    catalog_begin_anew(whole, loss);
+    catalog_begin_generation(whole, loss);
     struct replica_hard base = {
         .id = {own_node(raftd), (uint32_t) entropy_u64() | 1},
         .commit = catalog_revision(whole),

@@ -86,7 +86,7 @@ enum err_class {
       "ensure with a higher version to change it, or correct the specification")                   \
     X(445, RS_IN_USE, REJECT, "the name of the response stream is in use",                         \
       "choose another, or let the server choose one")                                              \
-    X(446, STREAM_CHANGED, REJECT, "the stream was deleted, and another one has its name",         \
+    X(446, STREAM_CHANGED, REJECT, "the stream was repaired or restored, or another has its name", \
       "discard positions in the old stream; describe it again")                                    \
     X(447, STREAM_DELETED, REJECT, "the stream is being deleted",                                  \
       "undelete it within its grace period, or use another")                                       \

@@ -257,15 +257,8 @@ static void on_commit(struct core *self, raft_index commit)
     struct replica *replica = self->replica;
     while (replica->commit_index < commit && !replica->set->poisoned) {
         const struct raft_trail_entry *own = raft_trail_at(&self->trail, ++replica->commit_index);
-        struct journal_entry entry = {.type = JOURNAL_ENTRY,
-                                      .kind = own->note.kind,
-                                      .group = replica->group,
-                                      .term = own->term,
-                                      .index = replica->commit_index,
-                                      .base = own->note.base,
-                                      .count = own->note.count,
-                                      .ts_us = own->note.ts_us,
-                                      .payload = slice_ref(&own->payload)};
+        struct journal_entry entry = core_entry(self, replica->commit_index, own);
+        entry.payload = slice_ref(&own->payload);
         self->applies_own = own->term == self->led;
         replica->set->handlers.apply(replica->ud, &entry, own->place, own->place_bytes);
         self->applies_own = false;

@@ -81,16 +81,7 @@ int replica_renew(struct replica *self)
 
 static int write_entry(struct core *self, raft_index index, uint64_t *ret_wseq)
 {
-    const struct raft_trail_entry *own = raft_trail_at(&self->trail, index);
-    struct journal_entry entry = {.type = JOURNAL_ENTRY,
-                                  .kind = own->note.kind,
-                                  .group = self->replica->group,
-                                  .term = own->term,
-                                  .index = index,
-                                  .base = own->note.base,
-                                  .count = own->note.count,
-                                  .ts_us = own->note.ts_us,
-                                  .payload = own->payload};
+    struct journal_entry entry = core_entry(self, index, raft_trail_at(&self->trail, index));
     return append(self, &entry, ret_wseq);
 }
 

@@ -134,6 +134,21 @@ static inline uint8_t core_entry_type(uint8_t kind)
                                           : RAFT_ENTRY_NORMAL;
 }
 
+/* An entry of the window, as the journal has it. The payload is borrowed. */
+static inline struct journal_entry core_entry(const struct core *self, raft_index index,
+                                              const struct raft_trail_entry *own)
+{
+    return (struct journal_entry){.type = JOURNAL_ENTRY,
+                                  .kind = own->note.kind,
+                                  .group = self->replica->group,
+                                  .term = own->term,
+                                  .index = index,
+                                  .base = own->note.base,
+                                  .count = own->note.count,
+                                  .ts_us = own->note.ts_us,
+                                  .payload = own->payload};
+}
+
 /* replica.c */
 void replica_set_poison(struct replica_set *self);
 

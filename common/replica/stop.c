@@ -61,15 +61,7 @@ bool replica_entry(const struct replica *self, uint64_t index, struct journal_en
     const struct raft_trail_entry *own =
         self->core != NULL ? raft_trail_at(&self->core->trail, index) : NULL;
     if (own != NULL) {
-        *ret_entry = (struct journal_entry){.type = JOURNAL_ENTRY,
-                                            .kind = own->note.kind,
-                                            .group = self->group,
-                                            .term = own->term,
-                                            .index = index,
-                                            .base = own->note.base,
-                                            .count = own->note.count,
-                                            .ts_us = own->note.ts_us,
-                                            .payload = own->payload};
+        *ret_entry = core_entry(self->core, index, own);
     }
     return own != NULL;
 }

@@ -21,8 +21,10 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
     self->count = 0;
     self->closed_count = 0;
     self->are_others_open = false;
+    self->node_count = table.node_count;
     for (size_t i = 0; i < table.node_count; i++) {
         const struct cluster_node *other = &table.nodes[i];
+        self->nodes[i] = other->node;
         if (client_address_is_loopback(other->client) && self->closed_count < PEERS_MAX) {
             self->closed[self->closed_count++] = other->node;
         }
@@ -48,6 +50,15 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
                  own->client);
     }
     return is_changed || self->count != old_count;
+}
+
+bool peers_is_removed(const struct peers *self, uint64_t node)
+{
+    size_t i = 0;
+    while (i < self->node_count && self->nodes[i] != node) {
+        i++;
+    }
+    return self->node_count != 0 && i == self->node_count;
 }
 
 void peers_describe(const struct peers *self, struct buf *out)

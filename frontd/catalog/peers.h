@@ -16,6 +16,8 @@ struct peers {
     size_t count;
     uint32_t closed[PEERS_MAX]; /* the first nodes that listen only on loopback */
     size_t closed_count;
+    uint32_t nodes[CLUSTER_NODES_MAX]; /* all nodes of the cluster, also this one */
+    size_t node_count;                 /* 0: this node is alone */
     bool has_warned;
     bool are_others_open; /* other machines can connect to another node */
 };
@@ -24,6 +26,7 @@ struct peers {
  * own. The loopback address of a node on another machine is left out. Returns true if the addresses
  * have changed. */
 bool peers_learn(struct peers *self, struct span changes, uint64_t node);
+bool peers_is_removed(const struct peers *self, uint64_t node);
 /* Append to an AccessOk where the nodes listen. */
 void peers_describe(const struct peers *self, struct buf *out);
 

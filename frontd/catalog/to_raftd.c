@@ -280,6 +280,8 @@ static void to_raftd_watch(struct to_raftd *self)
     pb_append_varint(&meta, CATALOG_WATCH__AFTER_REVISION, catalog_revision(frontd->catalog));
     if (listener_address(frontd->listener)[0] != '\0') {
         pb_append_bytes(&meta, CATALOG_WATCH__CLIENT, span_of(listener_address(frontd->listener)));
+        pb_append_varint(&meta, CATALOG_WATCH__EVERYWHERE,
+                         listener_is_everywhere(frontd->listener));
     }
     if (!uuid_is_nil(&frontd->cluster)) {
         pb_append_bytes(&meta, CATALOG_WATCH__CLUSTER, uuid_span(&frontd->cluster));

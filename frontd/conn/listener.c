@@ -45,6 +45,7 @@ struct listener {
     char address[HOST_SIZE + 8]; /* the address for connection strings */
     char *path;                  /* path of a Unix socket; owned; NULL: a TCP socket */
     bool is_open;                /* other hosts may connect */
+    bool is_everywhere;          /* it listens on all addresses */
     struct wheel_timer pause_timer;
     struct log_limit refused_log;
     struct log_limit failed_log;
@@ -163,8 +164,8 @@ static void address_choose(struct listener *self, const union address *local)
 {
     char host[HOST_SIZE] = "";
     const char *given = self->frontd->settings->listen_advertise;
-    bool is_everywhere = self->is_open && address_is_loopback(local);
-    if (given[0] == '\0' && is_everywhere && gethostname(host, sizeof(host) - 1) == 0) {
+    self->is_everywhere = self->is_open && address_is_loopback(local);
+    if (given[0] == '\0' && self->is_everywhere && gethostname(host, sizeof(host) - 1) == 0) {
         given = host;
     }
     if (given[0] != '\0') {
@@ -499,6 +500,11 @@ void listener_close(struct listener **self)
     }
     mem_free(listener->path);
     mem_free(listener);
+}
+
+bool listener_is_everywhere(const struct listener *self)
+{
+    return self->is_everywhere;
 }
 
 bool listener_is_insecure(const struct listener *self)

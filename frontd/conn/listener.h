@@ -41,6 +41,8 @@ void listener_take_waiting(struct listener *self);
 /* Stop listening and remove the port file. */
 void listener_close(struct listener **self);
 
+/* Does it listen on all addresses of this machine? */
+bool listener_is_everywhere(const struct listener *self);
 /* True if other hosts may connect, though nothing is encrypted or authenticated. */
 bool listener_is_insecure(const struct listener *self);
 

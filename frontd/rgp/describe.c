@@ -14,6 +14,7 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
 #include "frontd/session/auth.h"
@@ -104,16 +105,24 @@ static void locked_append(struct buf *out, uint32_t to, struct span message, uin
     }
 }
 
+static void node_append(struct buf *out, const struct frontd *frontd, uint64_t node)
+{
+    pb_append_varint(out, STREAM_INFO__NODES, node);
+    if (peers_is_removed(frontd->peers, node)) {
+        pb_append_varint(out, STREAM_INFO__REMOVED_NODES, node);
+    }
+}
+
 /* Append the node of each replica in a CatalogStream. `from` is the number of the field with the
  * replicas. Returns false if there are none. */
-static bool nodes_append(struct buf *out, struct span message, uint32_t from)
+static bool nodes_append(struct buf *out, const struct frontd *frontd, struct span message,
+                         uint32_t from)
 {
     struct pb_field field;
     bool has_any = false;
     while (pb_next(&message, &field) == 1) {
         if (field.number == from && field.type == PB_BYTES) {
-            pb_append_varint(out, STREAM_INFO__NODES,
-                             pb_find_varint(field.bytes, CATALOG_REPLICA__NODE));
+            node_append(out, frontd, pb_find_varint(field.bytes, CATALOG_REPLICA__NODE));
             has_any = true;
         }
     }
@@ -124,12 +133,12 @@ static void replicas_append(struct buf *out, const struct frontd *frontd,
                             const struct catalog_stream *stream)
 {
     const struct upstream *leader = to_logd_find(frontd->logd, stream);
-    if (nodes_append(out, stream->message, CATALOG_STREAM__PLACEMENT)) {
+    if (nodes_append(out, frontd, stream->message, CATALOG_STREAM__PLACEMENT)) {
         if (pb_find_varint(stream->message, CATALOG_STREAM__SETTLED) == 0) {
             pb_append_varint(out, STREAM_INFO__COPYING, 1);
         }
-    } else if (!nodes_append(out, stream->message, CATALOG_STREAM__FOUNDERS)) {
-        pb_append_varint(out, STREAM_INFO__NODES, CLUSTER_FOUNDER);
+    } else if (!nodes_append(out, frontd, stream->message, CATALOG_STREAM__FOUNDERS)) {
+        node_append(out, frontd, CLUSTER_FOUNDER);
     }
     if (leader != NULL) {
         uint32_t node = upstream_node(leader);

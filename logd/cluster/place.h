@@ -16,10 +16,10 @@ struct stream;
 int place_read_disk(struct logd *logd);
 /* Give the directory a new ID. Returns 0 or an error of the file system. */
 int place_new_disk(struct logd *logd);
-/* A CatalogWatchOk says which disk this node had when a stream was created. A stream whose catalogue
- * entry names no disk begins only on that one: on another, it would use its offsets again. Returns
- * false if raftd does not know about this disk yet. Then open no such stream, and ask again when the
- * cluster knows the disk. */
+/* A CatalogWatchOk says which disk this node had when a stream was created. A stream whose
+ * catalogue entry names no disk begins only on that one: on another, it would use its offsets
+ * again. Returns false if raftd does not know about this disk yet. Then open no such stream, and
+ * ask again when the cluster knows the disk. */
 bool place_take_disks(struct logd *logd, struct span watch_ok);
 
 /* The incarnation of the stream's replica on this disk, also of a damaged one; 0: there is none. */
@@ -70,8 +70,8 @@ enum place {
     PLACE_ELSEWHERE, /* no replica is on this node */
 };
 enum place place_of(struct span told, uint32_t node);
-/* Unless PLACE_ELSEWHERE: open the replica, if it is not open. A new replica needs the disk that the
- * catalogue names. */
+/* Unless PLACE_ELSEWHERE: open the replica, if it is not open. A new replica needs the disk that
+ * the catalogue names. */
 void place_begin(struct stream *stream, struct span told, uint32_t node);
 /* If the stream's only replica belongs on this node but cannot be used, answer the request with
  * cause and remedy, and return true. */

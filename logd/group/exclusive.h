@@ -9,9 +9,9 @@
  * A member may leave in any state. Each activation has a new, higher epoch, which is committed
  * before the member gets anything. By then everything the former member held is ready again, so the
  * new one begins at the lowest offset that is not acknowledged. The highest priority wins; ties go
- * to the longest-waiting member (but see group_claim). An active member is never replaced because of priority. An
- * acknowledgement or other report is ignored if its member is not active, or if it names an earlier
- * epoch.
+ * to the longest-waiting member (but see group_claim). An active member is never replaced because
+ * of priority. An acknowledgement or other report is ignored if its member is not active, or if it
+ * names an earlier epoch.
  *
  * Strict order (unless the group is relaxed): offsets rise within an epoch; an acknowledgement
  * covers everything below it; when a message is returned, everything after it is taken back, too,

@@ -350,7 +350,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 static void put_one(struct reports *self, const Railgun__Repair *request, struct buf *out)
 {
-    const struct stream *stream = find(self->logd, request->log_group);
+    struct stream *stream = find(self->logd, request->log_group);
     size_t report = pb_begin(out, REPAIR_OK__REPLICAS);
     if (request->step == RAILGUN__REPAIR__STEP__PAUSE) {
         pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, pause_begin(self, request->log_group));
@@ -358,7 +358,9 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, resume(self, request->log_group));
     }
     put_report(out, self->logd, request->log_group);
-    if (stream != NULL) {
+    if (stream != NULL && stream->replica != NULL && request->offset != 0) {
+        pb_append_varint(out, REPLICA_REPORT__TS_US, stored_own_time_us(stream, request->offset));
+    } else if (stream != NULL) {
         put_groups(out, stream);
         put_corrupt(out, stream->corrupt);
     }

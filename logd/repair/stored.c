@@ -252,8 +252,7 @@ uint64_t stored_own_end(const struct stream *stream)
     return find_batch(stream, UINT64_MAX, &entry) ? entry.base + entry.count : stream->next_offset;
 }
 
-/* The time of a record in the replica; 0: it cannot be read here. */
-static uint64_t own_time_us(struct stream *stream, uint64_t offset)
+uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
 {
     struct journal_entry entry;
     struct cold_run run;
@@ -280,7 +279,7 @@ static bool has_other_record(const struct stored_stream *self, struct stream *st
     for (size_t i = self->count; i-- > 0;) {
         const struct stored_piece *piece = &self->pieces[i];
         if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
-            uint64_t ts_us = own_time_us(stream, piece->object.last);
+            uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
             return ts_us != 0 && ts_us != piece->object.last_ts_us;
         }
     }

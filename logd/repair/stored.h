@@ -1,5 +1,6 @@
-/* stored: what the object store has of a stream that is being repaired, and how that fits a replica.
- * The store has only committed records, so where the two differ, the store is right. @thread loop */
+/* stored: what the object store has of a stream that is being repaired, and how that fits a
+ * replica. The store has only committed records, so where the two differ, the store is right.
+ * @thread loop */
 #ifndef LOGD_REPAIR_STORED_H
 #define LOGD_REPAIR_STORED_H
 
@@ -21,7 +22,8 @@ struct stored_piece {
 };
 
 struct stored_stream {
-    int error; /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; or why a head is useless */
+    /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; or why a head is useless */
+    int error;
     struct buf state; /* the StateContent of the newest head; empty: there is none */
     struct shipped shipped;
     uint64_t first_offset;
@@ -51,5 +53,7 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
 
 /* The offset after a replica's last record, if all its entries count. */
 uint64_t stored_own_end(const struct stream *stream);
+/* The time of a record in a replica; 0: it cannot be read here. */
+uint64_t stored_own_time_us(struct stream *stream, uint64_t offset);
 
 #endif

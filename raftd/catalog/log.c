@@ -9,7 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
-#include "common/replica/peek.h"
+#include "common/replica/stop.h"
 
 /* Times of a group. Election timeouts are long, so that a busy machine does not cause new
  * elections. Heartbeats are far apart, because they are what wakes an idle machine most often. */
@@ -272,7 +272,7 @@ void catalog_log_apply_rest(const struct catalog_log *self, struct catalog *cata
 {
     struct journal_entry entry;
     struct catalog_outcome outcome;
-    while (replica_peek(self->replica, catalog_revision(catalog) + 1, &entry) &&
+    while (replica_entry(self->replica, catalog_revision(catalog) + 1, &entry) &&
            catalog_apply(catalog, entry.index, command_of(&entry), &outcome) == 0) {
         catalog_outcome_release(&outcome);
     }

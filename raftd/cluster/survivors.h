@@ -3,7 +3,7 @@
 #ifndef RAFTD_CLUSTER_SURVIVORS_H
 #define RAFTD_CLUSTER_SURVIVORS_H
 
-#include "raftd/catalog/anew.h"
+#include "raftd/catalog/new_generation.h"
 
 struct survivor {
     uint32_t node;

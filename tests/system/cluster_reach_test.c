@@ -248,7 +248,10 @@ TEST_WITHIN(nodes_that_join_listen_as_the_cluster_does_and_are_in_connection_str
     if (!links_open(&cluster)) {
         return;
     }
-    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A up --detach --listen 0.0.0.0"), 0);
+    ck_assert_int_eq(cluster_shell(&cluster, 0,
+                                   "RAILGUN_FRONTD_LISTEN_ADVERTISE=10.9.0.1 "
+                                   "$A up --detach --listen 0.0.0.0"),
+                     0);
     cluster_token(&cluster, 0, token);
     ck_assert_int_eq(cluster_shell(&cluster, 1, "$A up --detach --port 7471 --join %s", token), 0);
     ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.err), "other machines can connect"));

@@ -1,6 +1,6 @@
-/* catalog_anew: see the header. Must never remove a stream or change its replicas: that is left to
- * `adminctl stream repair`, which asks the replicas first. */
-#include "raftd/catalog/anew.h"
+/* new_generation: see the header. Must never remove a stream or change its replicas: that is left
+ * to `adminctl stream repair`, which asks the replicas first. */
+#include "raftd/catalog/new_generation.h"
 
 #include <string.h>
 
@@ -130,7 +130,7 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
 
 static void skip(struct cluster_skipped *skipped, uint64_t *next, uint64_t known)
 {
-    uint64_t last = higher(*next - 1, known) + CATALOG_ANEW_MARGIN;
+    uint64_t last = higher(*next - 1, known) + CATALOG_GENERATION_MARGIN;
     cluster_skipped_add(skipped, *next, last);
     *next = last + 1;
 }
@@ -150,13 +150,13 @@ static void remove_lost(struct cluster_table *table, const struct catalog_loss *
     table->next_node = (uint32_t) higher(table->next_node, (uint64_t) loss->known.node + 1);
 }
 
-void catalog_begin_anew(struct catalog *self, const struct catalog_loss *loss)
+void catalog_begin_generation(struct catalog *self, const struct catalog_loss *loss)
 {
     struct cluster_mode *mode = &self->mode;
     remove_lost(self->nodes, loss);
     skip(&mode->log_groups, &self->next_log_group, loss->known.log_group);
     skip(&mode->group_ids, &self->next_group_id, loss->known.group_id);
-    self->applied = higher(self->applied, loss->known.revision) + CATALOG_ANEW_MARGIN;
+    self->applied = higher(self->applied, loss->known.revision) + CATALOG_GENERATION_MARGIN;
     mode->level = (uint32_t) higher(mode->level, CLUSTER_LEVEL_REPAIR);
     mode->is_on_hold = true;
     mode->recoveries++;

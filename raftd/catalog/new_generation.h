@@ -1,14 +1,14 @@
-/* catalog_anew: makes the first catalogue of a new generation from one that has lost its majority.
- * Changes that only the lost nodes had are gone, so every number that they may have used is
- * skipped. */
-#ifndef RAFTD_CATALOG_ANEW_H
-#define RAFTD_CATALOG_ANEW_H
+/* new_generation: makes the first catalogue of a new generation from one that has lost its
+ * majority. Changes that only the lost nodes had are gone, so every number that they may have used
+ * is skipped. */
+#ifndef RAFTD_CATALOG_NEW_GENERATION_H
+#define RAFTD_CATALOG_NEW_GENERATION_H
 
 #include "raftd/catalog/catalog.h"
 
 /* So many revisions and numbers are skipped beyond those that are known, because a daemon that does
  * not run may know more. */
-enum { CATALOG_ANEW_MARGIN = 1000000 };
+enum { CATALOG_GENERATION_MARGIN = 1000000 };
 
 /* The highest numbers that any daemon has seen. */
 struct catalog_known {
@@ -40,6 +40,6 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
 
 /* Begin the generation: remove the lost nodes and all join tokens, skip numbers, raise the level,
  * and put the cluster on hold. Only for a clone that has nodes. */
-void catalog_begin_anew(struct catalog *self, const struct catalog_loss *loss);
+void catalog_begin_generation(struct catalog *self, const struct catalog_loss *loss);
 
 #endif

@@ -7,7 +7,7 @@
 #include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "raftd/catalog/anew.h"
+#include "raftd/catalog/new_generation.h"
 #include "raftd/recovery.h"
 #include "raftd/replace.h"
 #include "tests/unit/raftd/catalog_lib.h"
@@ -51,7 +51,7 @@ static struct catalog *recovered(struct catalog_known known)
     struct catalog *old = old_catalog();
     struct catalog *catalog = catalog_clone(old);
     catalog_destroy(&old);
-    catalog_begin_anew(catalog, &(struct catalog_loss){lost, 2, known, 77});
+    catalog_begin_generation(catalog, &(struct catalog_loss){lost, 2, known, 77});
     return catalog;
 }
 
@@ -88,7 +88,7 @@ TEST(the_level_rises_only_by_its_command_and_is_saved_and_copied)
 
 TEST(a_new_generation_skips_all_known_numbers_and_is_on_hold_without_lost_nodes_and_tokens)
 {
-    enum { KNOWN = 5 * CATALOG_ANEW_MARGIN };
+    enum { KNOWN = 5 * CATALOG_GENERATION_MARGIN };
     struct buf command = {0};
     struct catalog *first = recovered((struct catalog_known){KNOWN, 9, KNOWN, KNOWN, 6});
     struct catalog *catalog = catalog_clone(first); /* as other nodes get it */
