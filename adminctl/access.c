@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/mem.h"
 #include "common/wire/client_address.h"
 #include "common/wire/scan.h"
 
@@ -117,10 +118,11 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
     Railgun__Error *refusal = NULL;
     int error = ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
                             &answer, &refusal);
-    if (error == ERR_DIFFERS && refusal != NULL) {
-        int result = ctl_fail_with(error, refusal->detail,
-                                   "change it with `adminctl user set` or `adminctl user token`",
-                                   "cannot %s", what);
+    if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
+        const char *remedy = error == ERR_DIFFERS
+                                 ? "change it with `adminctl user set` or `adminctl user token`"
+                                 : "`adminctl user ls` and `adminctl quota ls` show what there is";
+        int result = ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
         SCAN_FREE(&refusal);
         return result;
     }
@@ -162,6 +164,47 @@ void access_put_roles(struct output *out, const Railgun__User *user)
     buf_release(&roles);
 }
 
+/* The name after which the next page begins; NULL: there is none. */
+static const char *page_end(const Railgun__AccessOk *page)
+{
+    if (!page->more || page->n_users + page->n_quotas == 0) {
+        return NULL;
+    }
+    return page->n_users != 0 ? page->users[page->n_users - 1]->name
+                              : page->quotas[page->n_quotas - 1]->namespace_;
+}
+
+int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *what,
+                 Railgun__AccessOk **ret_answer)
+{
+    static const struct scan_limits limits = {.depth_max = 8,
+                                              .fields_max = 1 << 24,
+                                              .repeated_max = 1 << 18,
+                                              .memory_factor = 64,
+                                              .memory_extra = 1 << 20};
+    Railgun__Access next = *request;
+    struct buf pages = {0}; /* encoded messages are joined by appending them */
+    int result = 0;
+    next.after = mem_strdup("");
+    while (next.after != NULL) {
+        Railgun__AccessOk *page = NULL;
+        result = ASK(ctl, ASK_ACCESS, &next, railgun__access_ok, what, &page);
+        MEM_FREE(next.after);
+        if (page != NULL) {
+            const char *end = page_end(page);
+            next.after = end != NULL ? mem_strdup(end) : NULL;
+            scan_pack(&pages, &page->base);
+        }
+        SCAN_FREE(&page);
+    }
+    if (result == 0 && scan_unpack(buf_span(&pages), &railgun__access_ok__descriptor, &limits,
+                                   (ProtobufCMessage **) (void *) ret_answer) != 0) {
+        result = what != NULL ? ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot %s", what) : CTL_FAILED;
+    }
+    buf_release(&pages);
+    return result;
+}
+
 int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
@@ -171,7 +214,7 @@ int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
     access_set_text(&request.user, name);
     int result = access_connect_root(ctl, NULL);
     if (result == 0) {
-        result = ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, "list the users", &answer);
+        result = access_fetch(ctl, &request, "list the users", &answer);
     }
     if (result != 0) {
         return result;

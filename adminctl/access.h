@@ -25,6 +25,10 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
 int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const char *what,
                           const char *done);
 
+/* Like ASK, for USERS and QUOTAS: the answer has all pages. */
+int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *what,
+                 Railgun__AccessOk **ret_answer);
+
 /* Connect, and print a list of all users, or of one. */
 typedef void access_put_fn(struct output *out, const Railgun__User *user);
 int access_list(struct ctl *ctl, const char *name, access_put_fn *put);

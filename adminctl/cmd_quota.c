@@ -11,16 +11,16 @@
 #include "adminctl/options.h"
 #include "adminctl/verbs.h"
 
-/* Connect, and get the quotas of all namespaces. Returns 0 with *ret_answer, or an exit code. */
-static int quota_fetch(struct ctl *ctl, Railgun__AccessOk **ret_answer)
+/* Connect, and get the quota of a namespace, or with NULL all. An older node always sends all.
+ * Returns 0 with *ret_answer, or an exit code. */
+static int quota_fetch(struct ctl *ctl, const char *namespace_, Railgun__AccessOk **ret_answer)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__QUOTAS;
+    access_set_text(&request.namespace_, namespace_);
     int result = access_connect_root(ctl, NULL);
-    return result != 0
-               ? result
-               : ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, "list the quotas", ret_answer);
+    return result != 0 ? result : access_fetch(ctl, &request, "list the quotas", ret_answer);
 }
 
 static void put_number(struct output *out, const char *name, bool is_known, uint64_t value)
@@ -53,7 +53,7 @@ static int quota_ls(struct ctl *ctl, int argc, char **argv)
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    int result = quota_fetch(ctl, &answer);
+    int result = quota_fetch(ctl, NULL, &answer);
     if (result != 0) {
         return result;
     }
@@ -85,7 +85,7 @@ static int quota_ls(struct ctl *ctl, int argc, char **argv)
 static int quota_read(struct ctl *ctl, const char *namespace_, Railgun__Quota *quota)
 {
     Railgun__AccessOk *answer = NULL;
-    int result = quota_fetch(ctl, &answer);
+    int result = quota_fetch(ctl, namespace_, &answer);
     for (size_t i = 0; result == 0 && i < answer->n_quotas; i++) {
         if (strcmp(answer->quotas[i]->namespace_, namespace_) == 0) {
             quota->streams = answer->quotas[i]->streams;
@@ -116,9 +116,11 @@ static bool is_unused(struct ctl *ctl, const char *namespace_)
     streams.kind = RAILGUN__KIND__KIND_STREAM;
     streams.has_limit = 1;
     streams.limit = 1;
-    bool is_empty = ASK(ctl, ASK_ACCESS, &users, railgun__access_ok, NULL, &known) == 0 &&
-                    ASK(&other, ASK_LIST, &streams, railgun__list_ok, NULL, &found) == 0 &&
-                    found->n_items == 0;
+    access_set_text(&users.namespace_, namespace_);
+    access_set_text(&users.after, ""); /* one page is enough */
+    bool is_empty = ASK(&other, ASK_LIST, &streams, railgun__list_ok, NULL, &found) == 0 &&
+                    found->n_items == 0 &&
+                    ASK(ctl, ASK_ACCESS, &users, railgun__access_ok, NULL, &known) == 0;
     for (size_t i = 0; is_empty && i < known->n_users; i++) {
         is_empty = strcmp(known->users[i]->namespace_, namespace_) != 0;
     }

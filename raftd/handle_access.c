@@ -6,31 +6,37 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/wire/scan.h"
+#include "raftd/level.h"
 #include "raftd/raftd.h"
 
 static const char KEY[] = "users"; /* changes of users wait for each other */
 
 /* Would the request be refused? Then do not write it to the log: older versions, which do not know
  * users, can read the log only while it contains no such request. */
-static int access_try(const struct raftd *self, const Railgun__Access *change,
-                      const char **ret_detail)
+static int access_try(struct raftd *self, const Railgun__Access *request, struct buf *problem)
 {
-    struct users *copy = users_new();
-    int error = users_set(copy, users_bytes(catalog_users(raftd_catalog(self))));
-    if (error == 0) {
-        error = users_change(copy, change, timesource_real_us(timesource_system()), ret_detail);
+    const struct users *users = catalog_users(raftd_catalog(self));
+    uint64_t now_us = timesource_real_us(timesource_system());
+    struct buf change = {0};
+    const char *detail = NULL;
+    int error = users_decide(users, request, now_us, false, &change, &detail);
+    if (error != 0) {
+        buf_append_text(problem, detail);
+    } else if (catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST &&
+               users_decide(users, request, now_us, true, &change, &detail) != 0) {
+        error = level_need(self, detail, problem);
     }
-    users_destroy(&copy);
+    buf_release(&change);
     return error;
 }
 
 void handle_access(struct raftd *self, const struct bus_message *message)
 {
     Railgun__Access *change = NULL;
-    const char *detail = NULL;
+    struct buf problem = {0};
     int error = SCAN_UNPACK(message->meta, railgun__access, &change);
     if (error == 0 && !raftd_is_pending(self, span_of(KEY))) {
-        error = access_try(self, change, &detail);
+        error = access_try(self, change, &problem);
     }
     if (error == 0) {
         Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
@@ -38,8 +44,9 @@ void handle_access(struct raftd *self, const struct bus_message *message)
         /* if raftd_propose fails, it has answered with the error */
         (void) raftd_propose(self, &command, message->ticket, span_of(KEY));
     } else {
-        handle_refuse(self, message->ticket, error, detail);
+        handle_refuse(self, message->ticket, error, problem.size != 0 ? buf_text(&problem) : NULL);
     }
+    buf_release(&problem);
     SCAN_FREE(&change);
 }
 

@@ -29,7 +29,7 @@ enum {
 /* A state of the catalogue. */
 struct version {
     uint64_t revision;
-    uint64_t users; /* see users_checksum; 0: not known */
+    uint64_t users; /* a checksum of the users and quotas; 0: not known */
 };
 
 struct change {
@@ -86,7 +86,8 @@ static uint64_t now_ms(const struct freshness *self)
     return loop_now_ms(self->options.loop);
 }
 
-static uint64_t users_checksum(struct span users)
+/* At level 2. Later, raftd sends a checksum with the changes. */
+static uint64_t table_checksum(struct span users)
 {
     return UINT64_C(1) << 32 | crc32c_extend(0, users);
 }
@@ -456,11 +457,14 @@ void freshness_apply(struct freshness *self, struct span changes)
 {
     struct changes_head head;
     struct span users = pb_find_bytes(changes, CATALOG_CHANGES__USERS);
+    uint64_t checksum = pb_find_varint(changes, CATALOG_CHANGES__USERS_CHECKSUM);
     if (changes_read_head(changes, &head) != 0) {
         return;
     }
-    if (users.data != NULL) {
-        self->own.users = users_checksum(users);
+    if (checksum != 0) {
+        self->own.users = checksum;
+    } else if (users.data != NULL) {
+        self->own.users = table_checksum(users);
     }
     self->moved_ms = now_ms(self);
     self->has_others = bus_next_node(self->options.bus, 0) != 0;
@@ -482,7 +486,7 @@ struct freshness *freshness_new(const struct freshness_options *options)
 {
     struct freshness *self = MEM_NEW(struct freshness);
     self->options = *options;
-    self->own.users = users_checksum(span_of(""));
+    self->own.users = table_checksum(span_of(""));
     self->stale = hash64_new();
     list_init(&self->waiters);
     wheel_timer_init(&self->wait_timer, on_wait_timer, self);

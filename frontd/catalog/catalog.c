@@ -362,6 +362,10 @@ static int catalog_apply_field(struct catalog *self, const struct pb_field *fiel
         self->users_serial += result == 0;
         return result;
     }
+    if (field->number == CATALOG_CHANGES__USER_CHANGES && field->type == PB_BYTES) {
+        self->users_serial++;
+        return users_apply(self->users, field->bytes);
+    }
     return 0;
 }
 

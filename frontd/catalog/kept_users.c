@@ -19,17 +19,19 @@
 #include "frontd/catalog/catalog.h"
 
 enum { MARK_SIZE = 8, HEAD_SIZE = MARK_SIZE + 4, NAME_SIZE = 32 };
-static const char MARK[MARK_SIZE + 1] = "RGUSERS1";
+/* The second is for level 3, which compares tables by another checksum. */
+static const char MARKS[2][MARK_SIZE + 1] = {"RGUSERS1", "RGUSERS2"};
 
 static void file_name(const struct frontd *frontd, char name[NAME_SIZE])
 {
     (void) snprintf(name, NAME_SIZE, "%s.users", frontd->name);
 }
 
-void kept_users_write(const struct frontd *frontd)
+/* An empty table removes the file. */
+static void file_write(const struct frontd *frontd, struct span table)
 {
     const char *dir = frontd->settings->daemon.run_dir;
-    struct span table = users_bytes(catalog_users(frontd->catalog));
+    bool is_level_3 = catalog_mode(frontd->catalog)->level > CLUSTER_LEVEL_OLDEST;
     struct buf content = {0};
     char name[NAME_SIZE];
     int dir_fd = fs_open_dir(dir);
@@ -38,7 +40,7 @@ void kept_users_write(const struct frontd *frontd)
     if (result == 0 && table.size == 0) {
         result = fs_unlink(NULL, dir_fd, name);
     } else if (result == 0) {
-        buf_append(&content, span_make(MARK, MARK_SIZE));
+        buf_append(&content, span_make(MARKS[is_level_3], MARK_SIZE));
         bytes_put_u32(buf_reserve(&content, 4), crc32c_extend(0, table));
         buf_advance(&content, 4);
         buf_append(&content, table);
@@ -56,14 +58,33 @@ void kept_users_write(const struct frontd *frontd)
     buf_release(&content);
 }
 
+void kept_users_write(const struct frontd *frontd)
+{
+    file_write(frontd, users_bytes(catalog_users(frontd->catalog)));
+}
+
+void kept_users_remove(const struct frontd *frontd)
+{
+    file_write(frontd, (struct span){0});
+}
+
+static bool has_mark(const struct buf *content, size_t index)
+{
+    return span_is(span_make(content->data, MARK_SIZE), MARKS[index]);
+}
+
 /* Put the table into the catalogue. `more` says that other changes follow, so the catalogue does
  * not count as complete. */
-static int users_apply(const struct frontd *frontd, struct span table)
+static int table_use(const struct frontd *frontd, struct span table, bool is_level_3)
 {
     struct buf changes = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__MORE, 1);
     pb_append_bytes(&changes, CATALOG_CHANGES__USERS, table);
     int result = catalog_apply(frontd->catalog, buf_span(&changes));
+    if (result == 0 && is_level_3) {
+        pb_append_varint(&changes, CATALOG_CHANGES__USERS_CHECKSUM,
+                         users_checksum(catalog_users(frontd->catalog)));
+    }
     if (result == 0) {
         freshness_apply(frontd->freshness, buf_span(&changes));
     }
@@ -83,8 +104,7 @@ static const char *file_read(int dir_fd, const char *name, struct buf *content,
     if (info.st_uid != geteuid() || (info.st_mode & 077) != 0) {
         return "others own it or may use it";
     }
-    if (content->size < HEAD_SIZE ||
-        !span_equal(span_make(content->data, MARK_SIZE), span_make(MARK, MARK_SIZE))) {
+    if (content->size < HEAD_SIZE || (!has_mark(content, 0) && !has_mark(content, 1))) {
         return "it is no file of this version of frontd";
     }
     *ret_table = span_make(content->data + HEAD_SIZE, content->size - HEAD_SIZE);
@@ -103,7 +123,7 @@ void kept_users_take(const struct frontd *frontd)
     file_name(frontd, name);
     if (dir_fd >= 0 && fs_has_file(dir_fd, name)) {
         const char *problem = file_read(dir_fd, name, &content, &table);
-        if (problem == NULL && users_apply(frontd, table) != 0) {
+        if (problem == NULL && table_use(frontd, table, has_mark(&content, 1)) != 0) {
             problem = "it is damaged";
         }
         if (problem == NULL) {

@@ -7,6 +7,8 @@
 
 /* Write the users that raftd has sent, in place of those in the file. */
 void kept_users_write(const struct frontd *frontd);
+/* Remove the file, because it is outdated. */
+void kept_users_remove(const struct frontd *frontd);
 /* Use the users from the file until raftd sends them. A damaged file is logged and ignored. */
 void kept_users_take(const struct frontd *frontd);
 

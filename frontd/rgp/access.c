@@ -3,10 +3,12 @@
 #include "frontd/rgp/handle.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/access/users.h"
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -23,6 +25,8 @@
 #include "frontd/session/removal.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/stored.h"
+
+enum { PAGE_BYTES = 1 << 20, ITEM_BYTES_MAX = 16 << 10 };
 
 /* --- answers --- */
 
@@ -85,42 +89,87 @@ static int tell_who(struct session *self, const struct frame_view *view)
     return access_answer(self, view, &body);
 }
 
-static int list_users(struct session *self, const struct frame_view *view, const char *name)
+/* --- lists --- */
+
+static void put_quota(struct buf *out, const struct frontd *frontd, const Railgun__Quota *quota)
+{
+    struct span namespace_ = span_of(quota->namespace_);
+    Railgun__Quota used = RAILGUN__QUOTA__INIT;
+    size_t part = pb_begin(out, ACCESS_OK__QUOTAS);
+    scan_pack(out, &quota->base);
+    pb_end(out, part);
+    stored_used(frontd->stored, namespace_, &used);
+    used.has_connections = 1;
+    used.connections = quotas_connections(frontd->quotas, namespace_);
+    part = pb_begin(out, ACCESS_OK__USED);
+    scan_pack(out, &used.base);
+    pb_end(out, part);
+}
+
+static int name_order(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *) a, *(const char *const *) b);
+}
+
+/* The names of the users, or the namespaces of the quotas, that the request asks for. */
+static const char **list_names(const struct users *users, const Railgun__Access *request,
+                               size_t *ret_count)
+{
+    bool is_users = request->op == RAILGUN__ACCESS__OP__USERS;
+    size_t total = is_users ? users_count(users) : users_quota_count(users);
+    const char **names = MEM_NEW_ARRAY(total + 1, const char *);
+    size_t count = 0;
+    for (size_t i = 0; i < total; i++) {
+        const char *namespace_ =
+            is_users ? users_at(users, i)->namespace_ : users_quota_at(users, i)->namespace_;
+        const char *name = is_users ? users_at(users, i)->name : namespace_;
+        if ((request->namespace_ == NULL || strcmp(namespace_, request->namespace_) == 0) &&
+            (!is_users || request->user == NULL || strcmp(name, request->user) == 0) &&
+            (request->after == NULL || strcmp(name, request->after) > 0)) {
+            names[count++] = name;
+        }
+    }
+    if (request->after != NULL) {
+        qsort(names, count, sizeof(names[0]), name_order);
+    }
+    *ret_count = count;
+    return names;
+}
+
+/* List users or quotas. A client that asks for no page gets all, if they fit into a frame. */
+static int list(struct session *self, const struct frame_view *view, const Railgun__Access *request)
 {
     const struct users *users = catalog_users(self->frontd->catalog);
+    bool is_users = request->op == RAILGUN__ACCESS__OP__USERS;
+    uint64_t room = self->frontd->settings->frame_bytes_max - ITEM_BYTES_MAX;
     struct buf body = {0};
-    if (name != NULL && users_find(users, span_of(name)) == NULL) {
+    size_t count = 0;
+    size_t done = 0;
+    if (is_users && request->user != NULL && users_find(users, span_of(request->user)) == NULL) {
         return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    for (size_t i = 0; i < users_count(users); i++) {
-        if (name == NULL || strcmp(name, users_at(users, i)->name) == 0) {
-            put_user(&body, ACCESS_OK__USERS, users_at(users, i));
+    room = request->after != NULL && room > PAGE_BYTES ? PAGE_BYTES : room;
+    const char **names = list_names(users, request, &count);
+    for (; done < count && body.size < room; done++) {
+        if (is_users) {
+            put_user(&body, ACCESS_OK__USERS, users_find(users, span_of(names[done])));
+        } else {
+            put_quota(&body, self->frontd, users_quota(users, span_of(names[done])));
         }
+    }
+    mem_free(names);
+    if (done < count && request->after == NULL) {
+        buf_release(&body);
+        return session_refuse(self, view, ERR_TOO_LARGE,
+                              "the list does not fit into limits.frame: use a newer adminctl");
+    }
+    if (done < count) {
+        pb_append_varint(&body, ACCESS_OK__MORE, 1);
     }
     return access_answer(self, view, &body);
 }
 
-static int list_quotas(struct session *self, const struct frame_view *view)
-{
-    const struct users *users = catalog_users(self->frontd->catalog);
-    struct buf body = {0};
-    for (size_t i = 0; i < users_quota_count(users); i++) {
-        size_t quota = pb_begin(&body, ACCESS_OK__QUOTAS);
-        scan_pack(&body, &users_quota_at(users, i)->base);
-        pb_end(&body, quota);
-    }
-    for (size_t i = 0; i < users_quota_count(users); i++) {
-        struct span namespace_ = span_of(users_quota_at(users, i)->namespace_);
-        Railgun__Quota used = RAILGUN__QUOTA__INIT;
-        stored_used(self->frontd->stored, namespace_, &used);
-        used.has_connections = 1;
-        used.connections = quotas_connections(self->frontd->quotas, namespace_);
-        size_t part = pb_begin(&body, ACCESS_OK__USED);
-        scan_pack(&body, &used.base);
-        pb_end(&body, part);
-    }
-    return access_answer(self, view, &body);
-}
+/* --- what is allowed --- */
 
 /* Returns the role that allows the verb, or NULL if the user has none. */
 static const char *role_of(const Railgun__User *user, enum access_verb verb)
@@ -220,10 +269,9 @@ int handle_access(struct session *self, const struct frame_view *view, struct pa
     } else if ((result = auth_users_known(self->frontd)) != 0) {
         result = result == ERR_AGAIN ? result
                                      : session_refuse(self, view, result, "raftd is not reachable");
-    } else if (access->op == RAILGUN__ACCESS__OP__USERS) {
-        result = list_users(self, view, access->user);
-    } else if (access->op == RAILGUN__ACCESS__OP__QUOTAS) {
-        result = list_quotas(self, view);
+    } else if (access->op == RAILGUN__ACCESS__OP__USERS ||
+               access->op == RAILGUN__ACCESS__OP__QUOTAS) {
+        result = list(self, view, access);
     } else if (access->op == RAILGUN__ACCESS__OP__CAN) {
         result = tell_whether(self, view, access);
     } else {

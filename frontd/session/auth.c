@@ -20,6 +20,8 @@
 #include "frontd/session/away.h"
 
 enum {
+    KEEP_AT_ONCE_BYTES = 64 << 10,
+    KEEP_AFTER_MS = 1000,
     LOG_LINES_PER_SECOND = 10,
     AUDIT_SIZE = 2 * NAME_SIZE_MAX + 512,
 };
@@ -32,6 +34,7 @@ struct auth {
     uint64_t users_serial; /* catalog_users_serial at the last check of all connections */
     uint64_t next_us;      /* when the next credential expires; UINT64_MAX: never */
     struct wheel_timer timer;
+    struct wheel_timer keep_timer; /* runs while the users are not in their file */
     struct log_limit refusals;
     struct log_limit changes;
     char detail[256];
@@ -382,11 +385,33 @@ static void auth_look(struct auth *self)
     conn_set_each(self->frontd->conns, auth_visit, self);
 }
 
+static void keep_fire(struct wheel_timer *timer, void *ud)
+{
+    const struct auth *self = ud;
+    (void) timer;
+    kept_users_write(self->frontd);
+}
+
+/* A large table is written only when the changes pause. Until then there is no file, so that none
+ * has a token that was revoked. */
+static void keep_users(struct auth *self)
+{
+    struct frontd *frontd = self->frontd;
+    if (wheel_timer_is_running(&self->keep_timer)) {
+        loop_timer_start(frontd->loop, &self->keep_timer, KEEP_AFTER_MS);
+    } else if (users_size(catalog_users(frontd->catalog)) > KEEP_AT_ONCE_BYTES) {
+        kept_users_remove(frontd);
+        loop_timer_start(frontd->loop, &self->keep_timer, KEEP_AFTER_MS);
+    } else {
+        kept_users_write(frontd);
+    }
+}
+
 void auth_catalog_changed(struct auth *self)
 {
     if (self->users_serial != catalog_users_serial(self->frontd->catalog)) {
         auth_look(self);
-        kept_users_write(self->frontd);
+        keep_users(self);
     }
 }
 
@@ -408,6 +433,7 @@ struct auth *auth_new(struct frontd *frontd)
     self->frontd = frontd;
     self->next_us = UINT64_MAX;
     wheel_timer_init(&self->timer, auth_fire, self);
+    wheel_timer_init(&self->keep_timer, keep_fire, self);
     return self;
 }
 
@@ -415,6 +441,10 @@ void auth_destroy(struct auth **self)
 {
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+        if (wheel_timer_is_running(&(*self)->keep_timer)) {
+            wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->keep_timer);
+            kept_users_write((*self)->frontd);
+        }
     }
     mem_free(*self);
     *self = NULL;

@@ -543,10 +543,18 @@ static void catalog_apply_lost(struct catalog *self, const Railgun__CatalogNumbe
 static void catalog_apply_access(struct catalog *self, const Railgun__Access *message,
                                  uint64_t now_us, struct catalog_outcome *outcome)
 {
-    outcome->error = users_change(self->users, message, now_us, &outcome->detail);
+    struct buf change = {0};
+    outcome->error =
+        users_decide(self->users, message, now_us, self->mode.level == CLUSTER_LEVEL_OLDEST,
+                     &change, &outcome->detail);
     if (outcome->error == 0) {
-        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_USERS_CHANGED});
+        outcome->error = users_apply(self->users, buf_span(&change));
     }
+    if (outcome->error == 0) {
+        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_USERS_CHANGED,
+                                                    .user_change = buf_span(&change)});
+    }
+    buf_release(&change);
 }
 
 static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCommand *command,

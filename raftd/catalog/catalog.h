@@ -51,6 +51,7 @@ struct catalog_change {
     const struct catalog_group *group;
     const struct catalog_exchange *exchange;
     const struct catalog_endpoint *endpoint;
+    struct span user_change; /* a UserChange; empty: all users and quotas were replaced */
 };
 typedef void catalog_change_fn(void *ud, const struct catalog_change *change);
 
@@ -184,6 +185,9 @@ int catalog_restore_endpoint(struct catalog *self, struct span message);
 int catalog_restore_state(struct catalog *self, struct span message);
 /* Append the CatalogState to save. */
 void catalog_pack_state(const struct catalog *self, struct buf *out);
+/* At level 3, the state has no users: they are saved as fields of CatalogChanges. Restore these in
+ * their order, after the state. */
+int catalog_restore_users(struct catalog *self, struct span changes);
 
 /* Pack all objects, streams before their groups: `put` gets the fields of a CatalogChanges. */
 typedef void catalog_pack_fn(void *ud, uint32_t field, struct span object);

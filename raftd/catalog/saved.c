@@ -194,6 +194,17 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
     return error;
 }
 
+int catalog_restore_users(struct catalog *self, struct span changes)
+{
+    struct pb_field field;
+    int result = 0;
+    while (result == 0 && (result = pb_next(&changes, &field)) == 1) {
+        result = field.number == CATALOG_CHANGES__USERS ? users_set(self->users, field.bytes)
+                                                        : users_apply(self->users, field.bytes);
+    }
+    return result == 0 ? 0 : ERR_BAD_FORMAT;
+}
+
 void catalog_pack_state(const struct catalog *self, struct buf *out)
 {
     struct uuid cluster = self->cluster;
@@ -221,7 +232,7 @@ void catalog_pack_state(const struct catalog *self, struct buf *out)
         pb_append_bytes(out, CATALOG_STATE__CLUSTER, buf_span(&nodes));
         buf_release(&nodes);
     }
-    if (users_bytes(self->users).size != 0) {
+    if (self->mode.level == CLUSTER_LEVEL_OLDEST && users_size(self->users) != 0) {
         pb_append_bytes(out, CATALOG_STATE__USERS, users_bytes(self->users));
     }
     if (self->mode.level > CLUSTER_LEVEL_OLDEST) {

@@ -4,19 +4,24 @@
 
 #include <inttypes.h>
 
+#include "common/access/users.h"
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
-enum { STORE_CLEAR_BATCH = 1000 };
+enum { STORE_CLEAR_BATCH = 1000, STORE_USERS_SLACK = 64 << 10 };
 
 enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
     STORE_GROUPS,    /* key -> CatalogGroup */
     STORE_EXCHANGES, /* key -> CatalogExchange */
     STORE_ENDPOINTS, /* key -> CatalogEndpoint */
-    STORE_STATE,     /* "state" -> CatalogState, with the applied index */
+    /* "state" -> CatalogState, with the applied index. At level 3 also "users/N" -> CatalogChanges:
+     * the first has all users, the others have later changes. */
+    STORE_STATE,
     STORE_TABLE_COUNT
 };
 static const char *const catalog_store_names[STORE_TABLE_COUNT + 1] = {
@@ -32,6 +37,10 @@ struct catalog_store {
     int error;               /* first error since the last commit */
     struct buf packed;       /* scratch */
     struct buf key;          /* scratch */
+    uint64_t user_rows;
+    uint64_t user_bytes;     /* of these rows */
+    struct buf user_changes; /* uncommitted, as fields of CatalogChanges */
+    bool users_are_replaced;
 };
 
 int catalog_store_open(const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
@@ -61,12 +70,15 @@ void catalog_store_close(struct catalog_store **self)
     bdb_close(&(*self)->bdb);
     buf_release(&(*self)->packed);
     buf_release(&(*self)->key);
+    buf_release(&(*self)->user_changes);
     MEM_FREE(*self);
 }
 
 /* --- loading --- */
 
 struct catalog_store_loading {
+    struct catalog_store *store;
+    bool is_state;
     struct catalog *catalog;
     int (*restore)(struct catalog *catalog, struct span message);
     int error;
@@ -74,9 +86,14 @@ struct catalog_store_loading {
 
 static int catalog_store_load_one(void *ud, struct span key, struct span value)
 {
-    (void) key; /* the value contains it, too */
     struct catalog_store_loading *loading = (struct catalog_store_loading *) ud;
-    loading->error = loading->restore(loading->catalog, value);
+    if (loading->is_state && !span_is(key, CATALOG_STORE_STATE_KEY)) {
+        loading->store->user_rows++;
+        loading->store->user_bytes += value.size;
+        loading->error = catalog_restore_users(loading->catalog, value);
+    } else {
+        loading->error = loading->restore(loading->catalog, value);
+    }
     return loading->error;
 }
 
@@ -87,14 +104,15 @@ int catalog_store_load(struct catalog_store *self, struct catalog *catalog)
         catalog_restore_stream, catalog_restore_group, catalog_restore_exchange,
         catalog_restore_endpoint, catalog_restore_state};
     for (unsigned i = 0; i < STORE_TABLE_COUNT; i++) {
-        struct catalog_store_loading loading = {catalog, restores[i], 0};
+        struct catalog_store_loading loading = {self, i == STORE_STATE, catalog, restores[i], 0};
         int error = bdb_walk(self->tables[i], span_of(""), catalog_store_load_one, &loading);
         if (error != 0 || loading.error != 0) {
             return error != 0 ? error : loading.error;
         }
     }
     bool has_objects = catalog_stream_count(catalog) != 0 || catalog_deleted_count(catalog) != 0 ||
-                       catalog_group_count(catalog) != 0 || catalog_exchange_count(catalog) != 0;
+                       catalog_group_count(catalog) != 0 || catalog_exchange_count(catalog) != 0 ||
+                       self->user_rows != 0;
     if (catalog_revision(catalog) == 0 && has_objects) {
         return ERR_BAD_FORMAT; /* objects without a revision */
     }
@@ -144,6 +162,8 @@ int catalog_store_clear(struct catalog_store *self)
     bdb_abort(&self->txn);
     self->pending = 0;
     self->saved_revision = 0;
+    self->user_rows = 0;
+    self->user_bytes = 0;
     int error = 0;
     struct catalog_store_keys collected = {0};
     /* Remove the state first: if this is interrupted, nothing is loaded from a store without a
@@ -265,12 +285,52 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
         catalog_endpoint_pack(change->endpoint, &self->packed);
         return bdb_put(self->tables[STORE_ENDPOINTS], self->txn, span_of(change->endpoint->key),
                        buf_span(&self->packed));
-    case CATALOG_NODES_CHANGED:
     case CATALOG_USERS_CHANGED:
+        self->users_are_replaced = self->users_are_replaced || change->user_change.size == 0;
+        pb_append_bytes(&self->user_changes, CATALOG_CHANGES__USER_CHANGES, change->user_change);
+        break;
+    case CATALOG_NODES_CHANGED:
     case CATALOG_MODE_CHANGED:
-        break; /* nodes and users are in the state, which every commit writes */
+        break; /* they are in the state, which every commit writes */
     }
     return 0;
+}
+
+static struct span catalog_store_users_key(struct catalog_store *self, uint64_t row)
+{
+    buf_reset(&self->key);
+    buf_printf(&self->key, "users/%016" PRIx64, row);
+    return buf_span(&self->key);
+}
+
+/* Add a row with the changes of users. When the rows take twice as much as the table, one row with
+ * the table replaces them. So saving takes a time in proportion to the changes. */
+static int catalog_store_save_users(struct catalog_store *self, const struct catalog *catalog)
+{
+    const struct users *users = catalog_users(catalog);
+    struct bdb_table *table = self->tables[STORE_STATE];
+    struct buf *row = &self->user_changes;
+    bool has_rows = catalog_level(catalog) > CLUSTER_LEVEL_OLDEST && users_size(users) != 0;
+    int error = 0;
+    if (!has_rows || self->user_rows == 0 || self->users_are_replaced ||
+        self->user_bytes + row->size > 2 * users_size(users) + STORE_USERS_SLACK) {
+        while (error == 0 && self->user_rows > 0) {
+            error = bdb_delete(table, self->txn, catalog_store_users_key(self, --self->user_rows));
+        }
+        self->user_bytes = 0;
+        buf_reset(row);
+        if (has_rows) {
+            pb_append_bytes(row, CATALOG_CHANGES__USERS, users_bytes(users));
+        }
+    }
+    if (error == 0 && row->size != 0) {
+        self->user_bytes += row->size;
+        error = bdb_put(table, self->txn, catalog_store_users_key(self, self->user_rows++),
+                        buf_span(row));
+    }
+    self->users_are_replaced = false;
+    buf_release(row);
+    return error;
 }
 
 void catalog_store_put(struct catalog_store *self, const struct catalog_change *change)
@@ -290,6 +350,9 @@ int catalog_store_commit(struct catalog_store *self, const struct catalog *catal
         return 0;
     }
     self->error = catalog_store_begin(self);
+    if (self->error == 0) {
+        self->error = catalog_store_save_users(self, catalog);
+    }
     if (self->error == 0) {
         buf_reset(&self->packed);
         catalog_pack_state(catalog, &self->packed);

@@ -101,12 +101,22 @@ static void watch_snapshot_add(void *ud, uint32_t field, struct span object)
     pb_append_bytes(watch_snapshot_part(ud), field, object);
 }
 
+/* At level 2, daemons compute a checksum from the whole table, which they get with each change. */
+static void watch_put_users_checksum(const struct watch *self, struct buf *out)
+{
+    if (catalog_level(self->catalog) > CLUSTER_LEVEL_OLDEST) {
+        pb_append_varint(out, CATALOG_CHANGES__USERS_CHECKSUM,
+                         users_checksum(catalog_users(self->catalog)));
+    }
+}
+
 static struct watch_snapshot *watch_snapshot_make(struct watch *self)
 {
     struct watch_snapshot *snapshot = MEM_NEW(struct watch_snapshot);
     snapshot->revision = self->revision;
     (void) watch_snapshot_part(snapshot); /* send at least one part, even for an empty catalogue */
     catalog_pack_all(self->catalog, watch_snapshot_add, snapshot);
+    watch_put_users_checksum(self, &snapshot->parts[snapshot->part_count - 1]);
     for (size_t i = 0; i < snapshot->part_count; i++) {
         pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__REVISION, snapshot->revision);
         pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__RESET, i == 0);
@@ -188,10 +198,16 @@ void watch_put(struct watch *self, const struct catalog_change *change)
     case CATALOG_MODE_CHANGED:
         cluster_mode_write(catalog_mode(self->catalog), &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__MODE, buf_span(&self->item));
+        watch_put_users_checksum(self, &to->content);
         break;
     case CATALOG_USERS_CHANGED:
-        pb_append_bytes(&to->content, CATALOG_CHANGES__USERS,
-                        users_bytes(catalog_users(self->catalog)));
+        if (change->user_change.size != 0 && catalog_level(self->catalog) > CLUSTER_LEVEL_OLDEST) {
+            pb_append_bytes(&to->content, CATALOG_CHANGES__USER_CHANGES, change->user_change);
+        } else {
+            pb_append_bytes(&to->content, CATALOG_CHANGES__USERS,
+                            users_bytes(catalog_users(self->catalog)));
+        }
+        watch_put_users_checksum(self, &to->content);
         break;
     }
 }

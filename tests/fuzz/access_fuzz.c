@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"
+#include "tests/unit/common/access/change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -32,6 +33,9 @@ static void fuzz_change(struct span bytes)
         INVARIANT(users_set(copy, users_bytes(users)) == 0);
         INVARIANT(users_count(copy) == users_count(users));
     }
+    (void) users_apply(users, bytes); /* as a UserChange; it may be malformed */
+    INVARIANT(users_set(copy, users_bytes(users)) == 0);
+    INVARIANT(users_checksum(copy) == users_checksum(users));
     SCAN_FREE(&change);
     users_destroy(&users);
     users_destroy(&copy);

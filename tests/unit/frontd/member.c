@@ -8,6 +8,7 @@
 #include "common/wire/scan.h"
 
 #include "tests/lib/test.h"
+#include "tests/unit/common/access/change.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/wire/scan.h"
 #include "tests/lib/test.h"
+#include "tests/unit/common/access/change.h"
 
 /* protobuf-c has no const strings. */
 #define TEXT(text) ((char[]){text})
