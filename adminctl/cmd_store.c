@@ -15,6 +15,7 @@
 #include "adminctl/access.h"
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/health.h"
 #include "adminctl/key_file.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
@@ -62,8 +63,8 @@ static void put_text(struct output *out, const char *name, const char *text)
     output_text(out, name, span_of(text != NULL ? text : ""));
 }
 
-/* Print the address and state of the store, and free the answer. */
-static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer)
+/* Print the address and state of the store, and free the answer. `behind` may be NULL. */
+static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer, const char *behind)
 {
     static const Railgun__StoreInfo none = RAILGUN__STORE_INFO__INIT;
     INVARIANT(answer != NULL); /* store_ask returned 0 */
@@ -82,6 +83,13 @@ static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer)
             span_of(store->has_key_made_us ? output_time_us(store->key_made_us, human) : ""));
         output_number(out, "old_master_keys", store->old_keys);
         put_text(out, "old_master_keys_needed_by", store->old_keys_for);
+    }
+    if (store->has_max_lag_ms) {
+        char human[32];
+        put_text(out, "max_lag", output_duration(store->max_lag_ms, human));
+    }
+    if (behind != NULL && store->address != NULL) {
+        put_text(out, "behind", behind);
     }
     if (store->cache != NULL && store->cache[0] != '\0') {
         bool is_known = store->state != NULL && strcmp(store->state, "unknown") != 0;
@@ -158,7 +166,7 @@ static int use(struct ctl *ctl, const char *url, Railgun__Cluster *request)
 {
     Railgun__ClusterOk *answer = NULL;
     int result = store_use(ctl, url, request, &answer);
-    return result != 0 ? result : store_show(ctl, answer);
+    return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
 static int store_set(struct ctl *ctl, int argc, char **argv)
@@ -236,7 +244,7 @@ static int store_cache(struct ctl *ctl, int argc, char **argv)
     request.op = RAILGUN__CLUSTER__OP__SET_STORE;
     request.store = &address;
     int result = store_send(ctl, &request, "use this cache", &answer);
-    return result != 0 ? result : store_show(ctl, answer);
+    return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
 /* A verb without arguments, which prints the store afterwards. */
@@ -249,7 +257,7 @@ static int run_plain(struct ctl *ctl, int argc, char **argv, const struct comman
         return args.exit_code;
     }
     int result = store_ask(ctl, op, what, &answer);
-    return result != 0 ? result : store_show(ctl, answer);
+    return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
 static int store_unset(struct ctl *ctl, int argc, char **argv)
@@ -275,15 +283,46 @@ static int store_unset(struct ctl *ctl, int argc, char **argv)
                  store->address);
     }
     SCAN_FREE(&before);
-    return result != 0 ? result : store_show(ctl, after);
+    return result != 0 ? result : store_show(ctl, after, NULL);
+}
+
+/* Append which nodes have changes that are older than `store.max_lag`, and not in the store. */
+static void ask_behind(struct ctl *ctl, struct buf *out)
+{
+    Railgun__ClusterOk *answer = NULL;
+    if (health_ask_once(ctl, "find out whether uploads are behind", &answer) != 0) {
+        buf_append_text(out, "unknown");
+        return;
+    }
+    for (size_t i = 0; answer->health != NULL && i < answer->health->n_reasons; i++) {
+        const Railgun__HealthReason *reason = answer->health->reasons[i];
+        if (reason->kind != NULL && strcmp(reason->kind, "store_behind") == 0) {
+            buf_append_text(out, out->size != 0 ? "; " : "");
+            health_put_problem(reason, out);
+        }
+    }
+    SCAN_FREE(&answer);
 }
 
 static int store_status(struct ctl *ctl, int argc, char **argv)
 {
-    const struct command_help help = {"adminctl store status",
-                                      "Show the address of the store, and whether it works."};
-    return run_plain(ctl, argc, argv, &help, RAILGUN__CLUSTER__OP__STORE,
-                     "get the state of the store");
+    const struct command_help help = {
+        "adminctl store status",
+        "Show the address of the store, and whether it works. `behind` names the nodes with "
+        "changes that are older than `max_lag`, and not in the store."};
+    struct options_result args;
+    struct buf behind = {0};
+    Railgun__ClusterOk *answer = NULL;
+    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
+        return args.exit_code;
+    }
+    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "get the state of the store", &answer);
+    if (result == 0 && answer->store != NULL && answer->store->has_max_lag_ms) {
+        ask_behind(ctl, &behind);
+    }
+    result = result == 0 ? store_show(ctl, answer, buf_text(&behind)) : result;
+    buf_release(&behind);
+    return result;
 }
 
 static int store_check(struct ctl *ctl, int argc, char **argv)

@@ -9,6 +9,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/clocks.h"
 #include "logd/cluster/fitness.h"
+#include "logd/ship/lag.h"
 #include "logd/stream/body.h"
 
 static bool has_replica(const struct stream *stream)
@@ -69,6 +70,8 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,
                           clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
+                          lag_overdue_s(logd->lag));
     uint64_t stopped = 0;
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {

@@ -41,6 +41,7 @@
 #include "logd/recovery/seal.h"
 #include "logd/repair/reports.h"
 #include "logd/repair/survivor.h"
+#include "logd/ship/lag.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
@@ -257,6 +258,7 @@ static void logd_turn_end(void *ud)
     }
     bool is_busy = ids_cold_turn(self->ids);
     is_busy = sealer_turn(self->sealer) || is_busy;
+    lag_turn(self->lag);
     shipper_turn(self->shipper);
     if (!self->failed && append_retry_ids(self->append)) {
         is_busy = true; /* the journal takes these publishes in the next turn */
@@ -692,6 +694,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->sealer = sealer_new(self);
     self->wants = wants_new();
     self->shipper = shipper_new(self);
+    self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
     self->deadletter = deadletter_new(self);
     return self;
@@ -769,6 +772,7 @@ void logd_close(struct logd **self)
     release_destroy(&logd->release);
     sealer_destroy(&logd->sealer);
     rereader_destroy(&logd->rereader);
+    lag_destroy(&logd->lag);
     shipper_destroy(&logd->shipper);
     wants_destroy(&logd->wants);
     journal_close(&logd->journal);

@@ -83,6 +83,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the object store"
 
+      - alert: RailgunStoreBehind
+        expr: railgun_store_lag_seconds > railgun_store_max_lag_seconds
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has changes older than store.max_lag that are not uploaded"
+
       # A store that is full can still be read, so it does not count as down.
       - alert: RailgunUploadsFail
         expr: >-

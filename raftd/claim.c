@@ -4,17 +4,20 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/cluster/object_store.h"
 #include "raftd/raftd.h"
+#include "raftd/settings.h"
 #include "raftd/store_copy.h"
 
 static const char OTHER[] =
@@ -24,18 +27,26 @@ static const char ELSEWHERE[] =
     "at this address, this node sees another store than the node that leads the catalogue: it "
     "stores and deletes nothing there. If it is a folder, mount the same file system on all nodes";
 static const char WAITS[] =
-    "uploads begin within 6 minutes after raftd has started, when it is sure that no copy of this "
-    "cluster uses the store";
+    "uploads begin when it is sure that no copy of this cluster uses the store: usually 2 minutes "
+    "after raftd has started";
 
 static const char ON_HOLD[] =
     "the cluster is on hold: nothing is stored or deleted there until `adminctl cluster resume`";
 
-enum { MISSES_MAX = 2 }; /* at first, tierd may use the old address */
+/* How long this node has seen the same text in `owner`: the number of looks, a space, the text. */
+static const char WAIT_FILE[] = "store-wait";
+
+enum {
+    MISSES_MAX = 2, /* at first, tierd may use the old address */
+    LAG_LOOKS = 15, /* in `store.max_lag`: the wait after a start takes 6 of them */
+    LOOK_MS_MIN = 1000,
+};
 
 struct claim {
     struct raftd *raftd;
     struct daemon_context *context;
     struct loop *loop;
+    char *data_dir;
     struct object_store *store;
     struct store_copy *copy;
     struct wheel_timer timer;
@@ -116,6 +127,40 @@ static void write_owner(struct claim *self)
     self->is_busy = object_store_ask_owner(self->store, self->owner.written, on_written, self) == 0;
 }
 
+/* --- the wait after a start --- */
+
+/* Else a node that is restarted often would never upload. */
+static void save_wait(const struct claim *self)
+{
+    struct buf text = {0};
+    int dir_fd = fs_open_dir(self->data_dir);
+    if (dir_fd >= 0) {
+        buf_printf(&text, "%u %s", self->owner.looks, self->owner.seen);
+        /* without the file, the next process waits longer */
+        (void) fs_write_file(NULL, dir_fd, WAIT_FILE, buf_span(&text));
+        (void) close(dir_fd); /* the file is synced */
+    }
+    buf_release(&text);
+}
+
+static void resume_wait(struct claim *self)
+{
+    struct buf text = {0};
+    uint64_t looks = 0;
+    int dir_fd = fs_open_dir(self->data_dir);
+    if (dir_fd >= 0) {
+        (void) fs_read_file(dir_fd, WAIT_FILE, (size_t) 2 * OWNER_TEXT, &text); /* or it is empty */
+        (void) close(dir_fd); /* nothing was written */
+    }
+    struct span rest = buf_span(&text);
+    if (text.size != 0 && str_to_u64(str_take(&rest, ' '), &looks) == 0 &&
+        str_copy(self->owner.resumed, sizeof(self->owner.resumed), rest) == 0) {
+        /* the process before this one may have looked more often */
+        self->owner.resumed_looks = looks < OWNER_LOOKS ? (unsigned) looks : OWNER_LOOKS - 1;
+    }
+    buf_release(&text);
+}
+
 /* --- looking --- */
 
 static void act(struct claim *self, enum owner_step step)
@@ -154,6 +199,9 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
     if (is_confirmed) {
         self->until_ms = self->asked_ms + OWNER_TERM * self->look_ms;
         store_copy_look(self->copy);
+    }
+    if (self->owner.has_seen && self->owner.looks != 0 && self->owner.looks < OWNER_LOOKS) {
+        save_wait(self);
     }
     self->is_new = false;
     self->misses = 0;
@@ -271,9 +319,10 @@ static void follow(struct claim *self, struct span message)
     self->owner.changes = 0;
     store_copy_forget(self->copy);
     owner_follow(&self->owner, text);
-    self->told_ms = pb_find_varint(message, STORE_OWNER__MAY_CHANGE) != 0
-                        ? loop_now_ms(self->loop) + OWNER_TERM * self->look_ms
-                        : 0;
+    self->told_ms =
+        pb_find_varint(message, STORE_OWNER__MAY_CHANGE) != 0
+            ? loop_now_ms(self->loop) + OWNER_TERM * owner_interval_ms(&self->owner, text)
+            : 0;
     if (self->told_ms != 0) {
         look_too(self);
     } else {
@@ -347,9 +396,13 @@ struct object_store *claim_store(const struct claim *self)
     return self->store;
 }
 
-int claim_open(struct raftd *raftd, struct daemon_context *context, const char *data_dir,
-               uint64_t look_ms, struct claim **ret_claim)
+int claim_open(struct raftd *raftd, struct daemon_context *context, const struct raftd_conf *conf,
+               struct claim **ret_claim)
 {
+    const char *data_dir = conf->daemon.data_dir;
+    uint64_t look_ms = conf->store_max_lag_ms / LAG_LOOKS;
+    look_ms = look_ms > LOOK_MS_MIN ? look_ms : LOOK_MS_MIN;
+    look_ms = look_ms < conf->store_look_ms ? look_ms : conf->store_look_ms;
     struct object_store *store = NULL;
     int error = object_store_open(raftd_bus(raftd), data_dir, &store);
     if (error != 0) {
@@ -363,6 +416,11 @@ int claim_open(struct raftd *raftd, struct daemon_context *context, const char *
     self->store = store;
     self->copy = store_copy_new(raftd, store);
     self->look_ms = look_ms;
+    self->owner.look_ms = look_ms;
+    self->owner.usual_ms = conf->store_look_ms;
+    self->data_dir = mem_strdup(data_dir);
+    resume_wait(self);
+    object_store_set_max_lag(store, conf->store_max_lag_ms);
     wheel_timer_init(&self->timer, on_timer, self);
     loop_timer_start(self->loop, &self->timer, look_ms);
     allow(self);
@@ -376,6 +434,7 @@ void claim_close(struct claim **self)
         wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
         store_copy_destroy(&(*self)->copy);
         object_store_close(&(*self)->store);
+        mem_free((*self)->data_dir);
         MEM_FREE(*self);
     }
 }

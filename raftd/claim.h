@@ -12,10 +12,11 @@
 struct claim;
 struct object_store;
 struct raftd;
+struct raftd_conf;
 
 /* Returns an error of object_store_open. */
-int claim_open(struct raftd *raftd, struct daemon_context *context, const char *data_dir,
-               uint64_t look_ms, struct claim **ret_claim);
+int claim_open(struct raftd *raftd, struct daemon_context *context, const struct raftd_conf *conf,
+               struct claim **ret_claim);
 void claim_close(struct claim **self); /* accepts NULL */
 struct object_store *claim_store(const struct claim *self);
 

@@ -689,8 +689,7 @@ static int raftd_open(struct raftd *self)
         error = authorities_open(raftd_bus(self), self->conf->daemon.data_dir, &self->authorities);
     }
     if (error == 0) {
-        error = claim_open(self, self->context, self->conf->daemon.data_dir,
-                           self->conf->store_look_ms, &self->claim);
+        error = claim_open(self, self->context, self->conf, &self->claim);
     }
     if (error != 0) {
         return error;

@@ -25,8 +25,13 @@ static const struct conf_key raftd_keys[] = {
         "once."),
     KEY("db.checkpoint_every", CONF_DURATION, db_checkpoint_ms, "60s", 1000, 3600000, true,
         "Shortest interval between two checkpoints of the database."),
+    KEY("store.max_lag", CONF_DURATION, store_max_lag_ms, "5m", 1000, 86400000, false,
+        "Each change gets into the object store within this time: records, streams, positions of "
+        "groups, users. If the whole cluster is lost, only newer changes are. Set the same on all "
+        "nodes. A shorter time costs more requests."),
     KEY("store.look_every", CONF_DURATION, store_look_ms, "60s", 50, 60000, false,
-        "How often the leader checks that the object store belongs to this cluster. For tests."),
+        "The longest time between two checks that the object store belongs to this cluster. For "
+        "tests."),
     KEY("cluster.port", CONF_NUMBER, cluster_port, "7480", 1, 65435, false,
         "The first of the 100 ports that a node of a cluster uses for other nodes. None is open "
         "before the first join token is made, unless cluster.secret_file is set."),

@@ -11,6 +11,7 @@ struct raftd_conf {
     uint64_t db_cache_bytes;
     uint64_t db_commit_ms;
     uint64_t db_checkpoint_ms;
+    uint64_t store_max_lag_ms;
     uint64_t store_look_ms;
     uint64_t cluster_port;
     char *cluster_advertise;

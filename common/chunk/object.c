@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/chunk/private.h"
 
 enum {
     FOLDER_BYTES = 35, /* s/, 32 digits and a / */
@@ -40,8 +41,7 @@ void chunk_object_name(const struct chunk_object *self, char ret_name[CHUNK_OBJE
                     self->random);
 }
 
-/* Read `digits` lower-case hexadecimal digits. */
-static bool read_hex(const uint8_t *text, size_t digits, uint64_t *ret_value)
+bool chunk_read_hex(const uint8_t *text, size_t digits, uint64_t *ret_value)
 {
     *ret_value = 0;
     for (size_t i = 0; i < digits; i++) {
@@ -65,14 +65,14 @@ int chunk_object_parse(struct span name, struct chunk_object *ret_object)
     }
     for (size_t i = 0; i < sizeof(ret_object->stream.bytes); i++) {
         uint64_t byte = 0;
-        if (!read_hex(name.data + 2 + 2 * i, 2, &byte)) {
+        if (!chunk_read_hex(name.data + 2 + 2 * i, 2, &byte)) {
             return ERR_BAD_FORMAT;
         }
         ret_object->stream.bytes[i] = (uint8_t) byte;
     }
     for (size_t i = 0; i < NUMBERS; i++) {
-        if (!read_hex(name.data + FOLDER_BYTES + i * (NUMBER_DIGITS + 1), NUMBER_DIGITS,
-                      numbers[i])) {
+        if (!chunk_read_hex(name.data + FOLDER_BYTES + i * (NUMBER_DIGITS + 1), NUMBER_DIGITS,
+                            numbers[i])) {
             return ERR_BAD_FORMAT;
         }
     }

@@ -43,6 +43,9 @@ enum {
     TAG_BYTES = 16,
 };
 
+/* Read `digits` lower-case hexadecimal digits. */
+bool chunk_read_hex(const uint8_t *text, size_t digits, uint64_t *ret_value);
+
 /* The size of a head, from its header. Returns 0 or ERR_BAD_FORMAT. */
 int chunk_head_bytes(struct span header, size_t *ret_bytes);
 

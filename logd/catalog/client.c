@@ -468,6 +468,7 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
     if (stream != NULL && stream->groups != NULL && name.size != 0 &&
         groups_configure(stream->groups, group_id, name, spec, revision)) {
         stream->ship.has_new_groups = true;
+        stream->groups_version++;
     }
 }
 
@@ -479,6 +480,7 @@ static void catalog_delete_group(struct catalog_client *self, uint64_t group_id)
         if (stream->groups != NULL) {
             groups_drop(stream->groups, group_id);
             stream->ship.has_new_groups = true;
+            stream->groups_version++;
         }
         if (stream->retained != NULL) {
             retention_touch(stream); /* the group may have kept records from being removed */

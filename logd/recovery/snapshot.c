@@ -9,6 +9,7 @@
 #include "logd/records/cold.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
+#include "logd/base/clocks.h"
 #include "logd/base/kinds.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
@@ -48,6 +49,7 @@ void snapshot_add_unused_groups(struct snapshot *self)
 {
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
+    pb_append_fixed64(&self->content, STATE_CONTENT__SAVED_US, clocks_real_us(self->stream->logd));
 }
 
 int snapshot_go_on(struct snapshot *self)

@@ -99,7 +99,7 @@ void due_look(struct due_queue *self)
         if (!is_due(self, stream, &bytes)) {
             continue;
         }
-        if (bytes >= self->logd->options.ship_above) {
+        if (bytes >= self->logd->options.ship_above || stream->ship.is_urgent) {
             list_remove(link);
             list_push_front(&self->streams, link);
         } else if (!list_is_linked(link)) {

@@ -13,8 +13,6 @@
 #include "logd/ship/upload.h"
 #include "logd/stream/body.h"
 
-enum { FIRST_ROUND = 24 }; /* the first round begins after 1/24 of its interval */
-
 struct shipper {
     struct logd *logd;
     struct store *store;
@@ -25,13 +23,15 @@ struct shipper {
     struct cleaner *cleaner;
     struct wheel_timer timer;
     uint64_t round_ms; /* when to upload all records, also those of streams with few */
+    uint64_t began_ms; /* the last such round */
 };
 
-static void begin_round(struct shipper *self)
+void shipper_begin_round(struct shipper *self)
 {
     size_t cursor = 0;
     struct stream *stream;
     self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
+    self->began_ms = loop_now_ms(self->logd->loop);
     cleaner_begin(self->cleaner);
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         if (due_can_ship(stream)) {
@@ -47,7 +47,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     logd->needs_room = false;                          /* without a store */
     if (logd->ready && store_is_usable(self->store)) { /* before that, it may be an old copy */
         if (loop_now_ms(logd->loop) >= self->round_ms) {
-            begin_round(self);
+            shipper_begin_round(self);
         }
         cleaner_look(self->cleaner);
         self->due.is_crowded = evict_look(logd, self->proof);
@@ -104,6 +104,19 @@ void shipper_ship(struct shipper *self, struct stream *stream)
     logd_start_saving(self->logd); /* this also looks for records to copy into chunks */
 }
 
+void shipper_want_head(struct shipper *self, struct stream *stream)
+{
+    stream->ship.wants_head = true;
+    stream->ship.is_urgent = true;
+    due_add(&self->due, stream);
+    uploader_hurry(self->uploader);
+}
+
+uint64_t shipper_round_ms(const struct shipper *self)
+{
+    return self->began_ms;
+}
+
 void shipper_receive(struct shipper *self, const struct bus_message *message)
 {
     if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_STORE) {
@@ -113,7 +126,7 @@ void shipper_receive(struct shipper *self, const struct bus_message *message)
     store_take_state(self->store, message->meta);
     proof_forget(self->proof);
     if (!wheel_timer_is_running(&self->timer)) {
-        self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms / FIRST_ROUND;
+        self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
         loop_timer_start(self->logd->loop, &self->timer, 0);
     }
 }

@@ -22,6 +22,13 @@ void shipper_turn(struct shipper *self);
 
 /* Upload all records that the stream has now, as soon as possible. */
 void shipper_ship(struct shipper *self, struct stream *stream);
+/* Upload a head of the stream, after the records that are wanted, and before the streams of a
+ * round. */
+void shipper_want_head(struct shipper *self, struct stream *stream);
+/* Upload all records of all streams, and delete what is not needed. It happens once a day. */
+void shipper_begin_round(struct shipper *self);
+/* The loop's time when the last round began; 0: there was none. */
+uint64_t shipper_round_ms(const struct shipper *self);
 
 /* Handle a message of tierd or raftd. */
 void shipper_receive(struct shipper *self, const struct bus_message *message);

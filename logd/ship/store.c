@@ -33,6 +33,8 @@ struct store {
     struct buf masters; /* the newest first; empty: not known */
     uint8_t newest[CHUNK_MASTER_NAME_BYTES];
     uint64_t changed_us; /* of the settings */
+    uint64_t max_lag_ms;
+    uint64_t address_hash;
 };
 
 static void take_keys(struct store *self, struct span newest, struct span older)
@@ -80,6 +82,16 @@ void store_destroy(struct store **self)
 bool store_is_usable(const struct store *self)
 {
     return self->works && self->masters.size != 0 && self->may_change;
+}
+
+uint64_t store_max_lag_ms(const struct store *self)
+{
+    return self->max_lag_ms;
+}
+
+uint64_t store_address_hash(const struct store *self)
+{
+    return self->address_hash;
 }
 
 struct span store_master_keys(const struct store *self)
@@ -153,6 +165,8 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     }
     self->may_change = logd->options.store_keys.size != 0 ||
                        pb_find_varint(reply->meta, STORE_SETTINGS__MAY_CHANGE) != 0;
+    self->max_lag_ms = pb_find_varint(reply->meta, STORE_SETTINGS__MAX_LAG_MS);
+    self->address_hash = hash_bytes(store, 0);
     /* Only chunks can be uploaded. */
     logd->options.seals = logd->options.seals || store.data != NULL;
 }

@@ -19,6 +19,10 @@ void store_destroy(struct store **self); /* accepts NULL */
 
 /* Is there a store that works and belongs to this cluster, and the key for it? */
 bool store_is_usable(const struct store *self);
+/* `store.max_lag`; 0: no store is set, or raftd has not said it. */
+uint64_t store_max_lag_ms(const struct store *self);
+/* Changes with the store's address. */
+uint64_t store_address_hash(const struct store *self);
 /* The master keys, the newest first (common/chunk/key.h); empty: not known. */
 struct span store_master_keys(const struct store *self);
 /* Is the stream's key still encrypted with an older master key? */

@@ -21,6 +21,7 @@ enum ship_check {
 struct ship_state {
     uint64_t upto;       /* upload the records below this offset as soon as possible */
     bool wants_head;     /* ... and then the stream's head */
+    bool is_urgent;      /* `store.max_lag` depends on this upload */
     bool has_new_groups; /* since the last head, the catalogue's groups have changed */
     uint64_t head_index; /* the last entry in the head that this node uploaded; 0: none */
     char head[CHUNK_OBJECT_NAME_BYTES]; /* the name of that head */

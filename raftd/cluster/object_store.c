@@ -52,6 +52,7 @@ struct object_store {
     bool may_change;                  /* logd may store and delete objects */
     bool waits;                       /* not yet */
     const char *owner_problem;        /* why not; "": unknown */
+    uint64_t max_lag_ms;
     struct done *dones;
     size_t done_count;
 };
@@ -304,6 +305,8 @@ void object_store_give(struct object_store *self, const struct bus_link *link,
         given.store = &address;
         given.has_may_change = 1;
         given.may_change = self->may_change;
+        given.has_max_lag_ms = 1;
+        given.max_lag_ms = self->max_lag_ms;
     }
     scan_pack(&meta, &given.base);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_STORE,
@@ -338,6 +341,11 @@ static int change(struct object_store *self, const Railgun__StoreSettings *wante
         tell_all(self);
     }
     return error;
+}
+
+void object_store_set_max_lag(struct object_store *self, uint64_t max_lag_ms)
+{
+    self->max_lag_ms = max_lag_ms;
 }
 
 bool object_store_has_key(const struct object_store *self)
@@ -553,6 +561,8 @@ void object_store_describe(const struct object_store *self, bool with_key, const
         info.access_key = self->settings->store->access_key;
         info.has_changed_us = 1;
         info.changed_us = self->settings->changed_us;
+        info.has_max_lag_ms = 1;
+        info.max_lag_ms = self->max_lag_ms;
         info.state = state;
         info.problem = problem[0] != '\0' ? problem : NULL;
         info.cache = self->settings->store->cache;

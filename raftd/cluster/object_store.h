@@ -24,6 +24,8 @@ void object_store_close(struct object_store **self); /* accepts NULL */
  * all. Returns 0, ERR_NOT_FOUND for a cache without a store, or an error of the file system. */
 int object_store_set(struct object_store *self, const Railgun__StoreAddress *address,
                      struct span keys);
+/* `store.max_lag`, for logd and the operator. Call it before they ask. */
+void object_store_set_max_lag(struct object_store *self, uint64_t max_lag_ms);
 bool object_store_has_key(const struct object_store *self);
 /* Is this the newest master key? */
 bool object_store_is_key(const struct object_store *self, struct span key);

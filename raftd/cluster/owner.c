@@ -5,7 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { GIVE_UP_CHANGES = 2 }; /* one may be a late write of this cluster */
+#include "common/base/str.h"
+
+enum {
+    GIVE_UP_CHANGES = 2, /* one may be a late write of this cluster */
+    INTERVAL_MS_MAX = 60000,
+};
 
 static void put_mark(const struct owner_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
 {
@@ -29,17 +34,35 @@ bool owner_is_confirmed(const struct owner *self, const char *found)
     return found[0] != '\0' && strcmp(found, self->written) == 0;
 }
 
+uint64_t owner_interval_ms(const struct owner *self, const char *text)
+{
+    const char *said = strrchr(text, '/');
+    uint64_t ms = 0;
+    bool says = said != NULL && str_to_u64(span_of(said + 1), &ms) == 0 && ms <= INTERVAL_MS_MAX;
+    return says ? ms : self->usual_ms;
+}
+
+/* Has the writer, if it runs, had time for enough new numbers? It may be slower than this node. */
+static bool has_waited(const struct owner *self)
+{
+    return self->looks >= OWNER_LOOKS &&
+           self->looks * self->look_ms >= OWNER_LOOKS * owner_interval_ms(self, self->seen);
+}
+
 static enum owner_step look_at_unknown(struct owner *self, const char *found)
 {
     if (!self->has_seen || strcmp(found, self->seen) != 0) {
         self->changes += self->has_seen;
         self->has_seen = true;
-        self->looks = 0;
+        /* No number is written twice. So nobody has written while this node was down either. */
+        self->looks =
+            found[0] != '\0' && strcmp(found, self->resumed) == 0 ? self->resumed_looks : 0;
         (void) snprintf(self->seen, sizeof(self->seen), "%s", found);
         self->state = self->changes >= GIVE_UP_CHANGES ? OWNER_OTHER : OWNER_UNKNOWN;
         return self->state == OWNER_OTHER ? OWNER_GIVE_UP : OWNER_WAIT;
     }
-    if (++self->looks < OWNER_LOOKS) {
+    self->looks++;
+    if (!has_waited(self)) {
         return OWNER_WAIT;
     }
     self->has_seen = false;
@@ -96,6 +119,10 @@ const char *owner_next(struct owner *self, const struct owner_marks *marks, uint
     put_mark(marks, marks->mark, text);
     size_t size = strlen(text);
     (void) snprintf(text + size, sizeof(text) - size, "%016" PRIx64, number);
+    size = strlen(text);
+    if (self->look_ms != 0) {
+        (void) snprintf(text + size, sizeof(text) - size, "/%" PRIu64, self->look_ms);
+    }
     owner_follow(self, text);
     return self->written;
 }

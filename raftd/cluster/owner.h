@@ -2,11 +2,12 @@
  * there. Pure.
  *
  * The object `owner` has the cluster's ID, a random mark and a number. The raftd that leads the
- * catalogue reads it once a minute. If it finds what it wrote, it writes the next number.
+ * catalogue reads it again and again. If it finds what it wrote, it writes the next number. The
+ * object also says how long that takes; in earlier releases, it does not.
  *
  * A copy of the data directories has the same ID and mark, but does not know the numbers. If they
  * change, the original is running, and the copy gives up its mark for good. If they stay the same
- * for some minutes, only this cluster is running. Then it writes a new mark, which older copies do
+ * for five such intervals, only this cluster is running. Then it writes a new mark, which older copies do
  * not know. */
 #ifndef RAFTD_CLUSTER_OWNER_H
 #define RAFTD_CLUSTER_OWNER_H
@@ -35,8 +36,12 @@ enum owner_state {
     OWNER_OTHER, /* only an operator can change that */
 };
 
-/* Zeroed: this node has just started. */
+/* Zeroed, except for the first fields: this node has just started. */
 struct owner {
+    uint64_t look_ms;         /* between two looks of this node; 0: not said */
+    uint64_t usual_ms;        /* the same of a writer that does not say it */
+    char resumed[OWNER_TEXT]; /* `seen` and `looks` before the restart */
+    unsigned resumed_looks;
     enum owner_state state;
     bool takes; /* an operator wants this store, whatever is there */
     char written[OWNER_TEXT];
@@ -58,6 +63,9 @@ enum owner_step {
 
 /* Has this cluster written the text, as far as its marks tell? */
 bool owner_has_mark(const struct owner_marks *marks, const char *text);
+
+/* The time between two looks of the node that has written the text. */
+uint64_t owner_interval_ms(const struct owner *self, const char *text);
 
 /* `found` is the content of the object; "": there is none. */
 enum owner_step owner_look(struct owner *self, const struct owner_marks *marks, const char *found);

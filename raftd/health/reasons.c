@@ -56,6 +56,9 @@ static const struct {
                                 "from a backup, or purge these records"},
     [REASON_STORE_DOWN] = {"store_down", false,
                            "check the store, its address and its keys: adminctl store check"},
+    [REASON_STORE_BEHIND] = {"store_behind", false,
+                             "adminctl store status on node # says whether the store works; if "
+                             "so, read the log of its logd, or raise store.max_lag"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},

@@ -219,6 +219,25 @@ tests:
       - eval_time: 17m
         alertname: RailgunStoreDown
 
+  - name: changes that wait for longer than store.max_lag are reported
+    interval: 1m
+    input_series:
+      - series: 'railgun_store_lag_seconds{instance="a:8471"}'
+        values: '0+60x8 0'
+      - series: 'railgun_store_max_lag_seconds{instance="a:8471"}'
+        values: '300x9'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RailgunStoreBehind
+      - eval_time: 8m
+        alertname: RailgunStoreBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:8471"}
+            exp_annotations:
+              summary: "a:8471 has changes older than store.max_lag that are not uploaded"
+      - eval_time: 9m
+        alertname: RailgunStoreBehind
+
   - name: uploads that all fail are reported, a few failures are not
     interval: 1m
     input_series:

@@ -1,0 +1,269 @@
+/* recent: see the header. Owns nothing. Must never call a part replaced while a restore would lack
+ * something without it. */
+#include "common/chunk/recent.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <openssl/crypto.h>
+#include <zstd.h>
+
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/err.h"
+#include "common/base/rand.h"
+#include "common/chunk/private.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum {
+    ID_AT = 2, /* in a name */
+    TIME_AT = 35,
+    TIME_DIGITS = 16,
+    NAME_BYTES = 72,
+    CRC_BYTES = 4,
+};
+
+/* --- names --- */
+
+void recent_name(const struct uuid *disk, uint64_t now_us, char ret_name[CHUNK_OBJECT_NAME_BYTES])
+{
+    chunk_object_folder(disk, ret_name);
+    ret_name[0] = RECENT_FOLDER[0];
+    (void) snprintf(ret_name + TIME_AT, CHUNK_OBJECT_NAME_BYTES - TIME_AT,
+                    "%016" PRIx64 "-%016" PRIx64 ".rgr", now_us, entropy_u64());
+}
+
+bool recent_parse_name(struct span name, const char *ending, struct uuid *ret_id,
+                       uint64_t *ret_time_us)
+{
+    bool is_good = name.size == NAME_BYTES && name.data[TIME_AT - 1] == '/' &&
+                   memcmp(name.data + NAME_BYTES - strlen(ending), ending, strlen(ending)) == 0 &&
+                   chunk_read_hex(name.data + TIME_AT, TIME_DIGITS, ret_time_us);
+    for (size_t i = 0; is_good && i < sizeof(ret_id->bytes); i++) {
+        uint64_t byte = 0;
+        is_good = chunk_read_hex(name.data + ID_AT + 2 * i, 2, &byte);
+        ret_id->bytes[i] = (uint8_t) byte;
+    }
+    return is_good;
+}
+
+/* --- states --- */
+
+int recent_state_read(struct span content, struct recent_state *ret_state)
+{
+    struct recent_state self = {0};
+    struct span stream = {0};
+    struct span config = {0};
+    struct span shipped = {0};
+    int error = PB_READ(content, PB_TO(STATE_CONTENT__STREAM, &stream),
+                        PB_TO(STATE_CONTENT__SAVED_US, &self.saved_us));
+    int inner = PB_READ(stream, PB_TO(STREAM_STATE__CONFIG, &config),
+                        PB_TO(STREAM_STATE__SHIPPED, &shipped),
+                        PB_TO(STREAM_STATE__LAST_TS_US, &self.last_ts_us),
+                        PB_TO(STREAM_STATE__APPLIED_INDEX, &self.applied_index),
+                        PB_TO(STREAM_STATE__FIRST_OFFSET, &self.first),
+                        PB_TO(STREAM_STATE__NEXT_OFFSET, &self.end));
+    uint64_t stored = pb_find_varint(shipped, SHIPPED__END);
+    self.first = stored > self.first ? stored : self.first;
+    self.repairs = pb_find_varint(config, ENTRY_CONFIG__REPAIRS);
+    *ret_state = self;
+    return error != 0 || inner != 0 || self.end == 0 ? ERR_BAD_FORMAT : 0;
+}
+
+bool recent_is_newer(const struct recent_state *self, const struct recent_state *other)
+{
+    if (self->repairs != other->repairs) {
+        return self->repairs > other->repairs;
+    }
+    if (self->last_ts_us != other->last_ts_us) {
+        return self->last_ts_us > other->last_ts_us;
+    }
+    if (self->applied_index != other->applied_index) {
+        return self->applied_index > other->applied_index;
+    }
+    return self->saved_us > other->saved_us;
+}
+
+bool recent_is_replaced(const struct recent_state *part, const struct recent_state *head)
+{
+    bool is_given_up = head->repairs != part->repairs || head->end < part->end;
+    bool has_records = head->first >= part->end;
+    return !recent_is_newer(part, head) && (has_records || is_given_up);
+}
+
+/* --- writing --- */
+
+static void put_fields(const struct recent_part *part, struct buf *out)
+{
+    pb_append_bytes(out, RECENT_PART__STREAM_ID, uuid_span(&part->stream));
+    pb_append_fixed64(out, RECENT_PART__SERIES, part->series);
+    pb_append_varint(out, RECENT_PART__FIRST, part->state.first);
+    pb_append_varint(out, RECENT_PART__END, part->state.end);
+    pb_append_varint(out, RECENT_PART__REPAIRS, part->state.repairs);
+    pb_append_fixed64(out, RECENT_PART__LAST_TS_US, part->state.last_ts_us);
+    pb_append_varint(out, RECENT_PART__APPLIED_INDEX, part->state.applied_index);
+    pb_append_fixed64(out, RECENT_PART__SAVED_US, part->state.saved_us);
+}
+
+void recent_put_batch(struct buf *records, uint64_t ts_us, uint32_t count, struct span batch)
+{
+    size_t begin = pb_begin(records, RECENT_CONTENT__BATCHES);
+    pb_append_fixed64(records, RECENT_BATCH__TS_US, ts_us);
+    pb_append_varint(records, RECENT_BATCH__COUNT, count);
+    pb_append_bytes(records, RECENT_BATCH__BATCH, batch);
+    pb_end(records, begin);
+}
+
+/* Append the other fields of a RecentPart. */
+static int put_content(struct span content, const uint8_t *key, struct buf *out)
+{
+    uint8_t salt[SALT_BYTES];
+    uint8_t once[CHUNK_KEY_BYTES]; /* for this part alone */
+    entropy_fill(salt, sizeof(salt));
+    chunk_derive_key(key, salt, once);
+    pb_append_bytes(out, RECENT_PART__SALT, span_make(salt, sizeof(salt)));
+    pb_append_varint(out, RECENT_PART__RAW_BYTES, content.size);
+    size_t begin = pb_begin(out, RECENT_PART__CONTENT);
+    uint8_t *to = buf_reserve(out, content.size + TAG_BYTES);
+    size_t size = ZSTD_compress(to, content.size - 1, content.data, content.size, 1);
+    if (ZSTD_isError(size)) { /* it does not get smaller */
+        size = content.size;
+        memcpy(to, content.data, size);
+    }
+    int error = chunk_encrypt(once, 0, span_make(NULL, 0), to, size, to + size);
+    buf_advance(out, size + TAG_BYTES);
+    pb_end(out, begin);
+    OPENSSL_cleanse(once, sizeof(once));
+    return error;
+}
+
+int recent_put_part(struct buf *object, const struct recent_part *part, const uint8_t *key,
+                    struct span state, struct span records)
+{
+    struct buf stored = {0};
+    struct buf content = {0};
+    struct buf again = {0};
+    struct recent_part written;
+    put_fields(part, &stored);
+    pb_append_bytes(&content, RECENT_CONTENT__PART, buf_span(&stored));
+    pb_append_bytes(&content, RECENT_CONTENT__STATE, state);
+    buf_append(&content, records);
+    int error = content.size > RECENT_CONTENT_BYTES_MAX
+                    ? ERR_TOO_LARGE
+                    : put_content(buf_span(&content), key, &stored);
+    uint32_t crc = crc32c_extend(0, buf_span(&stored));
+    bytes_put_u32(buf_reserve(&stored, CRC_BYTES), crc);
+    buf_advance(&stored, CRC_BYTES);
+    error = error == 0 ? recent_part_read(buf_span(&stored), &written) : error;
+    error = error == 0 ? recent_open(&written, key, &again) : error;
+    if (error == 0 && !span_equal(buf_span(&again), buf_span(&content))) {
+        error = ERR_CORRUPT;
+    }
+    if (error == 0) {
+        recent_copy_part(object, &written);
+    }
+    buf_release(&stored);
+    buf_release(&content);
+    buf_release(&again);
+    return error;
+}
+
+void recent_copy_part(struct buf *object, const struct recent_part *part)
+{
+    pb_append_bytes(object, RECENT_OBJECT__PARTS, part->stored);
+}
+
+void recent_put_end(struct buf *object, uint64_t count)
+{
+    pb_append_fixed64(object, RECENT_OBJECT__COUNT, count);
+}
+
+/* --- reading --- */
+
+static struct span message_of(struct span stored)
+{
+    return span_make(stored.data, stored.size - CRC_BYTES);
+}
+
+int recent_part_read(struct span stored, struct recent_part *ret_part)
+{
+    struct recent_part self = {.stored = stored};
+    struct recent_state *state = &self.state;
+    struct span id = {0};
+    if (stored.size < CRC_BYTES || crc32c_extend(0, message_of(stored)) !=
+                                       bytes_get_u32(stored.data + stored.size - CRC_BYTES)) {
+        return ERR_CORRUPT;
+    }
+    int error =
+        PB_READ(message_of(stored), PB_TO(RECENT_PART__STREAM_ID, &id),
+                PB_TO(RECENT_PART__SERIES, &self.series), PB_TO(RECENT_PART__FIRST, &state->first),
+                PB_TO(RECENT_PART__END, &state->end), PB_TO(RECENT_PART__REPAIRS, &state->repairs),
+                PB_TO(RECENT_PART__LAST_TS_US, &state->last_ts_us),
+                PB_TO(RECENT_PART__APPLIED_INDEX, &state->applied_index),
+                PB_TO(RECENT_PART__SAVED_US, &state->saved_us));
+    if (error != 0 || uuid_from_bytes(id, &self.stream) != 0 || state->first > state->end) {
+        return ERR_CORRUPT;
+    }
+    *ret_part = self;
+    return 0;
+}
+
+bool recent_next(struct recent_reader *self, struct recent_part *ret_part)
+{
+    struct pb_field field;
+    int more;
+    while ((more = pb_next(&self->rest, &field)) == 1) {
+        if (field.number == RECENT_OBJECT__COUNT) {
+            self->has_end = field.value == self->count;
+        } else if (field.number == RECENT_OBJECT__PARTS && field.type == PB_BYTES &&
+                   recent_part_read(field.bytes, ret_part) == 0) {
+            self->count++;
+            return true;
+        }
+    }
+    self->is_damaged = more != 0 || !self->has_end;
+    return false;
+}
+
+int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content)
+{
+    struct span salt = {0};
+    struct span stored = {0};
+    struct buf fields = {0};
+    uint64_t raw_bytes = 0;
+    uint8_t once[CHUNK_KEY_BYTES];
+    int error =
+        PB_READ(message_of(part->stored), PB_TO(RECENT_PART__SALT, &salt),
+                PB_TO(RECENT_PART__RAW_BYTES, &raw_bytes), PB_TO(RECENT_PART__CONTENT, &stored));
+    if (error != 0 || salt.size != SALT_BYTES || raw_bytes == 0 ||
+        raw_bytes > RECENT_CONTENT_BYTES_MAX) {
+        return ERR_CORRUPT;
+    }
+    chunk_derive_key(key, salt.data, once);
+    error = chunk_decode(once, 0, stored, (uint32_t) raw_bytes, content);
+    OPENSSL_cleanse(once, sizeof(once));
+    put_fields(part, &fields);
+    if (error == 0 &&
+        !span_equal(buf_span(&fields), pb_find_bytes(buf_span(content), RECENT_CONTENT__PART))) {
+        error = ERR_CORRUPT;
+    }
+    buf_release(&fields);
+    return error;
+}
+
+bool recent_batch_next(struct span *rest, struct chunk_batch *batch)
+{
+    struct pb_field field;
+    while (pb_next(rest, &field) == 1) {
+        if (field.number == RECENT_CONTENT__BATCHES && field.type == PB_BYTES) {
+            *batch = (struct chunk_batch){.base = batch->base + batch->count};
+            int error = PB_READ(field.bytes, PB_TO(RECENT_BATCH__TS_US, &batch->ts_us),
+                                PB_TO(RECENT_BATCH__COUNT, &batch->count),
+                                PB_TO(RECENT_BATCH__BATCH, &batch->batch));
+            return error == 0 && batch->count != 0;
+        }
+    }
+    return false;
+}

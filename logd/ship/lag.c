@@ -1,0 +1,312 @@
+/* lag: see the header. Owns the object that is being written. Must never write a part of a stream
+ * whose key is not in the store. */
+#include "logd/ship/lag.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/chunk/recent.h"
+#include "logd/base/clocks.h"
+#include "logd/ship/parts.h"
+#include "logd/ship/pending.h"
+#include "logd/ship/requests.h"
+#include "logd/ship/ship.h"
+#include "logd/ship/sweep.h"
+#include "logd/stream/body.h"
+
+enum {
+    INTERVALS = 3, /* in max_lag: one to wait, the others for a restart, an election or a retry */
+    LOOKS = 10,    /* in an interval, at least */
+    TURN_STREAMS = 64,
+    TURN_BYTES = 256 << 10,
+};
+
+enum stage {
+    IDLE,
+    LISTING, /* the heads */
+    COPYING,
+    MAKING, /* a thread makes the object */
+    WRITING,
+};
+
+struct lag {
+    struct logd *logd;
+    struct store *store;
+    struct pendings *pendings; /* NULL until a store is set */
+    struct sweeper *sweeper;
+    struct wheel_timer timer;
+    uint64_t address;  /* see store_address_hash */
+    uint64_t *objects; /* counter */
+    uint64_t pause_until_ms;
+    bool has_told; /* about an error */
+    enum stage stage;
+    struct listing listing;
+    struct writing writing;
+    struct parts *parts;
+    struct pending **due; /* the streams that had changed when the upload began */
+    size_t count;
+    size_t begin; /* the first one of this object */
+    size_t next;
+};
+
+static uint64_t interval_ms(const struct lag *self)
+{
+    return store_max_lag_ms(self->store) / INTERVALS;
+}
+
+static bool may_upload(const struct lag *self)
+{
+    return store_is_usable(self->store) && !self->logd->draining && !self->logd->failed;
+}
+
+static void end(struct lag *self, int error)
+{
+    if (error != 0 && error != ERR_AGAIN && !self->has_told) {
+        log_warn("recent changes cannot be uploaded to the object store",
+                 "error=%s action=\"they stay on this disk; tried again\"", err_name(error));
+        self->has_told = true;
+    }
+    self->pause_until_ms = loop_now_ms(self->logd->loop) + interval_ms(self) / LOOKS;
+    self->stage = IDLE;
+    parts_destroy(&self->parts);
+}
+
+/* --- one object after the other --- */
+
+static void begin_object(struct lag *self)
+{
+    parts_destroy(&self->parts);
+    self->parts = parts_new();
+    self->begin = self->next;
+    self->stage = COPYING;
+    loop_wake(self->logd->loop);
+}
+
+static void on_written(void *ud, int error)
+{
+    struct lag *self = ud;
+    if (error != 0) {
+        end(self, error);
+        return;
+    }
+    for (size_t i = self->begin; i < self->next; i++) {
+        pendings_store(self->pendings, self->due[i], &self->due[i]->sending);
+    }
+    ++*self->objects;
+    self->has_told = false;
+    sweeper_note_written(self->sweeper);
+    begin_object(self);
+}
+
+static void write_object(struct lag *self)
+{
+    struct buf object = {0};
+    int error = parts_take(self->parts, &object);
+    if (error != 0) {
+        end(self, error);
+        return;
+    }
+    self->stage = WRITING;
+    recent_name(&self->logd->disk, clocks_real_us(self->logd), self->writing.name);
+    writing_start(&self->writing, &object);
+}
+
+/* Let the uploader store the stream's head; with `all`, its records first. */
+static void ask(struct lag *self, struct pending *pending, bool all)
+{
+    pending->asked = pending_now(pending);
+    pending->is_asked_for_all = all;
+    if (all) {
+        shipper_ship(self->logd->shipper, pending->stream);
+    }
+    shipper_want_head(self->logd->shipper, pending->stream);
+}
+
+static void copy_stream(struct lag *self, struct pending *pending)
+{
+    struct stream *stream = pending->stream;
+    pending->sending.series = 0;
+    if (!pendings_is_open(self->pendings, pending)) {
+        return;
+    }
+    if (pending->head != HEAD_STORED || uuid_is_nil(&stream->shipped.key_id)) {
+        ask(self, pending, false);
+    } else if (parts_add(self->parts, stream, pending->series, pending_first(pending),
+                         store_master_keys(self->store)) != 0) {
+        ask(self, pending, true);
+    } else {
+        pending->sending = pending_now(pending);
+    }
+}
+
+static void copy_some(struct lag *self)
+{
+    uint64_t enough = parts_bytes(self->parts) + TURN_BYTES;
+    for (unsigned i = 0; self->next < self->count && parts_bytes(self->parts) < PARTS_OBJECT_BYTES;
+         i++) {
+        if (i == TURN_STREAMS || parts_bytes(self->parts) >= enough) {
+            loop_wake(self->logd->loop);
+            return;
+        }
+        struct pending *pending = self->due[self->next++];
+        copy_stream(self, pending);
+        if (pending->is_asked_for_all && pending->asked.series != 0) {
+            enough = 0; /* many records may have been read */
+        }
+    }
+    int error = parts_count(self->parts) != 0 ? parts_start(self->parts, self->logd->loop) : 0;
+    self->stage = MAKING;
+    if (error != 0 || parts_count(self->parts) == 0) {
+        end(self, error);
+    }
+}
+
+/* --- which streams have a head --- */
+
+static void on_head(void *ud, struct span name, uint64_t bytes)
+{
+    (void) bytes;
+    struct lag *self = ud;
+    struct uuid id;
+    uint64_t time_us = 0;
+    struct stream *stream = recent_parse_name(name, ".rgh", &id, &time_us)
+                                ? hash_get(self->logd->stream_ids, uuid_span(&id))
+                                : NULL;
+    if (stream != NULL && !uuid_is_nil(&stream->shipped.key_id)) {
+        pendings_get(self->pendings, stream)->head = HEAD_STORED;
+    }
+}
+
+static void on_heads(void *ud, int error)
+{
+    struct lag *self = ud;
+    if (error != 0) {
+        end(self, error);
+        return;
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        self->due[i]->head = self->due[i]->head == HEAD_STORED ? HEAD_STORED : HEAD_MISSING;
+    }
+    begin_object(self);
+}
+
+/* --- turns --- */
+
+static void begin(struct lag *self)
+{
+    struct stream *stream;
+    bool lacks_heads = false;
+    self->due = mem_resize(self->due, hash64_count(self->logd->streams), sizeof(struct pending *));
+    self->count = 0;
+    self->next = 0;
+    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+        struct pending *pending = pendings_get(self->pendings, stream);
+        if (pendings_is_open(self->pendings, pending)) {
+            self->due[self->count++] = pending;
+            lacks_heads = lacks_heads ||
+                          (pending->head == HEAD_UNKNOWN && !uuid_is_nil(&stream->shipped.key_id));
+        }
+    }
+    if (lacks_heads) {
+        self->stage = LISTING;
+        listing_start(&self->listing, "h/");
+    } else {
+        begin_object(self);
+    }
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct lag *self = ud;
+    struct logd *logd = self->logd;
+    if (interval_ms(self) == 0) { /* the store was unset */
+        return;
+    }
+    bool has_lost = sweeper_look(self->sweeper);
+    if (has_lost) {
+        log_warn("the object store has lost recent changes", "%s",
+                 "action=\"they are uploaded again\"");
+    }
+    if (has_lost || self->address != store_address_hash(self->store)) {
+        self->address = store_address_hash(self->store);
+        pendings_forget(self->pendings);
+    }
+    if (pendings_look(self->pendings, interval_ms(self)) && self->stage == IDLE &&
+        may_upload(self) && loop_now_ms(logd->loop) >= self->pause_until_ms) {
+        begin(self);
+    }
+    uint64_t look_ms = interval_ms(self) / LOOKS;
+    loop_timer_start(logd->loop, timer,
+                     look_ms < logd->options.ship_look_ms ? look_ms : logd->options.ship_look_ms);
+}
+
+void lag_turn(struct lag *self)
+{
+    if (self->stage == COPYING && !may_upload(self)) {
+        end(self, 0);
+    } else if (self->stage == COPYING) {
+        copy_some(self);
+    } else if (self->stage == MAKING && parts_is_done(self->parts)) {
+        write_object(self);
+    }
+    if (!wheel_timer_is_running(&self->timer) && self->logd->ready && interval_ms(self) != 0) {
+        self->pendings = self->pendings != NULL ? self->pendings : pendings_new(self->logd);
+        loop_timer_start(self->logd->loop, &self->timer, 0);
+    }
+}
+
+static uint64_t age_ms(const struct lag *self)
+{
+    return self->pendings != NULL && interval_ms(self) != 0 ? pendings_age_ms(self->pendings) : 0;
+}
+
+uint64_t lag_overdue_s(const struct lag *self)
+{
+    return age_ms(self) > store_max_lag_ms(self->store) ? age_ms(self) / 1000 : 0;
+}
+
+/* --- life --- */
+
+static uint64_t read_lag(void *ud)
+{
+    return age_ms(ud) / 1000;
+}
+
+static uint64_t read_max_lag(void *ud)
+{
+    const struct lag *self = ud;
+    return store_max_lag_ms(self->store) / 1000;
+}
+
+struct lag *lag_new(struct logd *logd)
+{
+    struct lag *self = MEM_NEW(struct lag);
+    struct metrics *metrics = logd->options.metrics;
+    self->logd = logd;
+    self->store = shipper_store(logd->shipper);
+    self->sweeper = sweeper_new(logd);
+    self->listing =
+        (struct listing){.store = self->store, .visit = on_head, .done = on_heads, .ud = self};
+    self->writing = (struct writing){.store = self->store, .done = on_written, .ud = self};
+    self->objects = metrics_counter(metrics, "railgun_ship_recent_objects_total");
+    metrics_gauge(metrics, "railgun_store_lag_seconds", read_lag, self);
+    metrics_gauge(metrics, "railgun_store_max_lag_seconds", read_max_lag, self);
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void lag_destroy(struct lag **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    parts_destroy(&(*self)->parts);
+    listing_release(&(*self)->listing);
+    writing_release(&(*self)->writing);
+    sweeper_destroy(&(*self)->sweeper);
+    pendings_destroy(&(*self)->pendings);
+    mem_free((*self)->due);
+    MEM_FREE(*self);
+}

@@ -1,0 +1,25 @@
+/* lag: gets each change of a stream into the object store within `store.max_lag`.
+ *
+ * Three times within this time, the changes of all streams that this node leads go into one object
+ * (common/chunk/recent.h). The uploader (upload.h) is asked instead if a stream has many new records,
+ * or no head in the store yet. sweep.h deletes these objects again. */
+#ifndef LOGD_SHIP_LAG_H
+#define LOGD_SHIP_LAG_H
+
+#include <stdint.h>
+
+struct lag;
+struct logd;
+
+struct lag *lag_new(struct logd *logd); /* after the shipper */
+/* Waits for its thread. Call it when the bus is closed. Accepts NULL. */
+void lag_destroy(struct lag **self);
+
+/* Call it at the end of each turn. */
+void lag_turn(struct lag *self);
+
+/* The age of the oldest change that is not in the store, in seconds, if it is older than
+ * `store.max_lag`; else 0. */
+uint64_t lag_overdue_s(const struct lag *self);
+
+#endif

@@ -1,0 +1,249 @@
+/* pending: see the header. Owns one struct for each stream, and the file that keeps the time of the
+ * oldest change over a restart. Must never count a change as stored before the store has it. */
+#include "logd/ship/pending.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/base/bytes.h"
+#include "common/base/mem.h"
+#include "common/base/rand.h"
+#include "common/store/fs.h"
+#include "logd/ship/due.h"
+#include "logd/stream/body.h"
+
+/* A new series waits only for this part of the interval. The leader before it may have had changes
+ * that were due. */
+enum { NEW_SERIES_PART = 10 };
+
+static const char FILE_NAME[] = "store-lag";
+
+struct pendings {
+    struct logd *logd;
+    struct hash64 *streams; /* struct pending by log group */
+    uint64_t stores;        /* rises when the store may lack something */
+    uint64_t interval_ms;
+    uint64_t oldest_us; /* steady time; 0: nothing is pending */
+    /* The same of the process before this one. It counts for the streams that this node leads at
+     * once: those without other replicas. */
+    uint64_t inherited_us;
+    uint64_t written_us; /* what the file has */
+};
+
+/* --- the file --- */
+
+static uint64_t read_file(const struct logd *logd)
+{
+    struct buf content = {0};
+    int error = fs_read_file(logd->dir_fd, FILE_NAME, sizeof(uint64_t), &content);
+    uint64_t since_us =
+        error == 0 && content.size == sizeof(uint64_t) ? bytes_get_u64(content.data) : 0;
+    buf_release(&content);
+    return since_us;
+}
+
+/* Not synced, because the loop would wait, and only the reported age depends on it. */
+static void write_file(struct pendings *self)
+{
+    uint8_t bytes[sizeof(uint64_t)];
+    struct iovec part = {bytes, sizeof(bytes)};
+    bytes_put_u64(bytes, self->oldest_us);
+    int fd = fs_open_file(NULL, self->logd->dir_fd, FILE_NAME, O_WRONLY | O_CREAT);
+    if (fd < 0) {
+        return;
+    }
+    if (fs_pwritev_all(NULL, fd, &part, 1, 0) == 0) {
+        self->written_us = self->oldest_us;
+    }
+    (void) close(fd); /* see above */
+}
+
+/* --- one stream --- */
+
+/* Offsets may have other records after a repair, and after a virtual machine was set back together
+ * with its memory, which sets its clock. */
+static uint64_t facts_of(const struct pendings *self, const struct stream *stream)
+{
+    uint64_t facts[] = {stream->term, stream->repairs, stream->incarnation, self->stores,
+                        *self->logd->count.clock_jumps};
+    bool is_ours = due_can_write(stream) && !stream_is_gone(stream) && !stream->is_restoring;
+    return is_ours ? hash_bytes(span_make(facts, sizeof(facts)), 0) | 1 : 0;
+}
+
+struct pending *pendings_get(struct pendings *self, struct stream *stream)
+{
+    struct pending *pending = hash64_get(self->streams, stream->log_group);
+    if (pending == NULL) {
+        pending = MEM_NEW(struct pending);
+        pending->stream = stream;
+        (void) hash64_put(self->streams, stream->log_group, pending); /* it was not there */
+    }
+    return pending;
+}
+
+bool pendings_is_open(const struct pendings *self, const struct pending *pending)
+{
+    return pending->since_us != 0 && pending->asked.series == 0 &&
+           pending->facts == facts_of(self, pending->stream);
+}
+
+struct pending_moment pending_now(const struct pending *self)
+{
+    const struct stream *stream = self->stream;
+    return (struct pending_moment){self->series, stream->applied_index, stream->next_offset,
+                                   stream->groups_version, logd_now(stream->logd).steady_us};
+}
+
+uint64_t pending_first(const struct pending *self)
+{
+    uint64_t first = due_begin(self->stream);
+    bool goes_on = self->stored.series == self->series && self->stored.end > first;
+    return goes_on ? self->stored.end : first;
+}
+
+/* Does the head that this node has uploaded have everything? */
+static bool is_in_head(const struct pending *self)
+{
+    const struct stream *stream = self->stream;
+    return self->head == HEAD_STORED && stream->ship.head_index == stream->applied_index &&
+           !stream->ship.has_new_groups && due_begin(stream) >= stream->next_offset;
+}
+
+static bool has_changed(const struct pending *self)
+{
+    const struct pending_moment *stored = &self->stored;
+    bool is_stored = stored->series == self->series &&
+                     stored->index == self->stream->applied_index &&
+                     stored->groups_version == self->stream->groups_version;
+    return !is_stored && !is_in_head(self);
+}
+
+void pendings_store(struct pendings *self, struct pending *pending,
+                    const struct pending_moment *moment)
+{
+    if (moment->series != pending->series) {
+        return;
+    }
+    uint64_t took_ms = (logd_now(self->logd).steady_us - moment->steady_us) / 1000;
+    pending->stored = *moment;
+    pending->since_us = has_changed(pending) ? moment->steady_us : 0;
+    pending->due_ms = loop_now_ms(self->logd->loop) +
+                      (took_ms < self->interval_ms ? self->interval_ms - took_ms : 0);
+}
+
+/* The uploader has finished with the stream. */
+static void end_asking(struct pendings *self, struct pending *pending)
+{
+    struct stream *stream = pending->stream;
+    struct pending_moment asked = pending->asked;
+    bool has_head = stream->ship.head_index >= asked.index;
+    pending->asked.series = 0;
+    pending->head = has_head ? HEAD_STORED : pending->head;
+    stream->ship.is_urgent = false;
+    if (has_head && !pending->is_asked_for_all) {
+        return; /* its part is still due */
+    }
+    if (has_head && due_begin(stream) >= asked.end) {
+        pendings_store(self, pending, &asked);
+    } else if (has_head) { /* damaged records are in the way; else the head was begun too early */
+        pending->due_ms = loop_now_ms(self->logd->loop) + self->interval_ms;
+    }
+}
+
+static void begin_series(struct pendings *self, struct pending *pending, uint64_t facts)
+{
+    pending->facts = facts;
+    pending->series = entropy_u64() | 1;
+    pending->asked.series = 0;
+    pending->stream->ship.is_urgent = false;
+    pending->head = pending->head == HEAD_STORED ? HEAD_STORED : HEAD_UNKNOWN;
+    pending->due_ms = loop_now_ms(self->logd->loop) + self->interval_ms / NEW_SERIES_PART;
+    if (facts == 0) {
+        pending->since_us = 0;
+    } else if (pending->since_us == 0) {
+        pending->since_us = self->inherited_us;
+    }
+}
+
+static void look_at(struct pendings *self, struct pending *pending, uint64_t now_us)
+{
+    uint64_t facts = facts_of(self, pending->stream);
+    bool is_new = facts != pending->facts;
+    if (is_new) {
+        begin_series(self, pending, facts);
+    }
+    if (pending->asked.series != 0 && !pending->stream->ship.wants_head) {
+        end_asking(self, pending);
+    }
+    if (facts == 0 || !has_changed(pending)) {
+        pending->since_us = 0;
+    } else if (pending->since_us == 0) {
+        pending->since_us = now_us;
+        pending->due_ms =
+            is_new ? pending->due_ms : loop_now_ms(self->logd->loop) + self->interval_ms;
+    }
+}
+
+/* --- all streams --- */
+
+bool pendings_look(struct pendings *self, uint64_t interval_ms)
+{
+    uint64_t now_us = logd_now(self->logd).steady_us;
+    uint64_t now_ms = loop_now_ms(self->logd->loop);
+    bool is_due = false;
+    struct stream *stream;
+    self->interval_ms = interval_ms;
+    self->oldest_us = 0;
+    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+        struct pending *pending = pendings_get(self, stream);
+        look_at(self, pending, now_us);
+        if (pending->since_us != 0 &&
+            (self->oldest_us == 0 || pending->since_us < self->oldest_us)) {
+            self->oldest_us = pending->since_us;
+        }
+        is_due = is_due || (pendings_is_open(self, pending) && pending->due_ms <= now_ms);
+    }
+    self->inherited_us = 0;
+    if (self->oldest_us != self->written_us) {
+        write_file(self);
+    }
+    return is_due;
+}
+
+void pendings_forget(struct pendings *self)
+{
+    struct pending *pending;
+    self->stores++;
+    for (size_t at = 0; (pending = hash64_next(self->streams, &at)) != NULL;) {
+        pending->head = HEAD_UNKNOWN;
+    }
+}
+
+uint64_t pendings_age_ms(const struct pendings *self)
+{
+    uint64_t now_us = logd_now(self->logd).steady_us;
+    return self->oldest_us != 0 && self->oldest_us < now_us ? (now_us - self->oldest_us) / 1000 : 0;
+}
+
+struct pendings *pendings_new(struct logd *logd)
+{
+    struct pendings *self = MEM_NEW(struct pendings);
+    self->logd = logd;
+    self->streams = hash64_new();
+    self->written_us = read_file(logd);
+    self->inherited_us = self->written_us;
+    return self;
+}
+
+void pendings_destroy(struct pendings **self)
+{
+    struct pending *pending;
+    if (*self == NULL) {
+        return;
+    }
+    for (size_t at = 0; (pending = hash64_next((*self)->streams, &at)) != NULL;) {
+        mem_free(pending);
+    }
+    hash64_destroy(&(*self)->streams);
+    MEM_FREE(*self);
+}

@@ -1,0 +1,429 @@
+/* sweep: see the header. Owns one request to the store at a time. Must never delete an object
+ * before the parts that are still needed are read back from another one. */
+#include "logd/ship/sweep.h"
+
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/chunk/recent.h"
+#include "common/chunk/stream_head.h"
+#include "logd/base/clocks.h"
+#include "logd/ship/due.h"
+#include "logd/ship/parts.h"
+#include "logd/ship/requests.h"
+#include "logd/ship/ship.h"
+#include "logd/stream/body.h"
+
+enum {
+    OTHERS_DAYS = 2,
+    DAMAGED_DAYS = 7, /* until then, the store may give the object whole again */
+    HOURS = 24,       /* wait an hour for the uploads of a round, and between two rounds */
+};
+#define OWN_BYTES_MAX (UINT64_C(4) << 30) /* a restore reads them all: begin a round early */
+
+struct head { /* the newest one of a stream */
+    struct uuid stream;
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    bool is_asked;
+    bool is_read;
+    struct recent_state state;
+};
+
+struct object {
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    uint64_t time_us;
+    bool is_own;
+    bool stays;
+};
+
+struct sweeper {
+    struct logd *logd;
+    struct store *store;
+    uint64_t *deletes; /* counter */
+    bool is_busy;
+    struct listing listing;
+    struct writing writing;
+    uint64_t look_ms;  /* when to use the store again */
+    uint64_t swept_ms; /* the round after which everything was swept, see shipper_round_ms */
+    uint64_t round_ms; /* the one after which it is being swept */
+    bool has_lost;
+    /* this node's objects: */
+    uint64_t known;    /* so many were listed or written */
+    uint64_t expected; /* in the list that is being read */
+    uint64_t listed;
+    uint64_t listed_bytes;
+    uint64_t oldest_us;
+    /* the sweep: */
+    struct hash *heads;
+    struct buf objects; /* an array of struct object */
+    size_t deleted;     /* the objects before this one are done */
+    size_t next;        /* the one that is being read */
+    struct slice content;
+    struct recent_reader reader;
+    struct recent_part part;
+    struct buf kept; /* the parts that are still needed */
+    uint64_t kept_count;
+};
+
+static uint64_t days_ago_us(const struct sweeper *self, uint64_t days)
+{
+    uint64_t now_us = clocks_real_us(self->logd);
+    uint64_t age_us = days * self->logd->options.ship_ms * 1000;
+    return now_us > age_us ? now_us - age_us : 0;
+}
+
+static struct object *object_at(const struct sweeper *self, size_t i)
+{
+    return (struct object *) (void *) self->objects.data + i;
+}
+
+static void end(struct sweeper *self)
+{
+    struct head *head;
+    for (size_t at = 0; self->heads != NULL && (head = hash_next(self->heads, &at)) != NULL;) {
+        mem_free(head);
+    }
+    hash_destroy(&self->heads);
+    buf_release(&self->objects);
+    buf_release(&self->kept);
+    slice_release(&self->content);
+    self->kept_count = 0;
+    self->is_busy = false;
+}
+
+/* --- deleting --- */
+
+static void read_next(struct sweeper *self);
+static void delete_next(struct sweeper *self);
+
+static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct sweeper *self = ud;
+    if (request_error(outcome, reply) != 0) {
+        end(self);
+        return;
+    }
+    ++*self->deletes;
+    delete_next(self);
+}
+
+/* Delete the objects that were read. */
+static void delete_next(struct sweeper *self)
+{
+    while (self->deleted < self->next && object_at(self, self->deleted)->stays) {
+        self->deleted++;
+    }
+    if (self->deleted == self->next) {
+        read_next(self);
+        return;
+    }
+    const struct object *object = object_at(self, self->deleted++);
+    self->known -= self->known != 0 && object->is_own;
+    if (!store_is_usable(self->store) ||
+        store_remove(self->store, object->name, on_deleted, self) != 0) {
+        end(self);
+    }
+}
+
+static void on_copied(void *ud, int error)
+{
+    struct sweeper *self = ud;
+    if (error != 0) {
+        end(self);
+        return;
+    }
+    sweeper_note_written(self);
+    delete_next(self);
+}
+
+/* An object was read, or it cannot be read now. */
+static void end_object(struct sweeper *self)
+{
+    slice_release(&self->content);
+    self->next++;
+    bool is_last = self->next == self->objects.size / sizeof(struct object);
+    if (self->kept_count == 0) {
+        delete_next(self);
+    } else if (is_last || self->kept.size >= PARTS_OBJECT_BYTES) {
+        recent_put_end(&self->kept, self->kept_count);
+        self->kept_count = 0;
+        recent_name(&self->logd->disk, clocks_real_us(self->logd), self->writing.name);
+        writing_start(&self->writing, &self->kept);
+    } else {
+        read_next(self);
+    }
+}
+
+/* --- parts --- */
+
+static struct head *head_of_part(const struct sweeper *self)
+{
+    return hash_get(self->heads, uuid_span(&self->part.stream));
+}
+
+/* If a stream that still exists has no head, it gets one again. */
+static bool is_needed(const struct sweeper *self)
+{
+    const struct head *head = head_of_part(self);
+    const struct stream *stream = hash_get(self->logd->stream_ids, uuid_span(&self->part.stream));
+    if (head == NULL) {
+        return stream != NULL && !stream->deleted;
+    }
+    return !head->is_read || !recent_is_replaced(&self->part.state, &head->state);
+}
+
+static void keep_if_needed(struct sweeper *self)
+{
+    if (is_needed(self)) {
+        recent_copy_part(&self->kept, &self->part);
+        self->kept_count++;
+    }
+}
+
+static void sort_parts(struct sweeper *self);
+
+static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct sweeper *self = ud;
+    struct head *head = head_of_part(self);
+    struct buf state = {0};
+    head->is_read =
+        request_error(outcome, reply) == 0 &&
+        stream_head_read(store_master_keys(self->store), reply->body.bytes, &state) == 0 &&
+        recent_state_read(buf_span(&state), &head->state) == 0;
+    buf_release(&state);
+    keep_if_needed(self);
+    sort_parts(self);
+}
+
+static void sort_parts(struct sweeper *self)
+{
+    while (recent_next(&self->reader, &self->part)) {
+        struct head *head = head_of_part(self);
+        if (head != NULL && !head->is_asked) {
+            head->is_asked = true;
+            if (!store_is_usable(self->store) ||
+                store_get(self->store, head->name, 0, 0, on_head, self) != 0) {
+                end(self);
+            }
+            return;
+        }
+        keep_if_needed(self);
+    }
+    end_object(self);
+}
+
+static bool is_whole(struct span content)
+{
+    struct recent_reader reader = {.rest = content};
+    struct recent_part part;
+    while (recent_next(&reader, &part)) { /* only the end matters */
+    }
+    return !reader.is_damaged;
+}
+
+static void on_object(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct sweeper *self = ud;
+    struct object *object = object_at(self, self->next);
+    object->stays =
+        request_error(outcome, reply) != 0 ||
+        (!is_whole(reply->body.bytes) && object->time_us > days_ago_us(self, DAMAGED_DAYS));
+    if (object->stays) {
+        end_object(self);
+        return;
+    }
+    self->content = slice_ref(&reply->body);
+    self->reader = (struct recent_reader){.rest = self->content.bytes};
+    sort_parts(self);
+}
+
+static void read_next(struct sweeper *self)
+{
+    if (self->next == self->objects.size / sizeof(struct object)) {
+        self->swept_ms = self->round_ms;
+        end(self);
+    } else if (!store_is_usable(self->store) ||
+               store_get(self->store, object_at(self, self->next)->name, 0, 0, on_object, self) !=
+                   0) {
+        end(self);
+    }
+}
+
+/* --- lists --- */
+
+static void list(struct sweeper *self, const char *folder,
+                 void (*visit)(void *ud, struct span name, uint64_t bytes),
+                 void (*done)(void *ud, int error))
+{
+    self->is_busy = true;
+    self->listing.visit = visit;
+    self->listing.done = done;
+    listing_start(&self->listing, folder);
+}
+
+static void on_head_name(void *ud, struct span name, uint64_t bytes)
+{
+    (void) bytes;
+    struct sweeper *self = ud;
+    struct uuid id;
+    uint64_t time_us = 0;
+    if (!recent_parse_name(name, ".rgh", &id, &time_us)) {
+        return;
+    }
+    struct head *head = hash_get(self->heads, uuid_span(&id));
+    if (head == NULL) {
+        head = MEM_NEW(struct head);
+        head->stream = id;
+        (void) hash_put(self->heads, uuid_span(&head->stream), head); /* it was not there */
+    }
+    (void) str_copy(head->name, sizeof(head->name), name); /* it fits, and the newest comes last */
+}
+
+static void on_head_names(void *ud, int error)
+{
+    if (error != 0) {
+        end(ud);
+    } else {
+        read_next(ud);
+    }
+}
+
+static void on_name(void *ud, struct span name, uint64_t bytes)
+{
+    (void) bytes;
+    struct sweeper *self = ud;
+    struct object object = {0};
+    struct uuid disk;
+    if (!recent_parse_name(name, ".rgr", &disk, &object.time_us)) {
+        return;
+    }
+    object.is_own = uuid_equal(&disk, &self->logd->disk);
+    if (object.is_own || object.time_us < days_ago_us(self, OTHERS_DAYS)) {
+        (void) str_copy(object.name, sizeof(object.name), name); /* it fits */
+        buf_append(&self->objects, span_make(&object, sizeof(object)));
+    }
+}
+
+/* The heads are listed last. So the list has the head that each part needs. */
+static void on_names(void *ud, int error)
+{
+    struct sweeper *self = ud;
+    self->deleted = 0;
+    self->next = 0;
+    if (error != 0) {
+        end(self);
+    } else if (self->objects.size == 0) {
+        read_next(self);
+    } else {
+        self->heads = hash_new();
+        list(self, "h/", on_head_name, on_head_names);
+    }
+}
+
+/* --- this node's objects --- */
+
+static void on_own_name(void *ud, struct span name, uint64_t bytes)
+{
+    struct sweeper *self = ud;
+    struct uuid disk;
+    uint64_t time_us = 0;
+    if (recent_parse_name(name, ".rgr", &disk, &time_us)) {
+        self->listed++;
+        self->listed_bytes += bytes;
+        self->oldest_us = time_us < self->oldest_us ? time_us : self->oldest_us;
+    }
+}
+
+static bool is_round_young(const struct sweeper *self)
+{
+    const struct logd *logd = self->logd;
+    uint64_t round_ms = shipper_round_ms(logd->shipper);
+    return round_ms != 0 && loop_now_ms(logd->loop) < round_ms + logd->options.ship_ms / HOURS;
+}
+
+static void on_own_names(void *ud, int error)
+{
+    struct sweeper *self = ud;
+    struct shipper *shipper = self->logd->shipper;
+    self->is_busy = false;
+    if (error != 0) {
+        return;
+    }
+    /* An object that was written meanwhile may be in the list, or not. */
+    self->has_lost = self->listed < self->expected;
+    self->known = self->has_lost || self->listed > self->known ? self->listed : self->known;
+    if ((shipper_round_ms(shipper) == 0 && self->oldest_us < days_ago_us(self, 1)) ||
+        (self->listed_bytes > OWN_BYTES_MAX && !is_round_young(self))) {
+        shipper_begin_round(shipper);
+    }
+}
+
+static void list_own(struct sweeper *self)
+{
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    chunk_object_folder(&self->logd->disk, folder);
+    folder[0] = RECENT_FOLDER[0];
+    self->expected = self->known;
+    self->listed = 0;
+    self->listed_bytes = 0;
+    self->oldest_us = UINT64_MAX;
+    list(self, folder, on_own_name, on_own_names);
+}
+
+void sweeper_note_written(struct sweeper *self)
+{
+    self->known++;
+}
+
+/* --- turns --- */
+
+static bool is_uploading(const struct logd *logd)
+{
+    const struct stream *stream;
+    size_t at = 0;
+    do {
+        stream = hash64_next(logd->streams, &at);
+    } while (stream != NULL &&
+             !(stream->ship.wants_head && due_can_ship(stream) && !stream->is_restoring));
+    return stream != NULL;
+}
+
+bool sweeper_look(struct sweeper *self)
+{
+    struct logd *logd = self->logd;
+    bool has_lost = self->has_lost;
+    self->has_lost = false;
+    if (self->is_busy || !store_is_usable(self->store) || loop_now_ms(logd->loop) < self->look_ms) {
+        return has_lost;
+    }
+    self->look_ms = loop_now_ms(logd->loop) + store_max_lag_ms(self->store);
+    self->round_ms = shipper_round_ms(logd->shipper);
+    if (self->round_ms != self->swept_ms && !(is_round_young(self) && is_uploading(logd))) {
+        list(self, RECENT_FOLDER, on_name, on_names);
+    } else {
+        list_own(self);
+    }
+    return has_lost;
+}
+
+struct sweeper *sweeper_new(struct logd *logd)
+{
+    struct sweeper *self = MEM_NEW(struct sweeper);
+    self->logd = logd;
+    self->store = shipper_store(logd->shipper);
+    self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total");
+    self->listing = (struct listing){.store = self->store, .ud = self};
+    self->writing = (struct writing){.store = self->store, .done = on_copied, .ud = self};
+    return self;
+}
+
+void sweeper_destroy(struct sweeper **self)
+{
+    end(*self);
+    listing_release(&(*self)->listing);
+    writing_release(&(*self)->writing);
+    MEM_FREE(*self);
+}

@@ -1,0 +1,27 @@
+/* sweep: deletes the objects with recent changes (common/chunk/recent.h) when the streams' own
+ * objects have these changes.
+ *
+ * After each daily round of uploads, a node reads its objects again. It drops a part if the newest
+ * head of its stream replaces it, or if the stream has no head any more. It copies the other parts
+ * into a new object, and then deletes the old ones. Only what is in the store decides. So it does the
+ * same with the objects of other nodes, if they have left them for two days.
+ *
+ * A node that was restarted does not know when its last round was. So the next one begins when its
+ * oldest object is a day old. */
+#ifndef LOGD_SHIP_SWEEP_H
+#define LOGD_SHIP_SWEEP_H
+
+#include <stdbool.h>
+
+struct logd;
+struct sweeper;
+
+struct sweeper *sweeper_new(struct logd *logd);
+void sweeper_destroy(struct sweeper **self); /* call it when the bus is closed */
+
+/* This node has written another object. */
+void sweeper_note_written(struct sweeper *self);
+/* Begin what is due. Returns true, once, if the store has lost objects of this node. */
+bool sweeper_look(struct sweeper *self);
+
+#endif
