@@ -65,7 +65,8 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl cert ca",
         "Print the certificates of the authorities (PEM), for clients that do not use our library: "
-        "they must trust these. The certificates of the nodes name the host and localhost."};
+        "they must trust these. The certificates of the nodes name their host, their advertised "
+        "addresses, and localhost."};
     struct options_result args;
     int exit_code = 0;
     Railgun__ClusterOk *answer = NULL;

@@ -10,6 +10,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
+#include "adminctl/certificate.h"
 #include "adminctl/child.h"
 #include "adminctl/ctl.h"
 #include "adminctl/doctor.h"
@@ -247,25 +248,18 @@ static void check_port(struct doctor *doctor, const struct place *place)
     buf_release(&port);
 }
 
-/* frontd starts without the files of its certificate, and looks for them again and again. */
+/* A frontd that runs reports this itself, in the health. */
 static void check_certificate(struct doctor *doctor, const struct place *place)
 {
-    static const char *const keys[] = {"tls.certificate", "tls.key"};
-    static const char mark[] = "$NODE_DIR/";
-    for (size_t i = 0; place->dir[0] != '\0' && i < sizeof(keys) / sizeof(keys[0]); i++) {
-        struct buf given = {0};
-        struct buf path = {0};
-        node_conf_read(place->dir, "frontd", keys[i], &given);
-        bool is_below = strncmp(buf_text(&given), mark, strlen(mark)) == 0;
-        buf_printf(&path, "%s%s", is_below ? place->dir : "",
-                   buf_text(&given) + (is_below ? strlen(mark) - 1 : 0));
-        if (buf_text(&path)[0] == '/' && access(buf_text(&path), R_OK) < 0) {
-            doctor_add(doctor, "certificate", "correct the path in frontd.conf, or the permissions",
-                       "%s: cannot read %s: %s", keys[i], buf_text(&path), strerror(errno));
-        }
-        buf_release(&path);
-        buf_release(&given);
+    struct buf problem = {0};
+    if (place->dir[0] != '\0') {
+        certificate_check(place->dir, &problem);
     }
+    if (problem.size != 0) {
+        doctor_add(doctor, "certificate", "correct the files, or their paths in frontd.conf", "%s",
+                   buf_text(&problem));
+    }
+    buf_release(&problem);
 }
 
 /* --- the command --- */
@@ -315,7 +309,6 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
         doctor_check_permission(&doctor, place.data[i]);
     }
     doctor_check_permission(&doctor, place.run);
-    check_certificate(&doctor, &place);
     if (place.running == 0) {
         ctl_note("no node runs%s%s: only the machine is checked",
                  place.dir[0] != '\0' ? " in " : "", place.dir);
@@ -326,6 +319,8 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     }
     if (place.is_running[NODE_DAEMONS - 1]) { /* frontd */
         check_states(&doctor, ctl, &place, &status);
+    } else {
+        check_certificate(&doctor, &place);
     }
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
     result = print(ctl, &doctor);

@@ -27,6 +27,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
+#include "adminctl/certificate.h"
 #include "adminctl/ctl.h"
 #include "adminctl/join.h"
 #include "adminctl/node.h"
@@ -183,6 +184,16 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
     buf_release(&listen);
 }
 
+static void tell_certificate(const char *dir)
+{
+    struct buf problem = {0};
+    certificate_check(dir, &problem);
+    if (problem.size != 0) {
+        ctl_note("the certificate cannot be used: %s", buf_text(&problem));
+    }
+    buf_release(&problem);
+}
+
 /* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
 static int tell_clients(const struct ctl *ctl, const char *dir)
 {
@@ -199,6 +210,7 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
         }
         SCAN_FREE(&answer);
     }
+    tell_certificate(dir);
     rg_close(&own.client);
     return result;
 }

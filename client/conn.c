@@ -186,6 +186,9 @@ int conn_encrypt(struct rg_client *client)
 {
     struct conn *self = &client->conn;
     int result = tls_client_new(client->ca, &self->tls_context);
+    for (size_t i = 0; result == 0 && i < client->hosts.count; i++) {
+        tls_client_accept(self->tls_context, client->hosts.items[i]);
+    }
     return result < 0
                ? result
                : tls_connect(self->tls_context, self->fd,

@@ -38,6 +38,7 @@ ENTRYPOINT ["routerd"]
 # adminctl drains the node before Kubernetes stops it, and adds users.
 FROM base AS frontd
 COPY --from=build /src/build/release/bin/frontd /src/build/release/bin/adminctl /usr/bin/
+ENV RAILGUN_SERVER=unix:/run/railgun/clients-0.sock
 EXPOSE 7470
 ENTRYPOINT ["frontd"]
 

@@ -1,5 +1,8 @@
 # One node: docker compose -f docker/compose.yaml up --detach
 # Then: docker compose -f docker/compose.yaml run --rm adminctl status
+# Programs need a token. This adds a user, and prints its connection string:
+#   docker compose -f docker/compose.yaml run --rm adminctl user add shop --role write,consume,admin
+# Programs in other containers of this network replace localhost in it by frontd.
 name: railgun
 x-daemon: &daemon
   # A missing image is built, not fetched: in a registry, these names are not ours.
@@ -32,14 +35,22 @@ services:
     image: railgun/frontd
     build: {context: .., dockerfile: docker/Dockerfile, target: frontd}
     # Other containers of this network may connect. From outside, only this machine can.
-    command: [--set, listen.address=0.0.0.0, --set, insecure_listen=true]
+    command: ["--set=listen.address=::"]
+    # Change them in the file .env beside this one, which upgrades leave alone. With operator and
+    # true, programs need neither a token nor TLS.
+    environment:
+      RAILGUN_FRONTD_LISTEN_LOCAL: ${RAILGUN_FRONTD_LISTEN_LOCAL:-none}
+      RAILGUN_FRONTD_INSECURE_LISTEN: ${RAILGUN_FRONTD_INSECURE_LISTEN:-false}
+      RAILGUN_FRONTD_LISTEN_ADVERTISE: ${RAILGUN_FRONTD_LISTEN_ADVERTISE:-localhost}
     ports: ["127.0.0.1:7470:7470"]
   adminctl:
     image: railgun/adminctl
     build: {context: .., dockerfile: docker/Dockerfile, target: adminctl}
     pull_policy: never
     init: true # Without it, Ctrl+C does not end adminctl.
-    environment: {RAILGUN_SERVER: "frontd:7470"}
+    # Whoever can open this socket needs no token.
+    environment: {RAILGUN_SERVER: "unix:/run/railgun/clients-0.sock"}
+    volumes: [run:/run/railgun]
     profiles: [tools]
     command: [status]
 volumes:

@@ -3,8 +3,11 @@
 #   kubectl apply -f docker/volume.yaml -f docker/pod.yaml
 # The images must be on the machine that runs the pod. To take them from your registry, change image
 # and imagePullPolicy.
-# Clients connect to port 7470 of the pod, and need no credentials: let only your own programs reach
-# it (in Kubernetes with a NetworkPolicy).
+# Programs connect to port 7470 of the pod, and need a token. This adds a user, and prints its
+# connection string; if the name railgun does not lead to the pod, replace it in the string:
+#   podman exec railgun-frontd adminctl user add shop --role write,consume,admin
+#   kubectl exec railgun -c frontd -- adminctl user add shop --role write,consume,admin
+# To upgrade, change only the images: this file also sets who may connect.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -19,6 +22,7 @@ spec:
     runAsUser: 7470
     runAsGroup: 7470
     fsGroup: 7470
+    seccompProfile: {type: RuntimeDefault}
   volumes:
     - name: run
       emptyDir: {}
@@ -29,7 +33,7 @@ spec:
     - name: raftd
       image: railgun/raftd:latest
       imagePullPolicy: Never
-      args: [--set, http.address=0.0.0.0]
+      args: ["--set=http.address=::"]
       livenessProbe:
         httpGet: {path: /livez, port: 8473}
         failureThreshold: 6
@@ -51,7 +55,7 @@ spec:
     - name: tierd
       image: railgun/tierd:latest
       imagePullPolicy: Never
-      args: [--set, http.address=0.0.0.0]
+      args: ["--set=http.address=::"]
       livenessProbe:
         httpGet: {path: /livez, port: 8474}
         failureThreshold: 6
@@ -62,7 +66,7 @@ spec:
     - name: logd
       image: railgun/logd:latest
       imagePullPolicy: Never
-      args: [--set, http.address=0.0.0.0]
+      args: ["--set=http.address=::"]
       livenessProbe:
         httpGet: {path: /livez, port: 8471}
         failureThreshold: 6
@@ -79,7 +83,7 @@ spec:
     - name: routerd
       image: railgun/routerd:latest
       imagePullPolicy: Never
-      args: [--set, http.address=0.0.0.0]
+      args: ["--set=http.address=::"]
       livenessProbe:
         httpGet: {path: /livez, port: 8472}
         failureThreshold: 6
@@ -92,7 +96,13 @@ spec:
     - name: frontd
       image: railgun/frontd:latest
       imagePullPolicy: Never
-      args: [--set, http.address=0.0.0.0, --set, listen.address=0.0.0.0, --set, insecure_listen=true]
+      args:
+        # All addresses, in IPv4 and IPv6.
+        - "--set=http.address=::"
+        - "--set=listen.address=::"
+        # With true and a role such as operator, programs need neither TLS nor a token.
+        - --set=insecure_listen=false
+        - --set=listen.local=none
       ports:
         - containerPort: 7470
       livenessProbe:

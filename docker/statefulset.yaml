@@ -1,6 +1,9 @@
 # Three nodes that form a cluster by themselves:
 #   kubectl create secret generic railgun --from-literal=secret="$(openssl rand -hex 32)"
 #   kubectl apply -f docker/statefulset.yaml
+# Programs need a token. This adds a user, and prints its connection string:
+#   kubectl exec railgun-0 -c frontd -- adminctl user add shop --role write,consume,admin
+# To upgrade, change only the images: applying this file also sets who may connect.
 # Made from docker/chart by docker/render.sh.
 ---
 apiVersion: policy/v1
@@ -33,6 +36,7 @@ metadata:
   name: railgun
   labels: {app: railgun}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {app: railgun}
   ports:
     - {name: clients, port: 7470}
@@ -62,6 +66,7 @@ spec:
         runAsUser: 7470
         runAsGroup: 7470
         fsGroup: 7470
+        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -72,14 +77,14 @@ spec:
         - name: run
           emptyDir: {}
         - name: secret
-          secret: {secretName: railgun, defaultMode: 0440}
+          secret: {secretName: "railgun", defaultMode: 0440}
       # With restartPolicy they run beside frontd. They start before it and are stopped after it.
       initContainers:
         - name: raftd
           image: railgun/raftd:latest
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--set, http.address=0.0.0.0]
+          args: ["--set=http.address=::"]
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -116,7 +121,7 @@ spec:
           image: railgun/tierd:latest
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--set, http.address=0.0.0.0]
+          args: ["--set=http.address=::"]
           livenessProbe:
             httpGet: {path: /livez, port: 8474}
             failureThreshold: 6
@@ -139,7 +144,7 @@ spec:
           image: railgun/logd:latest
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--set, http.address=0.0.0.0]
+          args: ["--set=http.address=::"]
           livenessProbe:
             httpGet: {path: /livez, port: 8471}
             failureThreshold: 6
@@ -162,7 +167,7 @@ spec:
           image: railgun/routerd:latest
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--set, http.address=0.0.0.0]
+          args: ["--set=http.address=::"]
           livenessProbe:
             httpGet: {path: /livez, port: 8472}
             failureThreshold: 6
@@ -186,10 +191,11 @@ spec:
           image: railgun/frontd:latest
           imagePullPolicy: IfNotPresent
           args:
-            - --set=http.address=0.0.0.0
-            - --set=listen.address=0.0.0.0
-            - --set=insecure_listen=true
-            - --set=listen.local=operator
+            # All addresses, in IPv4 and IPv6.
+            - "--set=http.address=::"
+            - "--set=listen.address=::"
+            - --set=insecure_listen=false
+            - --set=listen.local=none
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -238,7 +238,9 @@ static void catalog_late(struct wheel_timer *timer, void *ud)
 static void warn_insecure(struct wheel_timer *timer, void *ud)
 {
     struct frontd *self = ud;
-    log_warn("clients on other machines need neither a token nor encryption",
+    log_warn(strcmp(self->settings->listen_local, "none") == 0
+                 ? "clients on other machines need no encryption"
+                 : "clients on other machines need neither a token nor encryption",
              "listen.address=%s reason=\"insecure_listen is set\"", self->settings->listen_address);
     loop_timer_start(self->loop, timer, HOUR_MS);
 }
@@ -328,9 +330,9 @@ static int frontd_check(const void *values, struct buf *problem)
     /* cannot fail: the address was checked before */
     (void) address_parse(settings->daemon.http_address, 0, &http, &size);
     if (settings->daemon.http_enabled && !address_is_loopback(&http) &&
-        !settings->insecure_listen) {
+        !settings->insecure_listen && strcmp(settings->listen_local, "none") != 0) {
         buf_append_text(problem, "http.address: would show all records to others; use a loopback "
-                                 "address, or set insecure_listen");
+                                 "address, or set listen.local to none, or set insecure_listen");
         return ERR_BAD_CONFIG;
     }
     if ((settings->tls_certificate[0] == '\0') != (settings->tls_key[0] == '\0')) {
@@ -557,6 +559,8 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
     (void) ask;
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
                           freshness_is_stuck(self->freshness));
+    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE,
+                        certificates_problem(self->certificates));
 }
 
 const struct daemon_program frontd_program = {

@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires soon"
 
+      - alert: RailgunCertificateUnusable
+        expr: railgun_certificate_own_unusable == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its certificate: see adminctl cluster status"
+
       - alert: RailgunRestarts
         expr: changes(railgun_start_time_seconds[15m]) > 2
         labels: {severity: warning}

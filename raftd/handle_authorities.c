@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "raftd/cluster/authorities.h"
+#include "raftd/membership.h"
 #include "raftd/raftd.h"
 
 static void answer(struct raftd *self, uint64_t ticket, uint16_t type, struct buf *meta)
@@ -20,7 +21,8 @@ bool handle_sign(struct raftd *self, const struct bus_message *message)
     if (!raftd_leads(self) && !authorities_exist(raftd_authorities(self))) {
         return false;
     }
-    int error = authorities_sign(raftd_authorities(self), message->meta, &meta);
+    const char *host = membership_advertised(raftd_membership(self));
+    int error = authorities_sign(raftd_authorities(self), message->meta, host, &meta);
     if (error != 0) {
         buf_release(&meta);
         handle_refuse(self, message->ticket, error, NULL);

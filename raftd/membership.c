@@ -302,6 +302,11 @@ int membership_begin(struct membership *self, struct buf *detail)
     return self->identity.self.node != 0 ? 0 : identity_found(self, detail);
 }
 
+const char *membership_advertised(const struct membership *self)
+{
+    return self->options.advertise;
+}
+
 const struct cluster_identity *membership_identity(const struct membership *self)
 {
     return &self->identity;

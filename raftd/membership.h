@@ -38,6 +38,8 @@ bool membership_is_refused_by(const struct membership *self, uint32_t node);
 
 /* Who this node is. Node 0: it is alone, and has no keys. */
 const struct cluster_identity *membership_identity(const struct membership *self);
+/* cluster.advertise; "": it is not set. */
+const char *membership_advertised(const struct membership *self);
 /* Open the cluster to others, if it is not open yet. Returns 0, or an error with a detail for
  * people. */
 int membership_begin(struct membership *self, struct buf *detail);

@@ -23,6 +23,16 @@ void daemon_report_problem(struct buf *out, Railgun__DaemonProblem__Kind kind, u
     }
 }
 
+void daemon_report_cause(struct buf *out, Railgun__DaemonProblem__Kind kind, const char *cause)
+{
+    if (cause[0] != '\0') {
+        size_t item = pb_begin(out, DAEMON_REPORT__PROBLEMS);
+        pb_append_varint(out, DAEMON_PROBLEM__KIND, kind);
+        pb_append_bytes(out, DAEMON_PROBLEM__CAUSE, span_of(cause));
+        pb_end(out, item);
+    }
+}
+
 void daemon_report_write(const struct daemon_status *status, const struct bus *bus, struct buf *out)
 {
     pb_append_bytes(out, DAEMON_REPORT__DAEMON, span_of(status->daemon));

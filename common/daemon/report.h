@@ -13,5 +13,7 @@ void daemon_report_write(const struct daemon_status *status, const struct bus *b
 void daemon_report_unreachable(struct buf *out, uint32_t node, const char *daemon);
 /* Append the problem if `number` is not 0. */
 void daemon_report_problem(struct buf *out, Railgun__DaemonProblem__Kind kind, uint64_t number);
+/* Append the problem if `cause` is not empty. */
+void daemon_report_cause(struct buf *out, Railgun__DaemonProblem__Kind kind, const char *cause);
 
 #endif

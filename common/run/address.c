@@ -3,19 +3,33 @@
 #include "common/run/address.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 
 enum { LOOPBACK_NET = 127 };
+
+static bool system_lacks_ipv6(void)
+{
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return errno == EAFNOSUPPORT;
+    }
+    (void) close(fd); /* no data was written, so an error does no harm */
+    return false;
+}
 
 int address_parse(const char *text, uint16_t port, union address *ret_address, socklen_t *ret_size)
 {
     memset(ret_address, 0, sizeof(*ret_address));
     if (strcasecmp(text, "localhost") == 0) {
         text = "127.0.0.1";
+    } else if (strcmp(text, "::") == 0 && system_lacks_ipv6()) {
+        text = "0.0.0.0"; /* "::" stands for all addresses of both families */
     }
     if (inet_pton(AF_INET, text, &ret_address->in.sin_addr) == 1) {
         ret_address->in.sin_family = AF_INET;

@@ -39,6 +39,8 @@ static const struct metric_help helps[] = {
      "When the certificate that the cluster has signed expires, in seconds since 1970; 0: none."},
     {"railgun_certificate_own_expiry_seconds",
      "When tls.certificate expires, in seconds since 1970; 0: none."},
+    {"railgun_certificate_own_unusable",
+     "1 if tls.certificate or tls.key cannot be used, for example because it has expired."},
     {"railgun_chunk_bytes", "Size of the files with older records."},
     {"railgun_chunk_files", "Files with older records."},
     {"railgun_connections", "Open client connections."},

@@ -98,7 +98,7 @@ static X509 *certificate_begin(const struct authority *self, EVP_PKEY *key, cons
     bool is_made =
         number != NULL && from != NULL && subject != NULL && X509_set_version(made, 2) == 1 &&
         BN_to_ASN1_INTEGER(number, X509_get_serialNumber(made)) != NULL &&
-        ASN1_TIME_set(X509_getm_notBefore(made), now - HOUR_S) != NULL &&
+        ASN1_TIME_set(X509_getm_notBefore(made), 0) != NULL &&
         ASN1_TIME_set(X509_getm_notAfter(made), now + (time_t) life_s) != NULL &&
         X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const uint8_t *) name, -1, -1,
                                    0) == 1 &&
@@ -177,7 +177,11 @@ static void names_write(const struct authority *self, const char *const *names, 
         struct in6_addr address;
         bool is_address = inet_pton(AF_INET, names[i], &address) == 1 ||
                           inet_pton(AF_INET6, names[i], &address) == 1;
-        if (name_is_valid(names[i]) && (is_address || strchr(names[i], ':') == NULL)) {
+        bool is_new = true;
+        for (size_t earlier = 0; earlier < i; earlier++) {
+            is_new = is_new && strcmp(names[earlier], names[i]) != 0;
+        }
+        if (is_new && name_is_valid(names[i]) && (is_address || strchr(names[i], ':') == NULL)) {
             buf_printf(out, ",%s:%s", is_address ? "IP" : "DNS", names[i]);
         }
     }

@@ -28,7 +28,7 @@ const char *authority_pin(const struct authority *self);
 int authority_certificate(const struct authority *self, struct buf *out);
 
 /* Sign a server's public key (DER). The certificate is for PIN.railgun.internal, and for those of
- * `names` that are host names or IP addresses. It is valid from an hour ago, because clocks differ.
+ * `names` that are host names or IP addresses. It is valid from 1970, because clocks differ.
  * Appends this certificate and that of the authority, as PEM. Returns 0; ERR_BAD_REQUEST if
  * `public_key` is no key; or ERR_INTERNAL. */
 int authority_sign(const struct authority *self, struct span public_key, const char *const *names,

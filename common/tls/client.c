@@ -58,6 +58,39 @@ static int on_verify(X509_STORE_CTX *given, void *ud)
     return is_valid == 1;
 }
 
+/* OpenSSL has compared the certificate with the host that was dialled. If that is its only
+ * objection, try the other names of the cluster. */
+static int on_objection(int is_valid, X509_STORE_CTX *check)
+{
+    int error = X509_STORE_CTX_get_error(check);
+    if (is_valid == 1 ||
+        (error != X509_V_ERR_HOSTNAME_MISMATCH && error != X509_V_ERR_IP_ADDRESS_MISMATCH)) {
+        return is_valid;
+    }
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const struct tls_context *self = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    X509 *own = X509_STORE_CTX_get0_cert(check);
+    for (size_t at = 0; at < self->hosts.size;) {
+        const char *host = (const char *) self->hosts.data + at;
+        size_t size = strlen(host);
+        int found = X509_check_ip_asc(own, host, 0);   /* negative: it is a name */
+        if (found < 0 && size > 1 && host[0] != '.') { /* for OpenSSL, ".a" is any name below a */
+            found = X509_check_host(own, host, size - (host[size - 1] == '.'), 0, NULL);
+        }
+        if (found == 1) {
+            X509_STORE_CTX_set_error(check, X509_V_OK);
+            return 1;
+        }
+        at += size + 1;
+    }
+    return 0;
+}
+
+void tls_client_accept(struct tls_context *self, const char *host)
+{
+    buf_append(&self->hosts, span_make(host, strlen(host) + 1));
+}
+
 int tls_client_new(const char *authority, struct tls_context **ret_context)
 {
     bool is_system = strcmp(authority, "system") == 0;
@@ -65,7 +98,9 @@ int tls_client_new(const char *authority, struct tls_context **ret_context)
         return ERR_USAGE;
     }
     struct tls_context *self = context_new(TLS_client_method());
-    SSL_CTX_set_verify(self->ssl, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(self->ssl, SSL_VERIFY_PEER, is_system ? on_objection : NULL);
+    int result = SSL_CTX_set_app_data(self->ssl, self);
+    INVARIANT(result == 1);
     /* fails only if there is no memory */
     (void) SSL_CTX_set_alpn_protos(self->ssl, PROTOCOL, sizeof(PROTOCOL) - 1);
     if (is_system) {

@@ -39,6 +39,7 @@ struct tls_context {
 
     /* used by clients: */
     char pin[PIN_SIZE]; /* "": trust the system's authorities */
+    struct buf hosts;   /* see tls_client_accept; each ends with a NUL */
 
     /* only valid during one call: */
     size_t input_at;

@@ -201,26 +201,3 @@ const char *tls_server_pin(const struct tls_context *self)
     return self->certificate_count != 0 ? self->certificates[self->certificate_count - 1].pin
                                         : NULL;
 }
-
-int tls_server_present_own(struct tls_context *self, struct span chain, struct span key)
-{
-    struct tls_certificate read = {0};
-    if (chain.size != 0 && chain_read(chain, &read) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    if (read.own != NULL) {
-        BIO *bio = BIO_new_mem_buf(key.data, (int) key.size);
-        INVARIANT(bio != NULL);
-        /* an empty password, because OpenSSL would ask for one on the terminal */
-        char none[] = "";
-        read.key = PEM_read_bio_PrivateKey(bio, NULL, NULL, none);
-        BIO_free(bio);
-        if (read.key == NULL || X509_check_private_key(read.own, read.key) != 1) {
-            certificate_free(&read);
-            return ERR_BAD_FORMAT;
-        }
-    }
-    certificate_free(&self->company);
-    self->company = read;
-    return 0;
-}

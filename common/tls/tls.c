@@ -104,6 +104,7 @@ void tls_context_free(struct tls_context **self)
     SSL_CTX_free(context->ssl);
     BIO_meth_free(context->bio);
     (void) pthread_mutex_destroy(&context->lock); /* nobody uses it */
+    buf_release(&context->hosts);
     buf_release(&context->output);
     mem_free(context);
 }

@@ -38,11 +38,6 @@ int tls_server_take_key(struct tls_context *self, struct span secret);
 int tls_server_present(struct tls_context *self, const struct span *chains, size_t count);
 /* The pin of the last authority given to tls_server_present; NULL: there is none. */
 const char *tls_server_pin(const struct tls_context *self);
-/* Present a company's own certificate to clients without a pin. `chain` (PEM) has the certificate
- * and those of its authorities, `key` (PEM) its secret key. If both are empty, these clients get
- * the cluster's certificate again. Returns 0, or ERR_BAD_FORMAT if they are not readable or do not
- * belong together: then nothing has changed. */
-int tls_server_present_own(struct tls_context *self, struct span chain, struct span key);
 /* When the first of the cluster's certificates expires, or of the company's chain, in seconds since
  * 1970; 0: there is none. */
 uint64_t tls_server_expiry_s(const struct tls_context *self, bool of_company);
@@ -56,8 +51,11 @@ struct tls *tls_accept(struct tls_context *self, int fd, struct span first);
 /* `authority`: the pin of a cluster, or "system" for the authorities that this system trusts.
  * Returns 0, or ERR_USAGE if it is neither. */
 int tls_client_new(const char *authority, struct tls_context **ret_context);
-/* If the authority is "system", the server's certificate must be for `host`. Returns 0 or an error
- * of tls_receive. */
+/* With "system", also accept a certificate for this name or address: it is another name of the same
+ * cluster, such as that of its load balancer. */
+void tls_client_accept(struct tls_context *self, const char *host);
+/* If the authority is "system", the server's certificate must be for `host`, or for one given to
+ * tls_client_accept. Returns 0 or an error of tls_receive. */
 int tls_connect(struct tls_context *self, int fd, const char *host, struct tls **ret_tls);
 
 /* --- both --- */

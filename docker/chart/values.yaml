@@ -1,12 +1,21 @@
+# Give --reuse-values to each `helm upgrade` that has --set or --values. Without it, Helm takes the
+# values of this file for all others.
+
 # Number of nodes. With three or more, any one may fail.
 replicas: 3
-# The images are IMAGES/raftd:TAG, IMAGES/logd:TAG and so on.
+# The images are IMAGES/raftd:TAG, IMAGES/logd:TAG and so on. Write a tag like "1.10" in quotes.
 images: railgun
 tag: latest
 # A Secret whose key "secret" has at least 32 random characters.
 secret: railgun
 # What programs without a token may do: a role, or "none". See docs/security.md.
-access: operator
+# "": "none" in a new installation; an upgrade keeps what is installed.
+access: ""
+# May programs connect without TLS? They always may if `access` is a role.
+# "": false in a new installation; an upgrade keeps what is installed.
+plaintext: ""
+# A Secret with a certificate of your company in tls.crt and tls.key, as cert-manager makes it.
+tlsSecret: ""
 storage:
   size: 20Gi
   # "": the default of the cluster.

@@ -21,15 +21,16 @@ static const struct conf_key keys[] = {
      "What programs on this machine may do without a token: a role (" ROLES_TEXT
      "), or none. Whoever can open the socket RUN_DIR/clients-INSTANCE.sock may do everything."},
     {"listen.advertise", CONF_STRING, AT(listen_advertise), "", 0, 253, false,
-     "The name or address of this node in the connection strings of users. Empty: the host name "
-     "if listen.address means all interfaces, else listen.address."},
+     "The name or address of this node in connection strings and in the cluster's certificate, "
+     "with :PORT if clients use another port. Empty: the host name if listen.address means all "
+     "interfaces, else listen.address."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,
-     "File with a certificate of your own authority, and those it depends on (PEM). Clients "
+     "File with a certificate of your own authority, and those it depends on. Clients "
      "whose connection string has a pin still get the cluster's. Read again when it changes."},
     {"tls.key", CONF_STRING, AT(tls_key), "", 0, 4096, false,
-     "File with the key of tls.certificate (PEM)."},
+     "File with the key of tls.certificate, without a password. Both are PEM or DER."},
     {"tls.lifetime", CONF_DURATION, AT(tls_life_ms), "30 days", 1000, UINT64_C(31536000000), false,
      "How long the certificates that the cluster makes are valid. Each is renewed after a third "
      "of this time."},

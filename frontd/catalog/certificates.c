@@ -1,8 +1,10 @@
 /* certificates: see the header. Owns the TLS context. Each renewal creates a new key. */
 #include "frontd/catalog/certificates.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
@@ -10,18 +12,22 @@
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
+#include "common/tls/company.h"
 #include "common/tls/tls.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/conn/advertise.h"
 #include "frontd/conn/conn.h"
 
 enum {
     FILE_BYTES_MAX = 64 << 10,
     CHAINS_MAX = 8,
     HOST_SIZE = 254,
+    DAY_S = 24 * 3600,
+    WARN_DAYS = 14,
     LOOK_MS = 5000,   /* time between checks of the operator's files, and of the wall clock */
     AGAIN_MS = 10000, /* pause after raftd has refused or failed to sign */
 };
@@ -31,65 +37,71 @@ struct certificates {
     struct tls_context *tls;
     struct wheel_timer renew_timer;
     struct wheel_timer look_timer;
-    char file[64];      /* the name of the file in RUN_DIR */
-    struct buf own;     /* the operator's certificate and key as read last */
-    uint64_t signed_us; /* when the certificates were signed, by the wall clock; 0: never */
-    bool has_looked;    /* the operator's files were read, or could not be read */
+    char file[64];           /* the name of the file in RUN_DIR */
+    struct company *company; /* the operator's certificate; NULL: none is set */
+    uint64_t remind_ms;      /* no warning about it before this time */
+    uint64_t signed_us;      /* when the certificates were signed, by the wall clock; 0: never */
     bool is_asking;
     bool is_outdated; /* the request in flight is outdated: ask again after its answer */
 };
 
+static uint64_t wall_us(void)
+{
+    return timesource_real_us(timesource_system());
+}
+
 /* --- the operator's own certificate --- */
 
-/* Follows symbolic links, because Kubernetes mounts secrets as links. */
-static bool read_file(const char *path, struct buf *out)
+static void own_announce(const struct certificates *self)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return false;
+    const struct settings *settings = self->frontd->settings;
+    struct buf names = {0};
+    struct stat key;
+    company_names(self->company, &names);
+    log_info("the certificate is in use", "tls.certificate=%s names=\"%s\"",
+             settings->tls_certificate, buf_text(&names));
+    buf_release(&names);
+    if (stat(settings->tls_key, &key) == 0 && (key.st_mode & S_IROTH) != 0) {
+        log_warn("everybody on this machine can read the key", "tls.key=%s remedy=\"chmod o-r\"",
+                 settings->tls_key);
     }
-    size_t got = fread(buf_reserve(out, FILE_BYTES_MAX), 1, FILE_BYTES_MAX, file);
-    bool is_read = ferror(file) == 0 && got < FILE_BYTES_MAX;
-    buf_advance(out, got);
-    (void) fclose(file); /* no data was written, so an error does no harm */
-    return is_read;
 }
 
 static void own_look(struct certificates *self)
 {
-    const struct settings *settings = self->frontd->settings;
-    struct buf read = {0};
-    const char *unread =
-        read_file(settings->tls_certificate, &read) ? NULL : settings->tls_certificate;
-    size_t key_at = read.size;
-    if (unread == NULL && !read_file(settings->tls_key, &read)) {
-        unread = settings->tls_key;
+    uint64_t now_s = wall_us() / 1000000;
+    uint64_t now_ms = loop_now_ms(self->frontd->loop);
+    bool is_changed = company_look(self->company, (time_t) now_s);
+    const char *problem = company_problem(self->company);
+    uint64_t expiry_s = tls_server_expiry_s(self->tls, true);
+    if (is_changed && problem[0] == '\0') {
+        own_announce(self);
     }
-    if (!self->has_looked || !span_equal(buf_span(&read), buf_span(&self->own))) {
-        int result = ERR_IO;
-        if (unread == NULL) {
-            result = tls_server_present_own(self->tls, span_make(read.data, key_at),
-                                            span_make(read.data + key_at, read.size - key_at));
-        }
-        if (result == 0) {
-            log_info("the certificate is in use", "tls.certificate=%s", settings->tls_certificate);
-            conn_set_certified(self->frontd->conns);
-        } else {
-            log_error(
-                "the certificate cannot be used",
-                "tls.certificate=%s tls.key=%s reason=\"%s%s\" action=\"the last one stays in "
-                "use; looking again in %d s\"",
-                settings->tls_certificate, settings->tls_key,
-                unread == NULL ? "they are no PEM files, or do not belong together"
-                               : "cannot read ",
-                unread != NULL ? unread : "", LOOK_MS / 1000);
-        }
-        self->has_looked = true;
-        buf_release(&self->own);
-        self->own = read;
-    } else {
-        buf_release(&read);
+    if (is_changed) {
+        self->remind_ms = now_ms;
+        conn_set_certified(self->frontd->conns);
     }
+    if (now_ms < self->remind_ms) {
+        return;
+    }
+    if (problem[0] != '\0') {
+        log_error("the certificate cannot be used",
+                  "reason=\"%s\" action=\"%s; looking again every %d s\"", problem,
+                  expiry_s > now_s ? "clients get the last one that could be read"
+                                   : "clients with ca=system cannot connect",
+                  LOOK_MS / 1000);
+        self->remind_ms = now_ms + DAY_S * UINT64_C(1000);
+    } else if (expiry_s < now_s + WARN_DAYS * (uint64_t) DAY_S) {
+        log_warn("the certificate expires soon",
+                 "tls.certificate=%s hours=%" PRIu64 " remedy=\"replace the files\"",
+                 self->frontd->settings->tls_certificate, (expiry_s - now_s) / 3600);
+        self->remind_ms = now_ms + DAY_S * UINT64_C(1000);
+    }
+}
+
+const char *certificates_problem(const struct certificates *self)
+{
+    return self->company != NULL ? company_problem(self->company) : "";
 }
 
 static void look_fire(struct wheel_timer *timer, void *ud)
@@ -100,11 +112,6 @@ static void look_fire(struct wheel_timer *timer, void *ud)
 }
 
 /* --- certificates signed by the cluster --- */
-
-static uint64_t wall_us(void)
-{
-    return timesource_real_us(timesource_system());
-}
 
 static int present(struct certificates *self, struct span answer)
 {
@@ -213,7 +220,12 @@ void certificates_renew(struct certificates *self)
         return;
     }
     (void) gethostname(host, sizeof(host) - 1); /* if this fails, the name stays empty */
-    const char *names[] = {"localhost", "127.0.0.1", "::1", host};
+    struct advertised advertised;
+    (void) advertise_parse(frontd->settings->listen_advertise, &advertised); /* it was checked */
+    const char *own = frontd->settings->listen_address;
+    bool is_everywhere = own[strspn(own, "0.:")] == '\0';
+    const char *names[] = {"localhost", "127.0.0.1",     "::1",
+                           host,        advertised.host, is_everywhere ? "" : own};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(names[i]));
@@ -257,6 +269,11 @@ static uint64_t read_own_expiry(void *ud)
     return tls_server_expiry_s(((const struct certificates *) ud)->tls, true);
 }
 
+static uint64_t read_own_unusable(void *ud)
+{
+    return certificates_problem(ud)[0] != '\0';
+}
+
 struct certificates *certificates_new(struct frontd *frontd)
 {
     struct certificates *self = MEM_NEW(struct certificates);
@@ -270,8 +287,11 @@ struct certificates *certificates_new(struct frontd *frontd)
     struct metrics *metrics = daemon_metrics(frontd->context);
     metrics_gauge(metrics, "railgun_certificate_expiry_seconds", read_expiry, self);
     metrics_gauge(metrics, "railgun_certificate_own_expiry_seconds", read_own_expiry, self);
+    metrics_gauge(metrics, "railgun_certificate_own_unusable", read_own_unusable, self);
     if (frontd->settings->tls_certificate[0] != 0) {
-        loop_timer_start(frontd->loop, &self->look_timer, 0);
+        self->company =
+            company_new(self->tls, frontd->settings->tls_certificate, frontd->settings->tls_key);
+        look_fire(&self->look_timer, self);
     }
     return self;
 }
@@ -281,8 +301,8 @@ void certificates_destroy(struct certificates **self)
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->renew_timer);
         wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->look_timer);
+        company_destroy(&(*self)->company);
         tls_context_free(&(*self)->tls);
-        buf_release(&(*self)->own);
         MEM_FREE(*self);
     }
 }

@@ -26,13 +26,13 @@
 #include "common/run/log.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/conn/advertise.h"
 
 enum {
     ACCEPTS_PER_TURN = 8, /* few, because the clients that are connected have to wait */
     BACKLOG = 4096,
     PAUSE_MS = 10, /* pause after accept failed for lack of resources */
     LOG_LINES_PER_SECOND = 2,
-    HOST_SIZE = 256,
     INSTANCES_MAX = 64, /* the largest value of the key `instance` */
 };
 
@@ -41,11 +41,11 @@ struct listener {
     listener_accepted_fn *on_accepted;
     int fd;
     struct loop_fd *watch;
-    uint16_t port;               /* 0 until it listens */
-    char address[HOST_SIZE + 8]; /* the address for connection strings */
-    char *path;                  /* path of a Unix socket; owned; NULL: a TCP socket */
-    bool is_open;                /* other hosts may connect */
-    bool is_everywhere;          /* it listens on all addresses */
+    uint16_t port;                         /* 0 until it listens */
+    char address[ADVERTISE_HOST_SIZE + 8]; /* the address for connection strings */
+    char *path;                            /* path of a Unix socket; owned; NULL: a TCP socket */
+    bool is_open;                          /* other hosts may connect */
+    bool is_everywhere;                    /* it listens on all addresses */
     struct wheel_timer pause_timer;
     struct log_limit refused_log;
     struct log_limit failed_log;
@@ -162,14 +162,14 @@ static int address_file_write(const struct listener *self, const union address *
 /* Choose the address for connection strings. `local` is the one for clients on this host. */
 static void address_choose(struct listener *self, const union address *local)
 {
-    char host[HOST_SIZE] = "";
-    const char *given = self->frontd->settings->listen_advertise;
+    struct advertised given;
+    (void) advertise_parse(self->frontd->settings->listen_advertise, &given); /* it was checked */
     self->is_everywhere = self->is_open && address_is_loopback(local);
-    if (given[0] == '\0' && self->is_everywhere && gethostname(host, sizeof(host) - 1) == 0) {
-        given = host;
+    if (given.host[0] == '\0' && self->is_everywhere) {
+        (void) gethostname(given.host, sizeof(given.host) - 1); /* if this fails, it stays empty */
     }
-    if (given[0] != '\0') {
-        (void) snprintf(self->address, sizeof(self->address), "%s:%u", given, self->port);
+    if (given.host[0] != '\0') {
+        advertise_format(&given, self->port, self->address, sizeof(self->address));
     } else {
         address_format(local, self->address, sizeof(self->address));
     }
@@ -364,6 +364,12 @@ int listener_check(const struct settings *settings, struct buf *problem)
     socklen_t size = 0;
     if (address_parse(settings->listen_address, 0, &address, &size) != 0) {
         buf_append_text(problem, "listen.address: must be an IPv4 or IPv6 address, or localhost");
+        return ERR_BAD_CONFIG;
+    }
+    struct advertised advertised;
+    const char *cause = advertise_parse(settings->listen_advertise, &advertised);
+    if (cause != NULL) {
+        buf_printf(problem, "listen.advertise: %s", cause);
         return ERR_BAD_CONFIG;
     }
     return 0;

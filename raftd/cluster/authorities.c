@@ -295,6 +295,10 @@ int authorities_add(struct authorities *self)
     if (active_count(self) >= ACTIVE_MAX || self->count == ALL_MAX) {
         return ERR_QUOTA;
     }
+    if (self->count != 0 && entry.created_us <= self->entries[self->count - 1].created_us) {
+        /* a clock is or was wrong, but the new one must be the newest */
+        entry.created_us = self->entries[self->count - 1].created_us + 1;
+    }
     int result = authority_make(&entry.secret);
     if (result == 0) {
         result = authority_open(buf_span(&entry.secret), &entry.authority);
@@ -343,11 +347,12 @@ int authorities_retire(struct authorities *self, struct span pin)
 
 /* --- answers --- */
 
-int authorities_sign(struct authorities *self, struct span request, struct buf *answer)
+int authorities_sign(struct authorities *self, struct span request, const char *host,
+                     struct buf *answer)
 {
     char names[NAMES_MAX][NAME_SIZE];
-    const char *pointers[NAMES_MAX];
-    size_t name_count = 0;
+    const char *pointers[NAMES_MAX] = {host};
+    size_t name_count = 1;
     struct span key = {0};
     uint64_t life_ms = 0;
     struct pb_field field;

@@ -19,8 +19,10 @@ void authorities_close(struct authorities **self); /* accepts NULL */
 
 /* Is there an authority that can sign? */
 bool authorities_exist(const struct authorities *self);
-/* CatalogSign -> CatalogSignOk. Makes the first authority if there is none. */
-int authorities_sign(struct authorities *self, struct span request, struct buf *answer);
+/* CatalogSign -> CatalogSignOk. Makes the first authority if there is none. The certificates also
+ * name `host`, unless it is empty. */
+int authorities_sign(struct authorities *self, struct span request, const char *host,
+                     struct buf *answer);
 
 /* Add or retire an authority, and tell all connected raftds and frontds. Returns 0; ERR_QUOTA if
  * there are 8 already; ERR_NOT_FOUND; ERR_BAD_REQUEST if it is the last one; or ERR_IO. */

@@ -175,6 +175,11 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
                         node, table[i].text);
         }
     }
+    struct span cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE);
+    if (cause.size != 0) {
+        reasons_add(self->reasons, about(REASON_CERTIFICATE_UNUSABLE, node),
+                    "node %" PRIu32 " cannot use its certificate: %.*s", node, TEXT(cause));
+    }
 }
 
 static void add_cut(struct decision *self, uint32_t from, uint32_t to)

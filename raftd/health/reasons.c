@@ -62,6 +62,9 @@ static const struct {
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},
+    [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
+                                     "replace the files on node #, or set its clock if that is "
+                                     "wrong; frontd reads them again by itself"},
     [REASON_ON_HOLD] = {"on_hold", false,
                         "run adminctl stream repair --all; check users, tokens, fences and deleted "
                         "streams; then: adminctl cluster resume"},

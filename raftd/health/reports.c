@@ -105,15 +105,26 @@ bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struc
     return true;
 }
 
-uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+/* A DaemonProblem; empty: there is none of this kind. */
+static struct span problem_find(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
 {
     struct span problem;
     for (struct span rest = self->whole; next_message(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
         if (pb_find_varint(problem, DAEMON_PROBLEM__KIND) == (uint64_t) kind) {
-            return pb_find_varint(problem, DAEMON_PROBLEM__NUMBER);
+            return problem;
         }
     }
-    return 0;
+    return (struct span){0};
+}
+
+uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+{
+    return pb_find_varint(problem_find(self, kind), DAEMON_PROBLEM__NUMBER);
+}
+
+struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+{
+    return pb_find_bytes(problem_find(self, kind), DAEMON_PROBLEM__CAUSE);
 }
 
 static bool daemon_misses(const struct daemon_report *self, uint32_t node, struct span name)

@@ -73,6 +73,8 @@ bool daemon_report_answers(const struct daemon_report *self);
 bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struct span *ret_name);
 /* Returns the problem's number; 0: the daemon does not have it. */
 uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind);
+/* The cause of a problem; empty: the daemon does not have it. */
+struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind);
 
 /* Does another node reach this daemon? */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name);

@@ -1,7 +1,7 @@
 #!/bin/bash
 # chart: gives docker/chart to a real API server of Kubernetes, which checks every field, and lets
-# its controllers make the pods. No container runs. Ends with "N passed, N failed". Skipped where
-# the programs are missing.
+# its controllers make the pods. Then installs and upgrades it in several ways. No container runs.
+# Ends with "N passed, N failed". Skipped where the programs are missing.
 # Everything runs in namespaces of its own and ends with this script.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
@@ -11,6 +11,7 @@ programs="helm kubectl etcd kube-apiserver kube-controller-manager"
 if [ "${1:-}" != inside ]; then
     [ "$(id -u)" = 0 ] || skip "needs root"
     unshare -m -p -n -f --mount-proc true 2> /dev/null || skip "this machine allows no namespaces"
+    command -v jq > /dev/null || skip "install jq"
     export PATH=$PATH:$PWD/build/kubernetes/bin
     # shellcheck disable=SC2086 # several words
     if ! command -v $programs > /dev/null || [ "$(command -v $programs | wc -l)" -ne 5 ]; then
@@ -31,10 +32,22 @@ report() { # report CODE TEXT
 wait_for() { for _ in $(seq 300); do "$@" > /dev/null 2>&1 && return; sleep 0.2; done; return 1; }
 
 helm template railgun docker/chart | sed '/^# Source: /d' > "$TEST_DIR/all.yaml"
-sed 1,4d docker/statefulset.yaml | cmp - "$TEST_DIR/all.yaml"
+sed '1,/^# Made from/d' docker/statefulset.yaml | cmp - "$TEST_DIR/all.yaml"
 report $? "docker/statefulset.yaml is the chart with its defaults: sh docker/render.sh makes it again"
-helm template railgun docker/chart --set access=none | grep -q -- '--set=listen.local=none'
-report $? "with access=none, frontd wants a token"
+refused() { # refused TEXT OPTIONS
+    ! helm template railgun docker/chart "${@:2}" > "$TEST_DIR/said" 2>&1 && grep -q "$1" "$TEST_DIR/said"
+    report $? "the chart refuses ${*:2}, and says '$1'"
+}
+refused acess --set acess=none
+refused access --set access=nobody
+refused replicas --set replicas=0
+refused access=none --set access=read,plaintext=false
+for tag in 1.10 1.0; do
+    echo "tag: $tag" > "$TEST_DIR/$tag.yaml"
+    refused quotes --values "$TEST_DIR/$tag.yaml"
+done
+helm template railgun docker/chart --set tag=1.10 | grep -q 'frontd:1.10$'
+report $? "a tag keeps its zeros"
 
 openssl genrsa -out "$TEST_DIR/key" 2048 2> /dev/null
 echo 'token,admin,admin,system:masters' > "$TEST_DIR/tokens"
@@ -57,14 +70,50 @@ wait_for kubectl get namespace default
 kube-controller-manager --controllers=statefulset-controller,disruption-controller --leader-elect=false --kubeconfig="$KUBECONFIG" \
     --bind-address=127.0.0.1 --cert-dir="$TEST_DIR/certs" > "$TEST_DIR/controllers.log" 2>&1 &
 
+kubectl label namespace default pod-security.kubernetes.io/enforce=restricted > /dev/null
 for file in "$TEST_DIR/all.yaml" docker/pod.yaml docker/volume.yaml; do
     kubectl apply --validate=strict -f "$file" > /dev/null
     report $? "Kubernetes accepts $file"
 done
-helm template other docker/chart --set replicas=5,storage.class=fast | kubectl apply --validate=strict -f - > /dev/null
+helm template other docker/chart --set replicas=5,storage.class=fast,tlsSecret=own | kubectl apply --validate=strict -f - > /dev/null
 report $? "Kubernetes accepts the chart with other values"
 three_pods() { [ "$(kubectl get pods -l app=railgun -o name | grep -c 'railgun-[012]$')" = 3 ]; }
 wait_for three_pods
-report $? "all pods are made at once, though none is ready"
+report $? "all pods are made at once, though none is ready, and pass Pod Security 'restricted'"
+
+step() { # step 'ACCESS PLAINTEXT' WORDS: run helm, and compare what frontd is told
+    local found=""
+    helm "${@:2}" > "$TEST_DIR/said" 2>&1 && found=$(kubectl get statefulset "$3" -o json |
+        jq -r '.spec.template.spec.containers[0].args | map(split("=") | {(.[1]): .[2]}?) | add |
+               .["listen.local"] + " " + .insecure_listen')
+    [ "$found" = "$1" ]
+    report $? "helm ${*:2}: wanted '$1', found '$found' $(grep Error "$TEST_DIR/said")"
+}
+new=docker/chart
+step 'none false' install fresh $new --set tag=20260101
+grep -q 'exec fresh-0 .* user add' "$TEST_DIR/said"
+report $? "a new installation says how to get the first token"
+step 'none false' upgrade fresh $new --reuse-values --set replicas=5
+step 'none false' upgrade fresh $new --set tag=b
+step 'read true' upgrade fresh $new --reuse-values --set access=read
+step 'read true' upgrade fresh $new --set tag=c
+
+old=$TEST_DIR/docker/chart
+if git archive c2207646 docker/chart 2> /dev/null | tar -x -C "$TEST_DIR" 2> /dev/null; then
+    for reuse in --reuse-values --reset-values; do
+        step 'operator true' install "open$reuse" "$old" --set replicas=5
+        step 'operator true' upgrade "open$reuse" $new $reuse --set tag=b
+        step 'none false' upgrade "open$reuse" $new --reuse-values --set access=none,plaintext=false
+        helm get values "open$reuse" | grep -q 'tag: b'
+        report $? "closing a cluster keeps its other values"
+        step 'none false' upgrade "open$reuse" $new --set tag=c
+        step 'none false' upgrade "open$reuse" $new --reuse-values
+        step 'none true' install "closed$reuse" "$old" --set access=none
+        step 'none true' upgrade "closed$reuse" $new $reuse --set tag=b
+        step 'none true' upgrade "closed$reuse" $new --set tag=c
+    done
+else
+    echo "skipped: upgrades from 0.1.0, which need the history of git"
+fi
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

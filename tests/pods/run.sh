@@ -57,7 +57,7 @@ report() { # report CODE TEXT
     if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED $2"; fi
 }
 quiet() { "$@" 2>&1 | grep -v healthcheck; return "${PIPESTATUS[0]}"; }
-ctl() { podman run --rm -i --network pods -e RAILGUN_SERVER=10.77.0.11 railgun/adminctl "$@"; }
+ctl() { podman run --rm -i --network pods -e RAILGUN_SERVER railgun/adminctl "$@"; }
 podman network create --subnet 10.77.0.0/24 pods > /dev/null || skip "no container network"
 podman run --rm railgun/adminctl --version > /dev/null || skip "podman cannot run containers here"
 # shellcheck disable=SC2329 # called by the trap
@@ -67,7 +67,14 @@ trap 'end > /dev/null 2>&1' EXIT
 podman volume rm -f railgun-data > /dev/null 2>&1
 quiet podman kube play --network pods:ip=10.77.0.11 docker/pod.yaml > /dev/null
 report $? "podman kube play"
-for _ in $(seq 100); do ctl status > /dev/null 2>&1 && break; sleep 0.2; done
+for _ in $(seq 100); do podman exec railgun-frontd adminctl status > /dev/null 2>&1 && break; sleep 0.2; done
+RAILGUN_SERVER=10.77.0.11 ctl stream ls > /dev/null 2>&1
+report $(($? != 6)) "a program without a token is refused"
+podman exec railgun-frontd adminctl --server 127.0.0.1 stream ls > /dev/null 2>&1
+report $(($? != 6)) "it is refused inside the pod, too"
+RAILGUN_SERVER=$(podman exec railgun-frontd adminctl user add shop --role write,consume,admin 2> /dev/null |
+    sed 's/@railgun:/@10.77.0.11:/')
+export RAILGUN_SERVER
 ctl stream ensure orders > /dev/null
 report $? "a node as a pod is ready"
 seq 20000 | ctl pub orders --once --rate 5000 > /dev/null &
@@ -80,12 +87,21 @@ ctl read orders | cmp - <(seq 20000)
 report $? "each record is there once, in order"
 ctl consume orders -g shop --idle 2s | sort -n | cmp - <(seq 20000)
 report $? "a group consumes all of it"
-for port in 8470 8471 8472 8473; do (exec 3<> /dev/tcp/10.77.0.11/$port) || false; done
-report $? "the ports of metrics and health are open"
+get() { python3 -c 'import sys, http.client as h; c = h.HTTPConnection(sys.argv[1]); c.request("GET", sys.argv[2])
+r = c.getresponse(); print(r.read().decode()); sys.exit(r.status != 200)' "$@"; }
+for port in 8470 8471 8472 8473; do
+    get 10.77.0.11:$port /readyz > /dev/null
+    report $? "the probe of port $port says ready"
+done
+! get 10.77.0.11:8470 /api/streams | grep -q orders
+report $? "the dashboard shows nothing without a token"
+end > /dev/null 2>&1
 
-three=$(bash tests/pods/three.sh)
-sed '$d' <<< "$three" # what failed
-read -r more _ wrong _ <<< "$(tail -n 1 <<< "$three")"
-passed=$((passed + more)) failed=$((failed + ${wrong:-1}))
+for family in 4 6; do
+    three=$(bash tests/pods/three.sh $family)
+    sed '$d' <<< "$three" # what failed
+    read -r more _ wrong _ <<< "$(tail -n 1 <<< "$three")"
+    passed=$((passed + more)) failed=$((failed + ${wrong:-1}))
+done
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

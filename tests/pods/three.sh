@@ -1,19 +1,22 @@
 #!/bin/bash
 # three: runs the three pods of docker/statefulset.yaml with podman. They find each other through a
 # name server, as in Kubernetes, and form a cluster. Then one is killed while the others are used.
-# Called by run.sh, inside its namespaces.
+# Called by run.sh, inside its namespaces, with 4 or 6: their network has only this version of IP.
 # Prints what failed; ends with "N passed, N failed".
 set -uo pipefail
 tag=${TAG:-latest}
+family=$1
+if [ "$family" = 6 ]; then net=fd78:: bits=64 record=AAAA ip=ip6; else net=10.78.0. bits=24 record=A ip=ip; fi
 passed=0 failed=0
 report() { # report CODE TEXT
-    if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED $2"; fi
+    if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED IPv$family: $2"; fi
 }
 wait_for() { for _ in $(seq 150); do "$@" > /dev/null 2>&1 && return; sleep 0.2; done; return 1; }
 ctl() { # ctl NODE WORDS
     local node=$1
     shift
-    podman run --rm -i --network cluster --dns 10.78.0.1 --dns-search cluster.local -e "RAILGUN_SERVER=10.78.0.1$node" \
+    RAILGUN_SERVER="${login%@*}@railgun-$((node - 1)).railgun-nodes.default.svc/${login##*/}" \
+        podman run --rm -i --network cluster --dns "${net}1" --dns-search cluster.local -e RAILGUN_SERVER \
         "railgun/adminctl:$tag" "$@"
 }
 
@@ -30,10 +33,10 @@ trap 'end > /dev/null 2>&1' EXIT
 # What the name server of Kubernetes says about a headless service.
 zone=default.svc.cluster.local
 {
-    printf 'server:\n interface: 10.78.0.1\n ip-freebind: yes\n access-control: 10.78.0.0/24 allow\n'
+    printf 'server:\n interface: %s1\n ip-freebind: yes\n access-control: %s0/%s allow\n' $net $net $bits
     printf ' username: ""\n chroot: ""\n pidfile: ""\n use-syslog: no\n local-zone: "cluster.local." static\n'
     for i in 0 1 2; do
-        printf ' local-data: "railgun-%s.railgun-nodes.%s. A 10.78.0.1%s"\n' $i $zone $((i + 1))
+        printf ' local-data: "railgun-%s.railgun-nodes.%s. %s %s1%s"\n' $i $zone $record $net $((i + 1))
         printf ' local-data: "_railgun._tcp.railgun-nodes.%s. SRV 0 33 7480 railgun-%s.railgun-nodes.%s."\n' $zone $i $zone
     done
 } > "$dir/unbound.conf"
@@ -43,14 +46,18 @@ names=$!
 mkdir "$dir/shared"
 openssl rand -hex 32 > "$dir/shared/secret"
 chmod -R a+rX "$dir"
-python3 tests/pods/pods.py "$dir" 10.78.0.1 "$tag"
-podman network create --subnet 10.78.0.0/24 --disable-dns cluster > /dev/null
+python3 tests/pods/pods.py "$dir" "${net}1" "$tag"
+podman network create --subnet "${net}0/$bits" --disable-dns cluster > /dev/null
 for i in 0 1 2; do
-    podman kube play --network "cluster:ip=10.78.0.1$((i + 1))" "$dir/railgun-$i.yaml" > "$dir/log" 2>&1 || cat "$dir/log"
+    podman kube play --network "cluster:$ip=${net}1$((i + 1))" "$dir/railgun-$i.yaml" > "$dir/log" 2>&1 || cat "$dir/log"
 done
-all_up() { ctl 1 cluster status -o json | jq -e '[.nodes[] | select(.state == "up")] | length == 3'; }
+all_up() {
+    podman exec railgun-0-frontd adminctl cluster status -o json | jq -e '[.nodes[] | select(.state == "up")] | length == 3'
+}
 wait_for all_up
 report $? "three pods form a cluster"
+login=$(podman exec railgun-0-frontd adminctl user add shop --role write,consume,admin 2> /dev/null)
+report $? "the first user can be added"
 ctl 1 stream ensure orders > /dev/null
 report $? "a stream can be made"
 ctl 3 consume orders -g shop --idle 8s > "$dir/consumed" &
@@ -69,6 +76,12 @@ report $? "a group gets all records while a pod is killed"
 podman pod start railgun-0 > /dev/null
 wait_for all_up
 report $? "the pod is in the cluster again"
+ready() { python3 -c 'import sys, http.client as h; c = h.HTTPConnection(sys.argv[1], int(sys.argv[2]))
+c.request("GET", "/readyz"); sys.exit(c.getresponse().status != 200)' "$@"; }
+for port in 8470 8471 8472 8473 8474; do
+    wait_for ready "${net}11" $port
+    report $? "the probe of port $port says ready"
+done
 podman exec railgun-1-frontd adminctl --server unix:/run/railgun/clients-0.sock node drain --local \
     > /dev/null
 report $? "a pod is drained, as Kubernetes does before it stops one"

@@ -316,6 +316,21 @@ tests:
       - eval_time: 26m
         alertname: RailgunDegraded
 
+  - name: a certificate that cannot be used is reported, but not while its files are replaced
+    interval: 1m
+    input_series:
+      - series: 'railgun_certificate_own_unusable{job="railgun",instance="a:8470"}'
+        values: '0 1 1 1'
+      - series: 'railgun_certificate_own_unusable{job="railgun",instance="b:8470"}'
+        values: '0 0 0 1'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RailgunCertificateUnusable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: railgun, instance: "a:8470"}
+            exp_annotations:
+              summary: "a:8470 cannot use its certificate: see adminctl cluster status"
+
   - name: certificates that expire soon are reported, missing ones are not
     interval: 1m
     input_series:

@@ -4,16 +4,20 @@
 #include "tests/system/cluster.h"
 #include "tests/system/node.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <openssl/pem.h>
 
 #include "client/railgun.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/run/address.h"
 #include "common/tls/authority.h"
+#include "common/tls/tls.h"
 
 enum { LONG = 30, TEXT_SIZE = 200, LIFE_MS = 1000, DAY_MS = 24 * 3600 * 1000 };
 
@@ -148,6 +152,28 @@ TEST_WITHIN(old_and_new_connection_strings_work_until_the_old_authority_is_retir
     node_down(&node);
 }
 
+TEST_WITHIN(a_new_authority_is_the_newest_though_the_clock_was_ahead, 60)
+{
+    char path[4096];
+    char old[TEXT_SIZE];
+    char new[TEXT_SIZE];
+    struct process said CLOSED_BY(process_release) = {0};
+    struct node *node = NODE_UP();
+    connection_string(node, old);
+    node_kill(node, NODE_RAFTD);
+    FILE *file = fopen(node_path(node, "data/raftd/authorities", path), "r+e");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_eq(fseek(file, -2, SEEK_END), 0); /* it ends with the time of creation */
+    ck_assert_int_eq(fputc(0x20, file), 0x20);
+    ck_assert_int_eq(fclose(file), 0);
+    node_run(node, NODE_RAFTD);
+    connection_string(node, new);
+    ck_assert_int_eq(NODE_CTL(node, &said, "cert", "rotate"), 0);
+    make_string(node_plain_address(node), &said, new);
+    ck_assert_str_ne(old, new);
+    node_down(&node);
+}
+
 TEST_WITHIN(all_nodes_have_the_same_authorities, 180)
 {
     char text[TEXT_SIZE];
@@ -184,14 +210,13 @@ static void write_file(const struct node *node, const char *name, struct span co
 }
 
 /* Write two certificates into the node's folder: the certificate of a new authority, and a
- * certificate for localhost that this authority has signed. */
-static void make_company(const struct node *node, uint64_t life_ms)
+ * certificate for `name` that this authority has signed. */
+static void make_company(const struct node *node, const char *name, uint64_t life_ms)
 {
     struct buf secret = {0};
     struct buf chain = {0};
     struct buf trusted = {0};
     struct authority *authority = NULL;
-    const char *const name = "127.0.0.1";
     char path[4096];
     uint8_t *public_key = NULL;
     EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -226,7 +251,7 @@ static struct node *company_start(uint64_t life_ms, char system[TEXT_SIZE])
     node_set(node, NODE_FRONTD, setting);
     (void) snprintf(setting, sizeof(setting), "tls.key=%s", node_path(node, "own.key", path));
     node_set(node, NODE_FRONTD, setting);
-    make_company(node, life_ms);
+    make_company(node, "127.0.0.1", life_ms);
     node_start_all(node);
     node_ensure(node, "orders");
     (void) snprintf(system, TEXT_SIZE, "railgun://%s/?ca=system", node_plain_address(node));
@@ -260,6 +285,14 @@ TEST_WITHIN(a_certificate_without_its_key_is_reported, 60)
         0);
 }
 
+static bool health_blames_certificate(const struct node *node)
+{
+    struct process said CLOSED_BY(process_release) = {0};
+    (void) NODE_CTL(node, &said, "cluster", "status"); /* this node has no tierd, so it is not ok */
+    return strstr(buf_text(&said.out), "certificate_unusable") != NULL &&
+           strstr(buf_text(&said.out), "own.pem expired at") != NULL;
+}
+
 TEST_WITHIN(an_expired_certificate_is_replaced_without_a_restart, 60)
 {
     char path[4096];
@@ -269,8 +302,82 @@ TEST_WITHIN(an_expired_certificate_is_replaced_without_a_restart, 60)
     ck_assert_int_eq(setenv("SSL_CERT_FILE", node_path(node, "company.pem", path), 1), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "--server", system, "stream", "ls"), 6);
     ck_assert_ptr_nonnull(strstr(buf_text(&said.err), "check the clocks"));
-    make_company(node, DAY_MS);
+    ck_assert(node_logged(node, NODE_FRONTD, "own.pem expired at"));
+    ck_assert(!node_logged(node, NODE_FRONTD, "is in use"));
+    ck_assert(WAIT_FOR(health_blames_certificate(node), LONG));
+    make_company(node, "127.0.0.1", DAY_MS);
     ck_assert(WAIT_FOR(use(system, NULL) == 0, LONG));
+    ck_assert(WAIT_FOR(!health_blames_certificate(node), LONG));
+    ck_assert(node_logged(node, NODE_FRONTD, "is in use"));
+    ck_assert(node_logged(node, NODE_FRONTD, "expires soon"));
     process_release(&said);
+    node_down(&node);
+}
+
+TEST_WITHIN(a_client_goes_on_with_a_node_that_it_knows_only_by_its_address, 180)
+{
+    char path[4096];
+    char text[TEXT_SIZE];
+    struct cluster cluster;
+    struct rg_client *client = NULL;
+    struct node *files CLOSED_BY(node_destroy) = node_new();
+    make_company(files, "localhost", DAY_MS);
+    ck_assert_int_eq(setenv("SSL_CERT_FILE", node_path(files, "company.pem", path), 1), 0);
+    ck_assert_int_eq(setenv("RAILGUN_FRONTD_TLS_CERTIFICATE", node_path(files, "own.pem", path), 1),
+                     0);
+    ck_assert_int_eq(setenv("RAILGUN_FRONTD_TLS_KEY", node_path(files, "own.key", path), 1), 0);
+    cluster_open(&cluster, 3);
+    cluster_start(&cluster);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "orders"), 0);
+    cluster_wait_ok(&cluster, 0);
+    (void) snprintf(text, sizeof(text), "railgun://localhost:%u/?ca=system",
+                    cluster_client_port(&cluster, 0));
+    ck_assert_int_eq(use(text, &client), 0);
+    cluster_down(&cluster, 0);
+    ck_assert(WAIT_FOR(rg_publish(client, "orders", "x", 1, NULL) == 0, LONG));
+    rg_close(&client);
+    cluster_close(&cluster);
+}
+
+/* --- names --- */
+
+/* The result of a handshake by a client that knows the node as `host`. */
+static int shake_as(const struct node *node, const char *host)
+{
+    uint8_t room[TLS_ROOM_MIN];
+    size_t size = 0;
+    struct tls_context *context CLOSED_BY(tls_context_free) = NULL;
+    struct tls *tls CLOSED_BY(tls_close) = NULL;
+    union address address;
+    socklen_t length = 0;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    ck_assert_int_eq(address_parse("127.0.0.1", node_port(node), &address, &length), 0);
+    ck_assert_int_eq(connect(fd, &address.any, length), 0);
+    ck_assert_int_eq(tls_client_new("system", &context), 0);
+    ck_assert_int_eq(tls_connect(context, fd, host, &tls), 0);
+    int result = ERR_AGAIN;
+    while (result == ERR_AGAIN && !tls_is_open(tls)) {
+        ck_assert_int_eq(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, LONG * 1000), 1);
+        result = tls_receive(tls, room, sizeof(room), &size);
+    }
+    ck_assert_int_eq(close(fd), 0);
+    return tls_is_open(tls) ? 0 : result;
+}
+
+TEST_WITHIN(the_certificate_of_the_cluster_has_the_advertised_names, 60)
+{
+    char path[4096];
+    char text[TEXT_SIZE];
+    struct process said CLOSED_BY(process_release) = {0};
+    struct node *node =
+        NODE_UP("frontd listen.advertise=[fd00::7]:17470", "raftd cluster.advertise=n1.example");
+    connection_string(node, text);
+    ck_assert_int_eq(NODE_CTL(node, &said, "user", "add", "shop", "--role", "read"), 0);
+    ck_assert_ptr_nonnull(strstr(buf_text(&said.out), "@[fd00::7]:17470/"));
+    ck_assert_int_eq(node_shell(node, &said, "$A cert ca > $D/ca.pem"), 0);
+    ck_assert_int_eq(setenv("SSL_CERT_FILE", node_path(node, "ca.pem", path), 1), 0);
+    ck_assert_int_eq(shake_as(node, "fd00::7"), 0);
+    ck_assert_int_eq(shake_as(node, "n1.example"), 0);
+    ck_assert_int_eq(shake_as(node, "n2.example"), ERR_AUTH_FAILED);
     node_down(&node);
 }

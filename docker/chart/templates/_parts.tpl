@@ -29,3 +29,43 @@ volumeMounts:
 - name: POD_NAMESPACE
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
 {{- end }}
+
+{{- /* Access, plaintext and tag, as YAML. Where the values say nothing, the installed StatefulSet
+counts, so that no upgrade opens or closes a cluster by accident. If there is none, or Helm cannot
+ask (helm template), tokens and TLS are required. With --reuse-values, values that an earlier chart
+lacked are missing. */}}
+{{- define "railgun.chosen" -}}
+{{- $access := "none" }}
+{{- $plaintext := false }}
+{{- $image := "" }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- range dig "spec" "template" "spec" "containers" list $installed }}
+  {{- if eq .name "frontd" }}
+    {{- $image = .image }}
+    {{- range .args }}
+      {{- if hasPrefix "--set=listen.local=" . }}
+        {{- $access = trimPrefix "--set=listen.local=" . }}
+      {{- end }}
+      {{- $plaintext = or $plaintext (eq . "--set=insecure_listen=true") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- $access = .Values.access | default $access }}
+{{- if kindIs "bool" .Values.plaintext }}
+  {{- $plaintext = .Values.plaintext }}
+  {{- if and (not $plaintext) (ne $access "none") }}
+    {{- fail (printf "plaintext=false needs access=none, but access is %s. Set access=none, or plaintext=true" $access) }}
+  {{- end }}
+{{- end }}
+{{- $tag := .Values.tag }}
+{{- /* A whole number from --set comes back as a float in later upgrades. */}}
+{{- if kindIs "float64" $tag }}
+  {{- $tag = printf "%.0f" $tag }}
+  {{- if not (and (eq (float64 $tag) .Values.tag) (hasSuffix (print ":" $tag) $image)) }}
+    {{- fail (printf "tag was read as the number %v, which may have lost zeros. Write it in quotes (tag: \"1.10\"), or use --set-string tag=1.10" .Values.tag) }}
+  {{- end }}
+{{- end }}
+access: {{ $access | quote }}
+plaintext: {{ or $plaintext (ne $access "none") }}
+tag: {{ $tag | quote }}
+{{- end }}

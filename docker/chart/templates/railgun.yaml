@@ -1,5 +1,6 @@
 {{- $name := .Release.Name }}
 {{- $v := .Values }}
+{{- $chosen := include "railgun.chosen" . | fromYaml }}
 # The nodes find each other here, also before they are ready.
 apiVersion: v1
 kind: Service
@@ -20,6 +21,7 @@ metadata:
   name: {{ $name }}
   labels: {app: {{ $name }}}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {app: {{ $name }}}
   ports:
     - {name: clients, port: 7470}
@@ -59,6 +61,7 @@ spec:
         runAsUser: 7470
         runAsGroup: 7470
         fsGroup: 7470
+        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -69,17 +72,21 @@ spec:
         - name: run
           emptyDir: {}
         - name: secret
-          secret: {secretName: {{ $v.secret }}, defaultMode: 0440}
+          secret: {secretName: {{ $v.secret | quote }}, defaultMode: 0440}
+        {{- with $v.tlsSecret }}
+        - name: tls
+          secret: {secretName: {{ . | quote }}, defaultMode: 0440}
+        {{- end }}
       # With restartPolicy they run beside frontd. They start before it and are stopped after it.
       initContainers:
         {{- range list (list "raftd" 8473) (list "tierd" 8474) (list "logd" 8471) (list "routerd" 8472) }}
         {{- $daemon := index . 0 }}
         {{- $port := index . 1 }}
         - name: {{ $daemon }}
-          image: {{ $v.images }}/{{ $daemon }}:{{ $v.tag }}
+          image: {{ $v.images }}/{{ $daemon }}:{{ $chosen.tag }}
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--set, http.address=0.0.0.0]
+          args: ["--set=http.address=::"]
           {{- if eq $daemon "raftd" }}
           env:
             {{- include "railgun.address" . | nindent 12 }}
@@ -102,13 +109,18 @@ spec:
         {{- end }}
       containers:
         - name: frontd
-          image: {{ $v.images }}/frontd:{{ $v.tag }}
+          image: {{ $v.images }}/frontd:{{ $chosen.tag }}
           imagePullPolicy: IfNotPresent
           args:
-            - --set=http.address=0.0.0.0
-            - --set=listen.address=0.0.0.0
-            - --set=insecure_listen=true
-            - --set=listen.local={{ $v.access }}
+            # All addresses, in IPv4 and IPv6.
+            - "--set=http.address=::"
+            - "--set=listen.address=::"
+            - --set=insecure_listen={{ $chosen.plaintext }}
+            - --set=listen.local={{ $chosen.access }}
+            {{- if $v.tlsSecret }}
+            - --set=tls.certificate=/etc/railgun/tls/tls.crt
+            - --set=tls.key=/etc/railgun/tls/tls.key
+            {{- end }}
           env:
             {{- include "railgun.address" . | nindent 12 }}
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
@@ -122,13 +134,16 @@ spec:
           resources:
             limits: {memory: {{ $v.memory.frontd }}}
           {{- include "railgun.container" . | nindent 10 }}
+            {{- if $v.tlsSecret }}
+            - {name: tls, mountPath: /etc/railgun/tls, readOnly: true}
+            {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $v.storage.class }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests: {storage: {{ $v.storage.size }}}

@@ -23,6 +23,8 @@ struct pair {
     int sockets[2];
     int result;         /* result of the client's handshake */
     const char *groups; /* the client's key exchanges; NULL: the usual ones */
+    bool is_browser;    /* the client asks for HTTP */
+    bool is_old;        /* the client has only TLS 1.2 */
 };
 
 static struct authority *new_authority(void)
@@ -70,6 +72,11 @@ static int shake(struct pair *self, const char *trusted, const char *host)
     ck_assert_int_eq(tls_client_new(trusted, &self->client), 0);
     ck_assert(self->groups == NULL ||
               SSL_CTX_set1_groups_list(self->client->ssl, self->groups) == 1);
+    ck_assert(!self->is_browser ||
+              SSL_CTX_set_alpn_protos(self->client->ssl, (const uint8_t *) "\x02h2", 3) == 0);
+    ck_assert(!self->is_old ||
+              (SSL_CTX_set_min_proto_version(self->client->ssl, TLS1_2_VERSION) == 1 &&
+               SSL_CTX_set_max_proto_version(self->client->ssl, TLS1_2_VERSION) == 1));
     self->result = tls_connect(self->client, self->sockets[1], host, &self->outside);
     self->inside = tls_accept(self->server, self->sockets[0], (struct span){0});
     for (int i = 0; i < 10 && self->result == 0 && !tls_is_open(self->inside); i++) {
@@ -121,6 +128,22 @@ TEST_WITH(pair, a_client_that_prefers_a_slow_key_exchange_is_asked_for_a_fast_on
     ck_assert_int_eq(SSL_get_negotiated_group(session_ssl(pair->inside)), NID_X9_62_prime256v1);
 }
 
+TEST_WITH(pair, a_client_of_another_protocol_is_refused)
+{
+    pair->is_browser = true;
+    present(pair->server, pair->authority, DAY_MS);
+    ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), ERR_PROTOCOL);
+    ck_assert_ptr_nonnull(strstr(tls_problem(pair->inside), "no application protocol"));
+}
+
+TEST_WITH(pair, a_client_with_an_old_version_is_refused)
+{
+    pair->is_old = true;
+    present(pair->server, pair->authority, DAY_MS);
+    ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), ERR_PROTOCOL);
+    ck_assert_ptr_nonnull(strstr(tls_problem(pair->inside), "unsupported protocol"));
+}
+
 TEST_WITH(pair, who_is_between_client_and_node_can_neither_read_nor_change_what_is_sent)
 {
     uint8_t taken[512];
@@ -164,6 +187,16 @@ TEST_WITH(pair, a_server_of_another_cluster_is_refused)
     ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), ERR_AUTH_FAILED);
     ck_assert_str_ne(tls_problem(pair->outside), "");
     ck_assert(!tls_is_open(pair->inside));
+}
+
+TEST_WITH(pair, a_client_whose_clock_is_behind_accepts_a_new_certificate)
+{
+    const time_t year_ago = time(NULL) - 365L * 24 * 3600;
+    present(pair->server, pair->authority, DAY_MS);
+    const struct tls_certificate *made = &pair->server->certificates[0];
+    ck_assert_int_eq(ASN1_TIME_cmp_time_t(X509_get0_notBefore(made->own), year_ago), -1);
+    const X509 *authority = sk_X509_value(made->chain, 0);
+    ck_assert_int_eq(ASN1_TIME_cmp_time_t(X509_get0_notBefore(authority), year_ago), -1);
 }
 
 TEST_WITH(pair, an_expired_certificate_is_refused)
@@ -318,10 +351,6 @@ TEST_WITH(pair, certificates_and_keys_that_do_not_fit_change_nothing)
     ck_assert_int_eq(authority_sign(other, buf_span(&key), NULL, 0, DAY_MS, &chain), 0);
     struct span texts[] = {buf_span(&chain)};
     ck_assert_int_eq(tls_server_present(pair->server, texts, 1), ERR_BAD_FORMAT);
-    ck_assert_int_eq(tls_server_present_own(pair->server, texts[0], span_of("no key")),
-                     ERR_BAD_FORMAT);
-    ck_assert_int_eq(tls_server_present_own(pair->server, span_of("none"), span_of("")),
-                     ERR_BAD_FORMAT);
     ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), 0);
 }
 

@@ -1,0 +1,21 @@
+/* advertise: parses listen.advertise, the address at which clients reach this node. */
+#ifndef FRONTD_CONN_ADVERTISE_H
+#define FRONTD_CONN_ADVERTISE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { ADVERTISE_HOST_SIZE = 254 };
+
+struct advertised {
+    char host[ADVERTISE_HOST_SIZE]; /* without brackets; "": not set */
+    uint16_t port;                  /* 0: the port on which frontd listens */
+};
+
+/* `text` is empty, HOST, HOST:PORT, an IPv6 address, or [IPv6]:PORT. Returns NULL, or what is wrong
+ * with it. */
+const char *advertise_parse(const char *text, struct advertised *ret_advertised);
+/* Write host:port for connection strings. */
+void advertise_format(const struct advertised *self, uint16_t own_port, char *out, size_t capacity);
+
+#endif
