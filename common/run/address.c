@@ -77,7 +77,11 @@ void address_format(const union address *address, char *out, size_t capacity)
     bool is_v4 = address->any.sa_family == AF_INET;
     const void *raw =
         is_v4 ? (const void *) &address->in.sin_addr : (const void *) &address->in6.sin6_addr;
+    if (!is_v4 && IN6_IS_ADDR_V4MAPPED(&address->in6.sin6_addr)) {
+        is_v4 = true; /* a client with IPv4, of a socket that listens on "::" */
+        raw = &address->in6.sin6_addr.s6_addr[12];
+    }
     /* if this fails, `host` is still "?" */
-    (void) inet_ntop(address->any.sa_family, raw, host, sizeof(host));
+    (void) inet_ntop(is_v4 ? AF_INET : AF_INET6, raw, host, sizeof(host));
     (void) snprintf(out, capacity, is_v4 ? "%s:%u" : "[%s]:%u", host, address_port(address));
 }

@@ -201,7 +201,7 @@ int authority_sign(const struct authority *self, struct span public_key, const c
     names_write(self, names, name_count, &all_names);
     X509V3_CTX context = {0};
     X509 *issuer = authority_x509(self);
-    X509 *made = certificate_begin(self, key, "Railgun node", (life_ms + 999) / 1000);
+    X509 *made = certificate_begin(self, key, AUTHORITY_NODE_NAME, (life_ms + 999) / 1000);
     int result = ERR_INTERNAL;
     if (issuer != NULL && made != NULL) {
         X509V3_set_ctx(&context, issuer, made, NULL, NULL, 0);

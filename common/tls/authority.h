@@ -15,6 +15,8 @@ enum {
     AUTHORITY_PUBLIC_KEY_MAX = 1024, /* bytes */
 };
 
+#define AUTHORITY_NODE_NAME "Railgun node" /* the subject of the certificates that it signs */
+
 struct authority;
 
 /* Make a new authority, and append its secret key (DER). Returns 0 or ERR_INTERNAL. */

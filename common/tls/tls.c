@@ -289,6 +289,30 @@ void tls_finish(struct tls *self)
 
 /* --- receiving --- */
 
+/* Why a client has refused the server's certificate. */
+static const char *session_objection(const struct tls *self, long verified)
+{
+    char name[sizeof(AUTHORITY_NODE_NAME) + 1] = "";
+    const X509 *own = sk_X509_value(SSL_get_peer_cert_chain(self->ssl), 0);
+    if (own != NULL) { /* if this fails, the name stays empty */
+        (void) X509_NAME_get_text_by_NID(X509_get_subject_name(own), NID_commonName, name,
+                                         sizeof(name));
+    }
+    if (verified == X509_V_ERR_APPLICATION_VERIFICATION) {
+        return "it is of another cluster, or its authority was retired";
+    }
+    if (verified == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN &&
+        strcmp(name, AUTHORITY_NODE_NAME) == 0) {
+        return "it is the cluster's own, which needs ca=PIN: the node has no usable "
+               "tls.certificate";
+    }
+    if (verified == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY) {
+        return "this machine does not know its authority, or tls.certificate lacks an intermediate "
+               "one";
+    }
+    return X509_verify_cert_error_string(verified);
+}
+
 static int session_failed(struct tls *self)
 {
     long verified = SSL_get_verify_result(self->ssl);
@@ -296,9 +320,7 @@ static int session_failed(struct tls *self)
     const char *reason = ERR_reason_error_string(code);
     if (!self->is_open && verified != X509_V_OK) {
         (void) snprintf(self->problem, sizeof(self->problem), "the server's certificate: %s",
-                        verified == X509_V_ERR_APPLICATION_VERIFICATION
-                            ? "it is of another cluster, or its authority was retired"
-                            : X509_verify_cert_error_string(verified));
+                        session_objection(self, verified));
         return ERR_AUTH_FAILED;
     }
     (void) snprintf(self->problem, sizeof(self->problem), "TLS: %s",

@@ -16,6 +16,8 @@ access: ""
 plaintext: ""
 # A Secret with a certificate of your company in tls.crt and tls.key, as cert-manager makes it.
 tlsSecret: ""
+# Each change gets into the object store within this time; "": 5m. See docs/object-store.md.
+storeMaxLag: ""
 storage:
   size: 20Gi
   # "": the default of the cluster.

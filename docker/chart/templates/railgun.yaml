@@ -98,6 +98,10 @@ spec:
               value: {{ $v.replicas | quote }}
             - name: RAILGUN_RAFTD_CLUSTER_SECRET_FILE
               value: /etc/railgun/secret
+            {{- with $v.storeMaxLag }}
+            - name: RAILGUN_RAFTD_STORE_MAX_LAG
+              value: {{ . | quote }}
+            {{- end }}
           {{- end }}
           {{- include "railgun.probes" $port | nindent 10 }}
           resources:

@@ -220,6 +220,7 @@ TEST_WITH(pair, the_system_does_not_trust_the_cluster)
 {
     present(pair->server, pair->authority, DAY_MS);
     ck_assert_int_eq(shake(pair, "system", "node-1.example"), ERR_AUTH_FAILED);
+    ck_assert_ptr_nonnull(strstr(tls_problem(pair->outside), "no usable tls.certificate"));
 }
 
 TEST_WITH(pair, each_client_gets_the_certificate_of_its_authority)
