@@ -11,11 +11,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/store/fs.h"
 
 enum {
@@ -27,6 +31,8 @@ enum {
     AT_SUM = 148,
     AT_TYPE = 156,
     AT_MAGIC = 257,
+    AT_PREFIX = 345,
+    PREFIX_BYTES = 155,
 
     SUM_BYTES = 32,
     SUM_TEXT = 2 * SUM_BYTES,
@@ -35,7 +41,6 @@ enum {
 };
 
 static const char SUMS[] = "SHA256SUMS";
-static const char NO_TAR[] = "it is no tar file. If it is compressed, decompress it first";
 
 /* The sum of a header's bytes, with the sum itself as spaces. */
 static unsigned header_sum(const uint8_t header[BLOCK])
@@ -131,6 +136,10 @@ void archive_close(struct archive *self)
 int archive_read(const struct archive *self, const struct archive_file *file, struct buf *out)
 {
     buf_reset(out);
+    if (file->size > FILE_BYTES_MAX) {
+        errno = EFBIG;
+        return ERR_IO;
+    }
     uint8_t *room = buf_try_reserve(out, file->size);
     if (room == NULL) {
         return ERR_NO_MEMORY;
@@ -142,23 +151,103 @@ int archive_read(const struct archive *self, const struct archive_file *file, st
     return error;
 }
 
-/* A header that is not of a file with content, such as a folder. */
-static bool is_file(const uint8_t header[BLOCK])
+/* Say what a file is that does not begin like a tar file. */
+static void explain_start(const struct archive *self, struct buf *problem)
 {
-    return header[AT_TYPE] == '0' || header[AT_TYPE] == '\0';
+    static const char *const packers[][2] = {{"\x1f\x8b", "gzip"},
+                                             {"\x28\xb5\x2f\xfd", "zstd"},
+                                             {"\xfd"
+                                              "7zXZ",
+                                              "xz"},
+                                             {"BZh", "bzip2"},
+                                             {"\x04\x22\x4d\x18", "lz4"}};
+    uint8_t start[8] = {0};
+    ssize_t size = pread(self->fd, start, sizeof(start), 0);
+    for (size_t i = 0; i < sizeof(packers) / sizeof(packers[0]); i++) {
+        if (memcmp(start, packers[i][0], strlen(packers[i][0])) == 0) {
+            buf_printf(problem,
+                       "it is compressed with %s. Decompress it first: %s -dc FILE | adminctl "
+                       "stream restore -",
+                       packers[i][1], packers[i][1]);
+            return;
+        }
+    }
+    bool is_text = text_encoding_of(span_make(start, sizeof(start))).mark_size != 0;
+    buf_append_text(problem, size == 0 ? "it is no tar file: it is empty"
+                             : memcmp(start, "PK\3\4", 4) == 0
+                                 ? "it is a zip file. Unpack it, and pack its files with tar"
+                             : is_text
+                                 ? "it is no tar file: it begins with a byte order mark, as if a "
+                                   "shell or editor had saved it as text"
+                                 : "it is no tar file. If it is compressed, decompress it first");
 }
 
-/* Add the file whose header is at `position`. Returns the position of the next header, or 0 with
- * the reason in `problem`. */
+static struct span header_text(const uint8_t header[BLOCK], size_t at, size_t size)
+{
+    return span_make(header + at, strnlen((const char *) header + at, size));
+}
+
+/* Read the path of the next file from the content of a GNU or pax header. */
+static void read_long_path(const struct archive *self, const struct archive_file *file, bool is_pax,
+                           struct buf *path)
+{
+    struct buf content = {0};
+    bool is_read = file->size <= READ_BYTES && archive_read(self, file, &content) == 0;
+    if (is_read && !is_pax) {
+        buf_reset(path);
+        buf_append_text(path, buf_text(&content));
+    }
+    /* a pax record is "LENGTH NAME=VALUE\n"; its value may have any bytes */
+    for (size_t at = 0; is_read && is_pax && at < content.size;) {
+        struct span rest = span_make(content.data + at, content.size - at);
+        struct span digits = str_take(&rest, ' ');
+        uint64_t size = 0;
+        if (str_to_u64(digits, &size) != 0 || size < digits.size + 2 || size > content.size - at) {
+            break;
+        }
+        rest.size = size - digits.size - 2;
+        if (span_is(str_take(&rest, '='), "path")) {
+            buf_reset(path);
+            buf_append(path, rest);
+        }
+        at += size;
+    }
+    buf_release(&content);
+}
+
+/* `path` is empty, or what an earlier header has said. */
+static void name_file(const uint8_t header[BLOCK], struct buf *path, struct archive_file *file)
+{
+    if (path->size == 0) {
+        if (memcmp(header + AT_MAGIC, "ustar", 6) == 0) { /* GNU has other fields there */
+            buf_append(path, header_text(header, AT_PREFIX, PREFIX_BYTES));
+            buf_append_byte(path, '/');
+        }
+        buf_append(path, header_text(header, 0, AT_MODE));
+    }
+    struct span rest = buf_span(path);
+    struct span part = str_take(&rest, '/');
+    for (; rest.size != 0; part = str_take(&rest, '/')) {
+        if (part.size != 0 && !span_is(part, ".")) {
+            file->folder = hash_bytes(part, file->folder);
+        }
+    }
+    (void) str_escape(part, file->name, sizeof(file->name)); /* it is printed; ours stay the same */
+    buf_reset(path);
+}
+
+/* Take the header at `position`. Returns the position of the next header, or 0 with the reason in
+ * `problem`. */
 static uint64_t take_header(struct archive *self, const uint8_t header[BLOCK], uint64_t position,
-                            uint64_t end, struct buf *problem)
+                            uint64_t end, struct buf *path, struct buf *problem)
 {
     char number[13] = {0};
     struct archive_file file = {.position = position + BLOCK};
+    uint8_t type = header[AT_TYPE];
     memcpy(number, header + AT_SUM, 8);
     if (strtoul(number, NULL, 8) != header_sum(header)) {
         if (position == 0) {
-            buf_append_text(problem, NO_TAR);
+            explain_start(self, problem);
         } else {
             buf_printf(problem, "it is damaged at byte %" PRIu64, position);
         }
@@ -166,21 +255,18 @@ static uint64_t take_header(struct archive *self, const uint8_t header[BLOCK], u
     }
     memcpy(number, header + AT_SIZE, 12);
     file.size = strtoull(number, NULL, 8);
-    const char *name = strncmp((const char *) header, "./", 2) == 0 ? (const char *) header + 2
-                                                                    : (const char *) header;
-    (void) snprintf(file.name, sizeof(file.name), "%.*s",
-                    (int) (AT_MODE - (name - (const char *) header)), name);
-    if (file.size > FILE_BYTES_MAX) {
-        buf_printf(problem, "%s is too large, at byte %" PRIu64, file.name, position);
-        return 0;
+    if (type == 'x' || type == 'L') {
+        read_long_path(self, &file, type == 'x', path);
+    } else if (type != 'K') { /* the long target of a link */
+        name_file(header, path, &file);
     }
     uint64_t next = file.position + (file.size + BLOCK - 1) / BLOCK * BLOCK;
-    if (next > end) {
+    if (file.size > end || next > end) {
         buf_printf(problem, "it is cut off: it ends at byte %" PRIu64 ", inside %s", end,
-                   file.name);
+                   file.name[0] != '\0' ? file.name : "a header");
         return 0;
     }
-    if (is_file(header)) {
+    if (type == '0' || type == '\0') {                /* a file with content */
         if ((self->count & (self->count - 1)) == 0) { /* full at each power of two */
             self->files = mem_resize(self->files, self->count != 0 ? 2 * self->count : 1,
                                      sizeof(*self->files));
@@ -190,14 +276,15 @@ static uint64_t take_header(struct archive *self, const uint8_t header[BLOCK], u
     return next;
 }
 
-static int find_files(struct archive *self, struct buf *problem)
+static int find_files(struct archive *self, struct buf *path, struct buf *problem)
 {
     static const uint8_t zeros[BLOCK];
     uint8_t header[BLOCK];
     struct stat info;
     uint64_t position = 0;
     if (fstat(self->fd, &info) != 0 || !S_ISREG(info.st_mode)) {
-        buf_append_text(problem, "it is no regular file, so it cannot be checked first");
+        buf_append_text(problem, "it is no regular file. For a folder: tar -cf - FOLDER | adminctl "
+                                 "stream restore -");
         return ERR_BAD_FORMAT;
     }
     uint64_t end = (uint64_t) info.st_size;
@@ -209,13 +296,13 @@ static int find_files(struct archive *self, struct buf *problem)
         if (memcmp(header, zeros, BLOCK) == 0) {
             return 0;
         }
-        position = take_header(self, header, position, end, problem);
+        position = take_header(self, header, position, end, path, problem);
         if (position == 0) {
             return ERR_BAD_FORMAT;
         }
     }
     if (position == 0) {
-        buf_append_text(problem, NO_TAR);
+        explain_start(self, problem);
     } else {
         buf_printf(problem, "it is cut off: it ends at byte %" PRIu64, end);
     }
@@ -236,7 +323,7 @@ static int check_sum(const struct archive *self, const struct archive_file *file
         error = ERR_NO_MEMORY;
     } else {
         sum_text(sum, text);
-        error = memcmp(text, line, SUM_TEXT) == 0 ? 0 : ERR_BAD_FORMAT;
+        error = strncasecmp(text, line, SUM_TEXT) == 0 ? 0 : ERR_BAD_FORMAT;
         if (error != 0) {
             buf_printf(problem, "%s is damaged (bytes %" PRIu64 " to %" PRIu64 ")", file->name,
                        file->position, file->position + file->size);
@@ -251,43 +338,95 @@ static int by_name(const void *a, const void *b)
     return strcmp(((const struct archive_file *) a)->name, ((const struct archive_file *) b)->name);
 }
 
-/* Check each file that the sums name. */
-static int check_sums(const struct archive *self, struct buf *sums, struct buf *problem)
+static int by_name_and_position(const void *a, const void *b)
 {
-    size_t checked = 0;
-    int error = 0;
-    for (char *line = (char *) (uintptr_t) buf_text(sums); error == 0 && *line != '\0';) {
-        size_t size = strcspn(line, "\n");
-        struct archive_file wanted = {0};
-        (void) snprintf(wanted.name, sizeof(wanted.name), "%.*s",
-                        size > SUM_TEXT + 2 ? (int) (size - SUM_TEXT - 2) : 0,
-                        size > SUM_TEXT + 2 ? line + SUM_TEXT + 2 : "");
-        const struct archive_file *file =
-            bsearch(&wanted, self->files, self->count, sizeof(*self->files), by_name);
-        if (file == NULL) {
-            buf_printf(problem, "%s is missing in it", wanted.name);
+    uint64_t one = ((const struct archive_file *) a)->position;
+    uint64_t other = ((const struct archive_file *) b)->position;
+    int order = by_name(a, b);
+    return order != 0 ? order : (one > other) - (one < other);
+}
+
+/* Read the sums, and keep only the other files of their folder, sorted. If a name occurs twice, the
+ * later file counts, as for tar. */
+static int take_folder(struct archive *self, struct buf *sums, struct buf *problem)
+{
+    struct archive_file found = {0};
+    struct buf bytes = {0};
+    size_t count = 0;
+    for (size_t i = 0; i < self->count; i++) {
+        const struct archive_file *file = &self->files[i];
+        if (strcmp(file->name, SUMS) == 0 && found.position != 0 && found.folder != file->folder) {
+            buf_append_text(problem, "it has several backups: pack the folder of only one");
             return ERR_BAD_FORMAT;
         }
-        error = check_sum(self, file, line, problem);
-        checked++;
-        line += size + (line[size] == '\n');
+        found = strcmp(file->name, SUMS) == 0 ? *file : found;
     }
-    if (error == 0 && checked != self->count) {
-        buf_printf(problem, "it has files without a sum in %s", SUMS);
-        error = ERR_BAD_FORMAT;
+    if (found.position == 0) {
+        buf_printf(problem, "it has no %s: it is no backup, or incomplete", SUMS);
+        return ERR_BAD_FORMAT;
     }
+    qsort(self->files, self->count, sizeof(*self->files), by_name_and_position);
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->files[i].folder == found.folder && strcmp(self->files[i].name, SUMS) != 0) {
+            count -= count != 0 && by_name(&self->files[count - 1], &self->files[i]) == 0;
+            self->files[count++] = self->files[i];
+        }
+    }
+    self->count = count;
+    int error = archive_read(self, &found, &bytes);
+    text_decode(buf_span(&bytes), sums);
+    buf_release(&bytes);
     return error;
 }
 
-/* Open standard input. If it is no file, copy it to one without a name, because it is read twice. */
-static int open_input(struct buf *problem)
+/* Check each file that the sums name, and forget the others. But refuse a chunk without a sum:
+ * its records would be missing. */
+static int check_sums(struct archive *self, struct span sums, struct buf *problem)
 {
-    struct stat info;
+    bool *is_checked = MEM_NEW_ARRAY(self->count + 1, bool);
+    int error = 0;
+    while (error == 0 && sums.size != 0) {
+        struct span line = text_trim(str_take(&sums, '\n'));
+        struct archive_file wanted = {0};
+        size_t at = line.size > SUM_TEXT + 2 ? SUM_TEXT + 2 : line.size;
+        at += line.size > at + 2 && memcmp(line.data + at, "./", 2) == 0 ? 2 : 0;
+        if (line.size == 0) {
+            continue;
+        }
+        (void) str_escape(span_make(line.data + at, line.size - at), wanted.name,
+                          sizeof(wanted.name)); /* as the names of the files */
+        const struct archive_file *file =
+            bsearch(&wanted, self->files, self->count, sizeof(*self->files), by_name);
+        if (file == NULL || at == line.size) {
+            buf_printf(problem, at == line.size ? "%s is damaged" : "%s is missing in it",
+                       at == line.size ? SUMS : wanted.name);
+            error = ERR_BAD_FORMAT;
+        } else if (!is_checked[file - self->files]) {
+            error = check_sum(self, file, (const char *) line.data, problem);
+            is_checked[file - self->files] = true;
+        }
+    }
+    size_t count = 0;
+    for (size_t i = 0; error == 0 && i < self->count; i++) {
+        const char *name = self->files[i].name;
+        const char *ending = strrchr(name, '.');
+        if (is_checked[i]) {
+            self->files[count++] = self->files[i];
+        } else if (name[0] != '.' && ending != NULL && strcmp(ending, ".rgc") == 0) {
+            buf_printf(problem, "it has files without a sum in %s: %s", SUMS, name);
+            error = ERR_BAD_FORMAT;
+        }
+    }
+    self->count = count;
+    mem_free(is_checked);
+    return error;
+}
+
+/* Copy a pipe to a file without a name, because it is read twice. Returns the file, or -1. */
+static int copy_input(int input, struct buf *problem)
+{
     uint8_t bytes[READ_BYTES];
     ssize_t size = -1;
-    if (fstat(STDIN_FILENO, &info) == 0 && S_ISREG(info.st_mode)) {
-        return fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-    }
     char path[PATH_MAX];
     const char *folder = getenv("TMPDIR");
     folder = folder != NULL ? folder : "/var/tmp";
@@ -296,11 +435,11 @@ static int open_input(struct buf *problem)
     if (fd >= 0) {
         (void) unlink(path); /* the file goes away with the descriptor */
     }
-    while (fd >= 0 && (size = read(STDIN_FILENO, bytes, sizeof(bytes))) > 0 &&
+    while (fd >= 0 && (size = read(input, bytes, sizeof(bytes))) > 0 &&
            write_all(fd, span_make(bytes, (size_t) size)) == 0) {
     }
     if (size != 0) {
-        buf_printf(problem, "cannot copy standard input to a file in %s (TMPDIR): %s", folder,
+        buf_printf(problem, "cannot copy the input to a file in %s (TMPDIR): %s", folder,
                    strerror(errno));
         if (fd >= 0) {
             (void) close(fd); /* nobody needs it */
@@ -310,35 +449,34 @@ static int open_input(struct buf *problem)
     return fd;
 }
 
+static int open_file(const char *path, struct buf *problem)
+{
+    struct stat info;
+    bool is_input = strcmp(path, "-") == 0;
+    int fd = is_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)
+                      : open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &info) != 0 || S_ISREG(info.st_mode) ||
+        (!is_input && !S_ISFIFO(info.st_mode))) {
+        return fd;
+    }
+    int copy = copy_input(fd, problem);
+    (void) close(fd); /* it was only read */
+    return copy;
+}
+
 int archive_open(const char *path, struct archive *ret_archive, struct buf *problem)
 {
-    bool is_input = strcmp(path, "-") == 0;
-    struct archive self = {.fd = is_input ? open_input(problem) : open(path, O_RDONLY | O_CLOEXEC)};
+    struct archive self = {.fd = open_file(path, problem)};
     struct buf sums = {0};
+    struct buf long_path = {0};
     if (self.fd < 0) {
         buf_append_text(problem, problem->size == 0 ? strerror(errno) : "");
         return ERR_IO;
     }
-    int error = find_files(&self, problem);
-    if (error == 0) {
-        if (self.count > 0) {
-            qsort(self.files, self.count, sizeof(*self.files), by_name);
-        }
-        size_t at = 0;
-        while (at < self.count && strcmp(self.files[at].name, SUMS) != 0) {
-            at++;
-        }
-        if (at == self.count) {
-            buf_printf(problem, "it has no %s: it is no backup, or incomplete", SUMS);
-            error = ERR_BAD_FORMAT;
-        } else {
-            error = archive_read(&self, &self.files[at], &sums);
-            memmove(&self.files[at], &self.files[at + 1],
-                    (self.count - at - 1) * sizeof(*self.files));
-            self.count--;
-            error = error == 0 ? check_sums(&self, &sums, problem) : error;
-        }
-    }
+    int error = find_files(&self, &long_path, problem);
+    error = error == 0 ? take_folder(&self, &sums, problem) : error;
+    error = error == 0 ? check_sums(&self, buf_span(&sums), problem) : error;
+    buf_release(&long_path);
     buf_release(&sums);
     if (error != 0) {
         archive_close(&self);

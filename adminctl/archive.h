@@ -1,5 +1,6 @@
 /* archive: a tar file (POSIX ustar) with the SHA-256 sums of its files in its last one, SHA256SUMS.
- * `tar` and `sha256sum -c` can read it, too. */
+ * `tar` and `sha256sum -c` can read it, too. It may have been unpacked and packed again: in any
+ * order, in a folder, with other files, and with the headers of GNU tar or pax. */
 #ifndef ADMINCTL_ARCHIVE_H
 #define ADMINCTL_ARCHIVE_H
 
@@ -27,13 +28,14 @@ void archive_writer_release(struct archive_writer *self);
 /* --- reading --- */
 
 struct archive_file {
-    char name[ARCHIVE_NAME_SIZE];
-    uint64_t position; /* of its content */
+    char name[ARCHIVE_NAME_SIZE]; /* without its folder */
+    uint64_t folder;              /* a hash of the folder's path */
+    uint64_t position;            /* of its content */
     uint64_t size;
 };
 struct archive {
     int fd;
-    struct archive_file *files; /* sorted by name, without SHA256SUMS */
+    struct archive_file *files; /* those that SHA256SUMS names, sorted by name */
     size_t count;
 };
 /* Open an archive, and check that it is complete and undamaged. `path` - is standard input. Returns

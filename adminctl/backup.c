@@ -63,6 +63,9 @@ void backup_write(const struct backup *self, struct buf *json)
         if (group->has_position) {
             output_number(out, "position", group->position);
         }
+        if (group->epoch != 0) {
+            output_number(out, "epoch", group->epoch);
+        }
         output_boolean(out, "paused", group->paused);
         put_spec(out, &group->spec->base);
         output_end(out);
@@ -139,6 +142,8 @@ static void take_group(struct reading *self, struct backup_group *group)
         } else if (is(field, "position")) {
             group->has_position = true;
             group->position = take_number(parser);
+        } else if (is(field, "epoch")) {
+            group->epoch = take_number(parser);
         } else if (is(field, "paused")) {
             char *value = take_value(parser);
             group->paused = strcmp(value, "true") == 0;

@@ -1,4 +1,4 @@
-/* backup: what `stream backup` and `stream restore` share: stream.json, the first file of a backup.
+/* backup: what `stream backup` and `stream restore` share: stream.json, a file of each backup.
  * It has the stream's specification, and its groups with their positions. The other files are
  * chunks (common/chunk/chunk.h), named after the offset of their first record. */
 #ifndef ADMINCTL_BACKUP_H
@@ -32,8 +32,8 @@ struct backup {
     char *name;
     struct uuid stream_id;
     uint64_t version;
-    uint64_t first_offset;
-    uint64_t next_offset; /* the backup has the records below it */
+    uint64_t first_offset; /* chunks below it do not count */
+    uint64_t next_offset;  /* the backup has the records below it */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

@@ -8,12 +8,14 @@
 #include "client/url.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/lines.h"
 #include "adminctl/login.h"
 #include "adminctl/node.h"
 #include "adminctl/options.h"
@@ -103,19 +105,31 @@ int cmd_auth(struct ctl *ctl, int argc, char **argv)
 
 /* --- login --- */
 
-/* Read the first line of standard input. Returns false if it is no connection string. */
+/* Read the first line of standard input that is not empty. Returns false if it is no connection
+ * string. */
 static bool read_string(char text[URL_SIZE_MAX + 2], const char **ret_problem)
 {
     struct url url;
+    struct lines lines;
+    struct span line = {0};
     if (isatty(STDIN_FILENO)) {
         ctl_note("paste the connection string, then press Enter");
     }
-    if (fgets(text, URL_SIZE_MAX + 2, stdin) == NULL) {
-        *ret_problem = "standard input is empty";
-        return false;
+    lines_init(&lines, STDIN_FILENO);
+    lines.decodes = LINES_TEXT;
+    while (line.size == 0 && lines_next(&lines, &line) == 1) {
+        line = text_trim(line);
     }
-    text[strcspn(text, " \r\n")] = '\0';
-    return url_parse(span_of(text), &url, ret_problem) == 0;
+    *ret_problem = line.size == 0 ? "standard input is empty, or no text" : "it is too long";
+    bool is_read = line.size != 0 && str_copy(text, URL_SIZE_MAX + 2, line) == 0;
+    if (lines.text.size != 0) {
+        explicit_bzero(lines.text.data, lines.text.size);
+    }
+    lines_release(&lines);
+    if (is_read) {
+        text[strcspn(text, " \r")] = '\0';
+    }
+    return is_read && url_parse(span_of(text), &url, ret_problem) == 0;
 }
 
 static int keep(const char *text)

@@ -22,7 +22,7 @@
 #include "adminctl/options.h"
 #include "adminctl/pace.h"
 
-enum { RUN_BYTES = 128 << 10 };
+enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3 };
 
 struct writing {
     struct ctl *ctl;
@@ -36,6 +36,9 @@ struct writing {
     uint32_t run_count;
     uint64_t run_ts_us;
     struct pace pace;
+    bool is_file;      /* it can be written again */
+    uint64_t next;     /* the offset after the last record that was taken; 0: none was */
+    unsigned restarts; /* because records were removed before they were read */
 };
 
 /* --- the description --- */
@@ -54,6 +57,7 @@ static int describe_group(struct writing *self, const char *name)
     group->version = answer->group->version;
     group->has_position = answer->group->next_offset != 0;
     group->position = answer->group->floor;
+    group->epoch = answer->group->epoch;
     group->paused = answer->group->paused != 0;
     group->spec = answer->group->spec;
     answer->group->spec = NULL;
@@ -165,6 +169,10 @@ static int end_run(struct writing *self)
 static int take_record(struct writing *self, const struct rg_record *record)
 {
     int result = 0;
+    if (self->next == 0) {
+        self->backup.first_offset = record->offset;
+    }
+    self->next = record->offset + 1;
     if (record->ts_us != self->run_ts_us || self->run.size >= RUN_BYTES) {
         result = end_run(self);
     }
@@ -178,34 +186,67 @@ static int take_record(struct writing *self, const struct rg_record *record)
     return result;
 }
 
-static int write_records(struct writing *self)
+/* Retention has overtaken the backup, and a stream cannot have a gap. So back up the stream as it is
+ * now. What was written to a pipe stays there, but does not count. */
+static int restart(struct writing *self)
+{
+    struct backup before = self->backup;
+    self->backup = (struct backup){.name = mem_strdup(before.name)};
+    int result = describe(self);
+    if (result == 0 && !uuid_equal(&before.stream_id, &self->backup.stream_id)) {
+        result = ctl_refuse(ERR_STREAM_CHANGED, "the name '%s' belongs to another stream now",
+                            before.name);
+    }
+    backup_release(&before);
+    chunk_writer_destroy(&self->chunk);
+    buf_reset(&self->run);
+    self->run_count = 0;
+    self->next = 0;
+    self->restarts++;
+    if (result == 0 && self->is_file) {
+        buf_reset(&self->archive.sums);
+        bool is_empty =
+            ftruncate(self->archive.fd, 0) == 0 && lseek(self->archive.fd, 0, SEEK_SET) == 0;
+        result = is_empty ? 0 : fail_writing(ERR_IO);
+    }
+    (void) pace_stop(&self->pace); /* the time is not shown */
+    pace_start(&self->pace, "backed up", self->backup.next_offset - self->backup.first_offset, 0);
+    return result;
+}
+
+static bool is_emptied(const struct writing *self)
+{
+    struct rg_stream_info info;
+    return rg_stream_describe(self->ctl->client, self->backup.name, &info) == 0 &&
+           info.first_offset == info.next_offset;
+}
+
+/* Take the records up to the end of the backup. Sets *ret_is_overtaken if the next one is gone. */
+static int take_records(struct writing *self, bool *ret_is_overtaken)
 {
     struct ctl *ctl = self->ctl;
     const struct backup *backup = &self->backup;
     struct rg_reader *reader = NULL;
     struct rg_record record;
-    uint64_t next = 0; /* 0: the first record */
     int result = 0;
     int error =
         rg_reader_open(ctl->client, backup->name, (struct rg_start){.at = RG_START_FIRST}, &reader);
-    while (error == 0 && result == 0 && rg_reader_offset(reader) < backup->next_offset) {
+    while (error == 0 && result == 0 &&
+           (self->next != 0 ? self->next : backup->first_offset) < backup->next_offset) {
         if (message_is_stopped()) {
             result = ctl_refuse(ERR_IO, "stopped: the backup is not complete");
             break;
         }
         error = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, &record);
-        if (error == 0 && record.offset >= backup->next_offset) {
-            break; /* everything before it was removed meanwhile */
+        if (error == 0 && (self->next != 0 ? record.offset != self->next
+                                           : record.offset >= backup->next_offset)) {
+            error = RG_ERR_OUT_OF_RANGE;
         }
-        if (error == 0 && next != 0 && record.offset != next) {
-            result = ctl_refuse(ERR_OUT_OF_RANGE,
-                                "records were removed while they were read: try again");
-        } else if (error == 0) {
-            result = take_record(self, &record);
-            next = record.offset + 1;
-        }
+        result = error == 0 ? take_record(self, &record) : 0;
     }
-    if (error < 0) {
+    *ret_is_overtaken =
+        error == RG_ERR_OUT_OF_RANGE || (error == RG_ERR_TIMEOUT && is_emptied(self));
+    if (error < 0 && !*ret_is_overtaken) {
         result = ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot read stream '%s'%s",
                           backup->name,
                           error == RG_ERR_CORRUPT
@@ -213,8 +254,52 @@ static int write_records(struct writing *self)
                               : "");
     }
     rg_reader_close(&reader);
+    return result;
+}
+
+static int write_records(struct writing *self)
+{
+    bool is_overtaken = false;
+    int result = take_records(self, &is_overtaken);
+    while (result == 0 && is_overtaken && self->restarts < RESTARTS_MAX && !is_emptied(self)) {
+        result = restart(self);
+        result = result == 0 ? take_records(self, &is_overtaken) : result;
+    }
+    if (result == 0 && is_overtaken && self->next == 0 && !is_emptied(self)) {
+        return ctl_refuse(ERR_OUT_OF_RANGE,
+                          "the limits of stream '%s' remove its records before the first one is "
+                          "read: raise them, or pause its publishers",
+                          self->backup.name);
+    }
     result = result == 0 ? end_run(self) : result;
     return result == 0 ? write_chunk(self) : result;
+}
+
+/* Let the description say what the archive has, and tell the user if that is less than planned. */
+static void settle(struct writing *self)
+{
+    struct backup *backup = &self->backup;
+    uint64_t end = self->next != 0 ? self->next : backup->first_offset;
+    bool ends_early = end < backup->next_offset;
+    if (self->next != 0) {
+        backup->next_offset = self->next;
+    } else {
+        backup->first_offset = backup->next_offset;
+    }
+    for (size_t i = 0; i < backup->group_count; i++) {
+        if (backup->groups[i].position >= backup->next_offset) {
+            backup->groups[i].position = backup->next_offset - 1;
+        }
+    }
+    if (self->next == 0 && ends_early) {
+        ctl_note("all records of the stream were removed before they were read: the backup has "
+                 "none");
+    } else if (ends_early || self->restarts != 0) {
+        ctl_note("retention or a purge removed records before they were read, so the backup %s. It "
+                 "has the offsets %" PRIu64 " to %" PRIu64,
+                 ends_early ? "ends before the stream's newest records" : "began again",
+                 backup->first_offset, backup->next_offset - 1);
+    }
 }
 
 /* --- the command --- */
@@ -222,14 +307,15 @@ static int write_records(struct writing *self)
 static int write_archive(struct writing *self)
 {
     struct buf json = {0};
-    backup_write(&self->backup, &json);
-    int error = archive_write(&self->archive, BACKUP_DESCRIPTION, buf_span(&json));
-    buf_release(&json);
-    int result = error != 0 ? fail_writing(error) : write_records(self);
+    int result = write_records(self);
     if (result != 0) {
         return result;
     }
-    error = archive_write_end(&self->archive);
+    settle(self);
+    backup_write(&self->backup, &json);
+    int error = archive_write(&self->archive, BACKUP_DESCRIPTION, buf_span(&json));
+    buf_release(&json);
+    error = error == 0 ? archive_write_end(&self->archive) : error;
     return error != 0 ? fail_writing(error) : 0;
 }
 
@@ -240,6 +326,7 @@ static int show(const struct writing *self, const char *path)
     output_text(out, "stream", span_of(self->backup.name));
     output_text(out, "file", span_of(path));
     output_number(out, "records", self->pace.count);
+    output_number(out, "first_offset", self->backup.first_offset);
     output_number(out, "next_offset", self->backup.next_offset);
     output_number(out, "groups", self->backup.group_count);
     output_end(out);
@@ -256,6 +343,7 @@ static int write_file(struct writing *self, const char *path)
         return result;
     }
     self->archive.fd = is_output ? STDOUT_FILENO : file.fd;
+    self->is_file = !is_output;
     message_catch_stop();
     pace_start(&self->pace, "backed up", self->backup.next_offset - self->backup.first_offset, 0);
     int result = write_archive(self);
@@ -274,7 +362,8 @@ int stream_backup(struct ctl *ctl, int argc, char **argv)
         "adminctl stream backup NAME FILE.tar",
         "Write a stream to a new file, or with - to standard output: records with offsets, times "
         "and IDs, the configuration, and the groups with their positions. `stream restore` makes a "
-        "stream of it.\nThe backup ends where the stream ended when it began."};
+        "stream of it.\nThe backup ends where the stream ended when it began. If retention "
+        "removes records before they are read, it begins again, and says which offsets it has."};
     struct options_result args;
     if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
         return args.exit_code;

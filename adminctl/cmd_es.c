@@ -23,6 +23,7 @@ struct pub {
     struct ctl *ctl;
     const char *exchange;
     struct rg_es_message message; /* the message without its payload */
+    bool is_binary;
     bool receipt;
     uint64_t published;
     uint64_t line;      /* last line read from standard input; 0: none */
@@ -58,16 +59,20 @@ static int publish_lines(struct pub *self)
     int result = 0;
     lines_init(&lines, STDIN_FILENO);
     lines.is_stopped = message_is_stopped;
+    lines.decodes = self->is_binary ? LINES_BYTES : LINES_MARKED;
     while (result == 0 && !message_is_stopped()) {
         int got = lines_next(&lines, &line);
         self->line += got != 0;
         if (got <= 0) {
-            self->detail = got == ERR_IO ? strerror(errno) : NULL;
+            self->detail = got == ERR_IO           ? strerror(errno)
+                           : got == ERR_BAD_FORMAT ? LINES_BROKEN
+                                                   : NULL;
             result = got;
             break;
         }
         result = publish(self, (struct rg_bytes){line.data, line.size});
     }
+    lines_note_encoding(&lines, "standard input");
     lines_release(&lines);
     return result;
 }
@@ -94,6 +99,7 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
     uint64_t count = 1;
     uint64_t rate = 0;
     bool receipt = false;
+    bool is_binary = false;
     struct option_texts texts = {0};
     struct rg_header headers[MESSAGE_HEADERS_MAX];
     const struct option_spec specs[] = {
@@ -104,6 +110,7 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
         {"key", 'k', OPTION_TEXT, &key, "KEY", "key, for groups with --sticky"},
         {"count", 'n', OPTION_NUMBER, &count, "N", "publish PAYLOAD N times (default 1)"},
         {"rate", 'r', OPTION_NUMBER, &rate, "N", "at most N messages a second"},
+        {"binary", 0, OPTION_FLAG, &is_binary, NULL, LINES_BINARY_HELP},
         {"receipt", 0, OPTION_FLAG, &receipt, NULL,
          "wait for the server, and print how many subscriptions and groups matched"},
     };
@@ -124,6 +131,7 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
         return result;
     }
     struct pub self = {.ctl = ctl,
+                       .is_binary = is_binary,
                        .exchange = exchange,
                        .message = {.topic = args.arguments[0],
                                    .key = message_bytes(key),

@@ -48,6 +48,8 @@ void pub_note_unread(struct pub *self, int error)
                         (int) LINES_LINE_BYTES_MAX);
         self->lines++;
         pub_note_failure(self, self->lines, 1, error, detail);
+    } else if (error == ERR_BAD_FORMAT) {
+        pub_note_failure(self, self->lines + 1, 0, RG_ERR_BAD_REQUEST, LINES_BROKEN);
     } else {
         pub_note_failure(self, self->lines + 1, 0, error, error == ERR_IO ? strerror(errno) : NULL);
     }
@@ -253,6 +255,7 @@ struct pub_options {
     const char *delimiter;
     const char *key_delimiter;
     bool whole;
+    bool binary;
     const char *key;
     const char *id;
     const char *fence;
@@ -400,6 +403,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     bool has_rest = !is_stopped && (self->error == 0 || lines_count_rest(lines, &rest));
     self->untried += rest;
     result = show(self, has_rest, us);
+    lines_note_encoding(lines, self->source != NULL ? self->source : "standard input");
     if (lines->has_returns && !self->is_json) {
         ctl_note("the lines end as on Windows, and each record now ends with \\r. Without it: "
                  "adminctl pub -D '\\r\\n'");
@@ -497,7 +501,9 @@ void pub_close(struct lines *lines)
 static int open_lines(const struct pub_options *options, struct lines *lines)
 {
     if (options->text == NULL) {
-        return pub_open(options->path, lines);
+        int result = pub_open(options->path, lines);
+        lines->decodes = options->whole || options->binary ? LINES_BYTES : LINES_MARKED;
+        return result;
     }
     lines_init_text(lines, span_of(options->text));
     return 0;
@@ -511,6 +517,7 @@ int cmd_pub(struct ctl *ctl, int argc, char **argv)
          "publish the lines of FILE; - or nothing: of standard input"},
         {"whole", 'w', OPTION_FLAG, &options.whole, NULL,
          "publish the file, or all of standard input, as one record"},
+        {"binary", 0, OPTION_FLAG, &options.binary, NULL, LINES_BINARY_HELP},
         {"delimiter", 'D', OPTION_TEXT, &options.delimiter, "TEXT",
          "text that ends a record instead of a newline: ';' or '\\0' or '\\r\\n'"},
         {"key-delimiter", 'K', OPTION_TEXT, &options.key_delimiter, "TEXT",

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -42,6 +43,7 @@ struct restoring {
     uint32_t time_count;
     uint64_t ts_us; /* of its last record */
     struct pace pace;
+    uint64_t max_age_ms; /* --max-age; UINT64_MAX: not given */
 };
 
 /* --- sending --- */
@@ -207,6 +209,40 @@ static int find_time(struct restoring *self, uint64_t offset, uint64_t *ret_ts_u
     return result;
 }
 
+/* Records keep their times, so max_age may remove them as soon as the stream is opened. If that
+ * would leave none, drop the limit. Otherwise warn. */
+static int choose_max_age(struct restoring *self)
+{
+    Railgun__StreamSpec *spec = self->backup.spec;
+    uint64_t times_us[2] = {0}; /* of the oldest and the newest record */
+    char limit[32];
+    char time[32];
+    if (self->max_age_ms != UINT64_MAX) {
+        spec->has_max_age_ms = true;
+        spec->max_age_ms = self->max_age_ms;
+    }
+    if (spec->max_age_ms == 0 || self->next >= self->backup.next_offset) {
+        return 0;
+    }
+    int result = find_time(self, self->next, &times_us[0]);
+    result = result == 0 ? find_time(self, self->backup.next_offset - 1, &times_us[1]) : result;
+    uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
+    uint64_t kept_ms = now_ms > spec->max_age_ms ? now_ms - spec->max_age_ms : 0;
+    (void) output_duration(spec->max_age_ms, limit); /* returns `limit` */
+    if (result == 0 && times_us[1] / 1000 <= kept_ms && self->max_age_ms == UINT64_MAX) {
+        ctl_note("warning: all records of the backup are older than its max_age (%s). So that they "
+                 "do not expire at once, the stream gets no max_age. To set it again: adminctl "
+                 "stream set %s max_age_ms=%" PRIu64 " --allow-data-loss",
+                 limit, self->stream, spec->max_age_ms);
+        spec->max_age_ms = 0;
+    } else if (result == 0 && times_us[0] / 1000 <= kept_ms) {
+        ctl_note("warning: the records before %s are older than max_age (%s), and expire at once. "
+                 "To keep them, restore with --max-age 0",
+                 output_time_us(kept_ms * 1000, time), limit);
+    }
+    return result;
+}
+
 /* The stream exists. Continue if it is an unfinished restore of the same records. */
 static int continue_stream(struct restoring *self)
 {
@@ -238,6 +274,11 @@ static int continue_stream(struct restoring *self)
                                 self->stream, self->stream, self->stream);
         }
     }
+    if (result == 0 && info->spec != NULL &&
+        info->spec->max_age_ms != self->backup.spec->max_age_ms) {
+        ctl_note("warning: the stream keeps the max_age that it got when the restore began. For "
+                 "another one, delete the stream and restore it again");
+    }
     (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len),
                            &self->stream_id); /* the server sends it */
     SCAN_FREE(&answer);
@@ -264,7 +305,6 @@ static int read_backup(struct restoring *self)
     for (size_t i = 0; error == 0 && i < self->archive.count; i++) {
         const struct archive_file *file = &self->archive.files[i];
         description = strcmp(file->name, BACKUP_DESCRIPTION) == 0 ? file : description;
-        self->next = self->next == 0 ? chunk_offset(file) : self->next;
     }
     if (error == 0 && description == NULL) {
         buf_append_text(&problem, "it has no " BACKUP_DESCRIPTION ": it is no backup of a stream");
@@ -272,6 +312,10 @@ static int read_backup(struct restoring *self)
     } else if (error == 0) {
         error = archive_read(&self->archive, description, &self->content);
         error = error == 0 ? backup_read(&self->content, &self->backup, &problem) : error;
+    }
+    for (size_t i = 0; error == 0 && self->next == 0 && i < self->archive.count; i++) {
+        uint64_t first = chunk_offset(&self->archive.files[i]);
+        self->next = first >= self->backup.first_offset ? first : 0;
     }
     if (error != 0) {
         error = ctl_refuse(error, "cannot restore from '%s': %s", self->path,
@@ -298,6 +342,7 @@ static int show(const struct restoring *self)
 static int restore_run(struct restoring *self)
 {
     int result = rebuild_check(self->ctl, self->stream);
+    result = result == 0 ? choose_max_age(self) : result;
     result = result == 0 ? create_stream(self) : result;
     if (result != 0) {
         return result;
@@ -316,21 +361,27 @@ static int restore_run(struct restoring *self)
 int stream_restore(struct ctl *ctl, int argc, char **argv)
 {
     const char *name = NULL;
+    uint64_t max_age_ms = UINT64_MAX;
     const struct option_spec specs[] = {
-        {"as", 0, OPTION_TEXT, &name, "NAME", "name of the new stream; default: as in the backup"}};
-    const struct command_help help = {"adminctl stream restore FILE.tar [--as NAME]",
-                                      "Make a new stream from a file of `stream backup`, or with - "
-                                      "from standard input. It has the "
-                                      "same offsets, times, IDs, configuration, groups and "
-                                      "positions. The file is checked first.\n"
-                                      "Nobody else can use the stream until it is complete. If the "
-                                      "command is interrupted, repeat "
-                                      "it: it continues."};
+        {"as", 0, OPTION_TEXT, &name, "NAME", "name of the new stream; default: as in the backup"},
+        {"max-age", 0, OPTION_DURATION, &max_age_ms, "TIME",
+         "max_age of the new stream, 0: none; default: as in the backup, but none if all records "
+         "would expire at once"},
+    };
+    const struct command_help help = {
+        "adminctl stream restore FILE.tar [--as NAME] [--max-age TIME]",
+        "Make a new stream from a file of `stream backup`, or with - "
+        "from standard input. It has the "
+        "same offsets, times, IDs, configuration, groups and "
+        "positions. The file is checked first.\n"
+        "Nobody else can use the stream until it is complete. If the "
+        "command is interrupted, repeat "
+        "it: it continues."};
     struct options_result args;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
     }
-    struct restoring self = {.ctl = ctl, .path = args.arguments[0]};
+    struct restoring self = {.ctl = ctl, .path = args.arguments[0], .max_age_ms = max_age_ms};
     int result = read_backup(&self);
     if (result == 0) {
         self.stream = mem_strdup(name != NULL ? name : self.backup.name);

@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/rand.h"
 #include "common/chunk/key.h"
+#include "common/run/aws_address.h"
 #include "common/run/credentials.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -127,17 +128,33 @@ int store_require(struct ctl *ctl, struct buf *ret_wait)
     return result;
 }
 
+/* Add what the settings of AWS in this shell say, so that all nodes use the same. */
+static int complete_address(const char *url, struct buf *out, struct buf *problem)
+{
+    struct buf sources = {0};
+    int error = aws_address_complete(url, true, out, &sources, problem);
+    if (error == 0 && sources.size != 0) {
+        ctl_note("the address gets its %s", buf_text(&sources));
+    }
+    buf_release(&sources);
+    return error;
+}
+
 int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
               Railgun__ClusterOk **ret_answer)
 {
     struct credentials found = {0};
     struct buf problem = {0};
+    struct buf complete = {0};
     Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
     bool is_s3 = url != NULL && strncmp(url, "s3:", 3) == 0;
-    int error = is_s3 ? credentials_find(&found, &problem) : ERR_NOT_FOUND;
+    int error = is_s3 ? complete_address(url, &complete, &problem) : ERR_NOT_FOUND;
+    url = error == 0 ? buf_text(&complete) : url;
+    error = error == 0 ? credentials_find(&found, &problem) : error;
     if (error != 0 && error != ERR_NOT_FOUND) {
         int result = ctl_refuse(ERR_BAD_CONFIG, "cannot set the store: %s", buf_text(&problem));
         buf_release(&problem);
+        buf_release(&complete);
         return result;
     }
     buf_release(&problem);
@@ -158,6 +175,7 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
                  "again with new ones");
     }
     credentials_clear(&found);
+    buf_release(&complete);
     return result;
 }
 
@@ -175,8 +193,10 @@ static int store_set(struct ctl *ctl, int argc, char **argv)
         "adminctl store set URL",
         "Keep old records in this store from now on, if a test of it succeeds.\n"
         "URL is dir:/PATH, a folder that all nodes share, or "
-        "s3://BUCKET/PREFIX?endpoint=URL&region=NAME&ca_file=PATH. Without an endpoint, it is a "
-        "bucket of AWS. The credentials are those of your shell: AWS_ACCESS_KEY_ID and "
+        "s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual&ca_file=PATH. Endpoint and "
+        "region may also come from AWS_ENDPOINT_URL, AWS_REGION or ~/.aws/config. Without an "
+        "endpoint, it is a bucket of AWS. The credentials are those of your shell: "
+        "AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials and AWS_PROFILE. If you have none, each node "
         "looks for its own in these places. Each cluster needs a folder or prefix of its own."};
     struct options_result args;

@@ -18,6 +18,7 @@
 #include "adminctl/login.h"
 #include "adminctl/node.h"
 #include "adminctl/removed.h"
+#include "adminctl/store_reason.h"
 
 enum { TIMEOUT_MAX_MS = 3600000, CONNECT_TIMEOUT_MS = 5000 };
 
@@ -165,6 +166,9 @@ static const char *remedy_of(int error)
         return "`adminctl cluster status` says what does not answer. If the command changes "
                "something, check whether it has before you repeat it";
     }
+    if (error == ERR_TIER_UNAVAILABLE) {
+        return "try again later. `adminctl store check` shows the store's reason to an operator";
+    }
     return info != NULL ? info->remedy : NULL;
 }
 
@@ -227,7 +231,14 @@ int ctl_fail(const struct ctl *ctl, int error, const char *detail, const char *f
                              ? "ask an administrator for the permission; or, if you are one, end "
                                "the login that was used: adminctl login --forget"
                              : NULL;
-    return ctl_fail_with(error, detail, remedy, "%s", text);
+    struct buf reason = {0};
+    if (error == ERR_TIER_UNAVAILABLE) {
+        store_reason(ctl, detail, &reason);
+        detail = buf_text(&reason);
+    }
+    int exit_code = ctl_fail_with(error, detail, remedy, "%s", text);
+    buf_release(&reason);
+    return exit_code;
 }
 
 /* Find the node that `up` starts by default, in the folder "run" below `dir`. Returns its folder,

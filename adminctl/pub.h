@@ -12,7 +12,7 @@
 #include "adminctl/lines.h"
 #include "adminctl/pace.h"
 
-enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20 };
+enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20, PUB_NOTES_MAX = 20, PUB_NOTE_SIZE = 100 };
 
 struct pub {
     struct ctl *ctl;
@@ -36,9 +36,10 @@ struct pub {
     uint64_t failed; /* records that are certainly not stored */
     uint64_t untried;
 
-    uint64_t lines;      /* number of lines that were read */
-    uint64_t answered;   /* lines published in the background that were answered */
-    uint64_t duplicates; /* lines in `published` that the stream already had */
+    uint64_t lines;       /* number of lines that were read */
+    uint64_t stored_line; /* with `once`: the last line that is stored */
+    uint64_t answered;    /* lines published in the background that were answered */
+    uint64_t duplicates;  /* lines in `published` that the stream already had */
     uint64_t first_offset;
     uint64_t last_offset;
     uint64_t repeated; /* batches sent again because of --once */
@@ -70,11 +71,13 @@ struct pub_batch {
     struct rg_message messages[PUB_BATCH_LINES];
     size_t ends[2 * PUB_BATCH_LINES]; /* ends of each line and of its ID in `text` */
     size_t count;
-    uint64_t first_line;
+    uint64_t numbers[PUB_BATCH_LINES]; /* of the lines: empty ones in JSON are left out */
     struct buf text;
     struct rg_header *headers; /* of lines in JSON: MESSAGE_HEADERS_MAX for each */
     /* The first line after the batch is no record, and this is why. NULL: no such line. */
     const char *problem;
+    char noted[PUB_NOTES_MAX][PUB_NOTE_SIZE]; /* what was said about lines in JSON so far */
+    size_t note_count;
     size_t dropped; /* lines that were read after that one */
 };
 

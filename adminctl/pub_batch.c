@@ -8,7 +8,9 @@
 #include <xxhash.h>
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 
 #include "adminctl/message.h"
 #include "adminctl/pub.h"
@@ -83,9 +85,42 @@ static struct span batch_part(const struct pub_batch *self, size_t part)
     return span_make(self->text.data + start, self->ends[part] - start);
 }
 
-/* Make the messages from lines in JSON. They end before the first line that is no record. */
-static void batch_read_json(struct pub_batch *self)
+struct noting {
+    struct pub_batch *batch;
+    const char *source;
+    uint64_t line;
+};
+
+/* Say each thing once, for the first line that has it. */
+static void note_once(struct noting *self, const char *text)
 {
+    struct pub_batch *batch = self->batch;
+    for (size_t i = 0; i < batch->note_count; i++) {
+        if (strcmp(batch->noted[i], text) == 0) {
+            return;
+        }
+    }
+    if (batch->note_count < PUB_NOTES_MAX) {
+        (void) snprintf(batch->noted[batch->note_count++], PUB_NOTE_SIZE, "%s", text);
+        ctl_note("warning: %s, line %" PRIu64 " and maybe later ones: %s%s", self->source,
+                 self->line, text,
+                 batch->note_count == PUB_NOTES_MAX ? "; further warnings are not shown" : "");
+    }
+}
+
+static void on_unknown(void *ud, struct span field, bool is_of_header)
+{
+    char shown[48];
+    char text[PUB_NOTE_SIZE];
+    (void) snprintf(text, sizeof(text), "the unknown field '%s'%s is not stored",
+                    str_escape(field, shown, sizeof(shown)), is_of_header ? " of a header" : "");
+    note_once(ud, text);
+}
+
+/* Make the messages from lines in JSON. They end before the first line that is no record. */
+static void batch_read_json(struct pub_batch *self, const struct pub *pub)
+{
+    struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0};
     if (self->headers == NULL) {
         self->headers =
             MEM_NEW_ARRAY((size_t) PUB_BATCH_LINES * MESSAGE_HEADERS_MAX, struct rg_header);
@@ -93,9 +128,13 @@ static void batch_read_json(struct pub_batch *self)
     self->problem = NULL;
     for (size_t i = 0; i < self->count && self->problem == NULL; i++) {
         struct span line = batch_part(self, 2 * i);
-        self->problem =
-            record_json_read(self->text.data + (line.data - self->text.data), line.size,
-                             &self->headers[i * MESSAGE_HEADERS_MAX], &self->messages[i]);
+        noting.line = self->numbers[i];
+        if (!utf8_is_valid(line)) {
+            note_once(&noting, "it is not in UTF-8; its bytes are stored as they are");
+        }
+        self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
+                                         &self->headers[i * MESSAGE_HEADERS_MAX],
+                                         &self->messages[i], on_unknown, &noting);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
@@ -105,15 +144,17 @@ static void batch_read_json(struct pub_batch *self)
 
 static void batch_add(struct pub_batch *self, struct pub *pub, struct span line)
 {
+    pub->lines++;
+    if (pub->is_json && text_trim(line).size == 0) {
+        return;
+    }
     buf_append(&self->text, line);
     self->ends[2 * self->count] = self->text.size;
-    pub->lines++;
     if (pub->id != NULL) {
         pub_id_append(&self->text, pub->id, pub->lines, line);
     }
     self->ends[2 * self->count + 1] = self->text.size;
-    self->first_line = self->count == 0 ? pub->lines : self->first_line;
-    self->count++;
+    self->numbers[self->count++] = pub->lines;
 }
 
 /* Add at most `lines_max` lines, until the batch is full or no more lines are available. Waits only
@@ -132,7 +173,7 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
     }
     /* set the pointers only now: batch_add may have moved the text */
     if (pub->is_json) {
-        batch_read_json(self);
+        batch_read_json(self, pub);
         return got;
     }
     for (size_t i = 0; i < self->count; i++) {
@@ -149,7 +190,7 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
     size_t sent = 0;
     size_t count = batch->count;
     while (sent < batch->count && self->error == 0) {
-        uint64_t line = batch->first_line + sent;
+        uint64_t line = batch->numbers[sent];
         count = count < batch->count - sent ? count : batch->count - sent;
         int error = send(self, ud, &batch->messages[sent], count, line);
         if (error != 0 && count > 1) {
@@ -160,6 +201,7 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
             pub_note_failure(self, line, 1, error, rg_last_error(self->ctl->client));
         }
         sent += count;
+        self->stored_line = self->error == 0 ? batch->numbers[sent - 1] : self->stored_line;
     }
     self->untried += batch->count - sent;
 }
@@ -177,7 +219,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
         if (batch->problem != NULL) {
             self->untried += batch->dropped;
             if (self->error == 0) {
-                pub_note_failure(self, batch->first_line + batch->count, 1, RG_ERR_BAD_REQUEST,
+                pub_note_failure(self, batch->numbers[batch->count], 1, RG_ERR_BAD_REQUEST,
                                  batch->problem);
             } else {
                 self->untried++;

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/text.h"
 #include "common/tls/pin.h"
 
 #include "client/client_private.h"
@@ -67,13 +68,15 @@ void login_copy_release(struct login *login)
     names_release(&login->hosts);
 }
 
-static int take_string(struct rg_client *client, struct span text)
+/* `path`: the file that has it, or NULL. */
+static int take_string(struct rg_client *client, struct span text, const char *path)
 {
     struct url url;
     const char *problem = NULL;
     int result = url_parse(text, &url, &problem);
     if (result < 0) {
-        return error_note(result, "the connection string is not valid: %s", problem);
+        return error_note(result, "the connection string%s%s is not valid: %s",
+                          path != NULL ? " in " : "", path != NULL ? path : "", problem);
     }
     if (url.ca.size != 0 && !span_is(url.ca, "system") && !pin_is_valid(url.ca)) {
         return error_note(ERR_USAGE,
@@ -100,9 +103,10 @@ static int take_string(struct rg_client *client, struct span text)
 
 static int take_file(struct rg_client *client)
 {
-    char text[URL_SIZE_MAX + 2];
+    char bytes[4 * (URL_SIZE_MAX + 8)]; /* enough for UTF-32 */
+    struct buf text = {0};
     int fd = open(client->login_file, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd >= 0 ? read(fd, text, sizeof(text)) : -1;
+    ssize_t size = fd >= 0 ? read(fd, bytes, sizeof(bytes)) : -1;
     int system_errno = errno;
     if (fd >= 0) {
         (void) close(fd); /* the file was only read, so no data is lost */
@@ -111,19 +115,22 @@ static int take_file(struct rg_client *client)
         return error_note(err_from_errno(system_errno), "cannot read %s: %s", client->login_file,
                           strerror(system_errno));
     }
-    struct span line = span_make(text, (size_t) size);
-    while (line.size != 0 && line.data[line.size - 1] <= ' ') {
-        line.size--; /* remove the newline */
-    }
-    int result = take_string(client, line);
-    explicit_bzero(text, sizeof(text));
+    text_decode(span_make(bytes, (size_t) size), &text);
+    struct span line = text_trim(buf_span(&text));
+    int result = line.size != 0 && memchr(line.data, '\n', line.size) == NULL
+                     ? take_string(client, line, client->login_file)
+                     : error_note(ERR_USAGE, "%s must have one line: the connection string",
+                                  client->login_file);
+    explicit_bzero(bytes, sizeof(bytes));
+    explicit_bzero(text.data, text.size);
+    buf_release(&text);
     return result;
 }
 
 static int take_server(struct rg_client *client, const char *server)
 {
     if (url_is(span_of(server))) {
-        return take_string(client, span_of(server));
+        return take_string(client, span_of(server), NULL);
     }
     if (strncmp(server, file_prefix, strlen(file_prefix)) == 0) {
         client->login_file = mem_strdup(server + strlen(file_prefix));

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/base/str.h"
 #include "common/wire/pb.h"
 
@@ -44,68 +45,6 @@ int conf_text_load(int fd, size_t size_max, struct buf *out)
             return EFBIG;
         }
     }
-}
-
-/* --- to UTF-8 with \n --- */
-
-static void character_append(struct buf *out, uint32_t code)
-{
-    if (code < 0x80) {
-        buf_append_byte(out, (uint8_t) code);
-        return;
-    }
-    unsigned more = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    static const uint8_t marks[] = {0, 0xc0, 0xe0, 0xf0};
-    buf_append_byte(out, (uint8_t) (marks[more] | code >> (6 * more)));
-    while (more-- > 0) {
-        buf_append_byte(out, (uint8_t) (0x80 | (code >> (6 * more) & 0x3f)));
-    }
-}
-
-static void utf16_append(struct buf *out, struct span text, bool is_big_endian)
-{
-    uint32_t high = 0; /* the first half of a character beyond 16 bits */
-    for (size_t i = 0; i + 1 < text.size; i += 2) {
-        uint32_t unit = is_big_endian ? (uint32_t) text.data[i] << 8 | text.data[i + 1]
-                                      : (uint32_t) text.data[i + 1] << 8 | text.data[i];
-        if (unit >= 0xd800 && unit < 0xdc00) {
-            high = unit;
-        } else if (unit >= 0xdc00 && unit < 0xe000 && high != 0) {
-            character_append(out, 0x10000 + ((high - 0xd800) << 10) + (unit - 0xdc00));
-            high = 0;
-        } else if (unit != 0xfeff) {
-            character_append(out, unit);
-        }
-    }
-    if (text.size % 2 != 0) {
-        character_append(out, 0xfffd); /* half of a character: U+FFFD makes the text invalid */
-    }
-}
-
-static void text_decode(struct span text, struct buf *out)
-{
-    const uint8_t *data = text.data;
-    /* UTF-16 begins with a byte order mark, or with an ASCII character, which has one zero byte. */
-    bool is_little =
-        text.size >= 2 && ((data[0] == 0xff && data[1] == 0xfe) || (data[0] != 0 && data[1] == 0));
-    bool is_big =
-        text.size >= 2 && ((data[0] == 0xfe && data[1] == 0xff) || (data[0] == 0 && data[1] != 0));
-    if (is_little || is_big) {
-        utf16_append(out, text, is_big);
-    } else {
-        buf_append(out, text);
-    }
-    size_t used = 0;
-    for (size_t i = 0; i < out->size; i++) {
-        if (out->data[i] == '\r') {
-            out->data[i] = '\n';
-            i += i + 1 < out->size && out->data[i + 1] == '\n';
-            out->data[used++] = '\n';
-        } else {
-            out->data[used++] = out->data[i];
-        }
-    }
-    out->size = used;
 }
 
 /* --- words --- */

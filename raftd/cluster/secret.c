@@ -9,6 +9,7 @@
 #include "common/access/token.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/bus/keys.h"
 #include "common/run/log.h"
 
@@ -26,11 +27,14 @@ static int read_text(const char *path, struct buf *out)
     if (fd >= 0) {
         (void) close(fd); /* a failed close loses nothing: the file was only read */
     }
-    while (size > 0 && strchr(" \t\r\n", text[size - 1]) != NULL) {
-        size--;
+    struct span bytes = span_make(text, size > 0 ? (size_t) size : 0);
+    if (text_encoding_of(bytes).mark_size != 0) {
+        text_decode(bytes, out);
+    } else {
+        buf_append(out, bytes); /* it may be no text */
     }
-    if (error == 0) {
-        buf_append(out, span_make(text, (size_t) size));
+    while (out->size > 0 && strchr(" \t\r\n", out->data[out->size - 1]) != NULL) {
+        out->size--;
     }
     explicit_bzero(text, sizeof(text));
     return error;

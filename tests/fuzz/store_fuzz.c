@@ -5,6 +5,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/text.h"
 #include "common/run/credentials.h"
 #include "tierd/store/s3_address.h"
 #include "tierd/store/s3_list.h"
@@ -70,9 +71,17 @@ static void fuzz_address(struct span text)
 static void fuzz_credentials(struct span text)
 {
     struct credentials credentials;
-    if (credentials_read(text, "default", &credentials) == 0) {
+    struct aws_file file = {.kind = text.size % 2 == 0 ? AWS_CREDENTIALS : AWS_CONFIG};
+    struct aws_value value;
+    struct buf problem = {0};
+    text_decode(text, &file.text);
+    if (credentials_read(&file, &credentials, &problem) == 0) {
         INVARIANT(credentials.access_key[0] != '\0' && credentials.secret_key[0] != '\0');
     }
+    const struct aws_query nested = {"services", span_of("a"), "s3", "endpoint_url"};
+    INVARIANT(aws_file_get(&file, &nested, &value, &problem) == 0 || problem.size != 0);
+    aws_file_release(&file);
+    buf_release(&problem);
 }
 
 /* A copy of exactly the given size, so that a sanitizer finds reads past the end. */

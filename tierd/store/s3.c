@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
+#include "common/run/aws_address.h"
 #include "tierd/store/private.h"
 #include "tierd/store/s3_address.h"
 #include "tierd/store/s3_exchange.h"
@@ -23,6 +24,8 @@ enum {
     PAUSE_STEP_MS = 50,
     CORRECTIONS_MAX = 4, /* of region, clock and credentials, for one request */
     SKEW_S_MAX = 240,    /* stores refuse requests when clocks differ by more than 15 minutes */
+    CODE_SIZE_MAX = 64,
+    REASON_SIZE_MAX = 380, /* AWS names user, action, resource and policy */
     HTTP_OK_END = 300,
     HTTP_REDIRECT_END = 400,
     HTTP_NOT_FOUND = 404,
@@ -69,6 +72,8 @@ struct words {
     const char *text;
 };
 
+static const char NEEDS_VIRTUAL[] = "add addressing=virtual to the address";
+
 static const struct words known[] = {
     {"NoSuchBucket", "there is no such bucket: create it, or correct the address"},
     {"InvalidAccessKeyId", "the store does not know the access key: give valid credentials"},
@@ -86,6 +91,9 @@ static const struct words known[] = {
      "the bucket archive objects"},
     {"QuotaExceeded", "the quota of the bucket is used up: raise it"},
     {"XMinioStorageFull", "the store is full: free space there"},
+    {"SecondLevelDomainForbidden", NEEDS_VIRTUAL},
+    {"PathStyleDomainForbidden", NEEDS_VIRTUAL},
+    {"VirtualHostDomainRequired", NEEDS_VIRTUAL},
     {"SlowDown", "the store is overloaded"},
 };
 
@@ -94,8 +102,9 @@ static void tell(struct s3 *self, const char *text)
     struct buf host = {0};
     s3_address_host(&self->address, self->region, &host);
     buf_reset(&self->base.problem);
-    buf_printf(&self->base.problem, "%s://%s, bucket %s: %s", self->address.scheme, buf_text(&host),
-               self->address.bucket, text);
+    buf_printf(&self->base.problem, "%s://%s%s%s, bucket %s: %s", self->address.scheme,
+               buf_text(&host), self->answer.proxy[0] != '\0' ? " through the proxy " : "",
+               self->answer.proxy, self->address.bucket, text);
     buf_release(&host);
 }
 
@@ -104,37 +113,56 @@ static struct span code_of(const struct s3 *self)
     return xml_find(buf_span(&self->answer.error), "Code");
 }
 
+/* Append what the store itself says: its code and message, or else the text of its page. */
+static void add_reason(const struct s3 *self, struct buf *out)
+{
+    struct span document = buf_span(&self->answer.error);
+    struct span code = code_of(self);
+    struct buf reason = {0};
+    xml_append_plain(&reason, code.size != 0 ? xml_find(document, "Message") : document,
+                     code.size != 0 ? REASON_SIZE_MAX : REASON_SIZE_MAX / 2);
+    buf_printf(out, "HTTP status %u%s", self->answer.status, code.size != 0 ? ", " : "");
+    xml_append_plain(out, code, CODE_SIZE_MAX);
+    if (reason.size != 0) {
+        buf_printf(out, " (%s)", buf_text(&reason));
+    }
+    buf_release(&reason);
+}
+
+/* The store's own words come first, because the end of a long text is cut off on its way. */
 static void tell_answer(struct s3 *self)
 {
     char shown[300];
-    char text[512];
+    struct buf text = {0};
     const struct s3_answer *answer = &self->answer;
     struct span code = code_of(self);
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-        if (span_is(code, known[i].code)) {
-            tell(self, known[i].text);
-            return;
-        }
+    size_t i = 0;
+    while (i < sizeof(known) / sizeof(known[0]) && !span_is(code, known[i].code)) {
+        i++;
     }
-    bool has_moved = answer->status < HTTP_REDIRECT_END && answer->location[0] != '\0';
-    (void) str_escape(has_moved ? span_of(answer->location) : code, shown, sizeof(shown));
-    if (has_moved) {
-        (void) snprintf(text, sizeof(text), "the store has another address: try %s", shown);
+    add_reason(self, &text);
+    if (i < sizeof(known) / sizeof(known[0])) {
+        buf_printf(&text, ": %s", known[i].text);
+    } else if (answer->status < HTTP_REDIRECT_END && answer->location[0] != '\0') {
+        buf_printf(&text, ": the store has another address: try %s",
+                   str_escape(span_of(answer->location), shown, sizeof(shown)));
     } else if (code.size == 0) {
-        (void) snprintf(text, sizeof(text),
-                        "HTTP status %u without a reason: is this the address of an S3 service?",
-                        answer->status);
-    } else {
-        (void) snprintf(text, sizeof(text), "HTTP status %u, %s", answer->status, shown);
+        buf_append_text(&text, answer->proxy[0] != '\0'
+                                   ? ": this may be the answer of the proxy"
+                                   : ": is this the address of an S3 service?");
     }
-    tell(self, text);
+    tell(self, buf_text(&text));
+    buf_release(&text);
 }
 
 static void tell_failure(struct s3 *self)
 {
-    char text[400];
+    char text[512];
     const char *remedy = "";
-    if (self->answer.failure == S3_TRY_AGAIN) {
+    if (self->answer.failure == S3_TRY_AGAIN && self->answer.proxy[0] != '\0') {
+        remedy = ": does the proxy run and reach the store? To go without it, add the store's host "
+                 "to no_proxy in the environment of tierd";
+    } else if (self->answer.failure == S3_TRY_AGAIN) {
         remedy = ": is the endpoint right, and does the store run?";
     } else if (self->answer.failure == S3_UNTRUSTED) {
         remedy = ": name the certificate of its authority with ca_file=PATH";
@@ -444,16 +472,38 @@ static int s3_list(struct store_base *base, const struct store_query *query, boo
 
 /* --- life --- */
 
+/* The environment of tierd completes the address. Its files do so only if it has to find the
+ * credentials there. */
+static int take_address(struct s3 *self, const char *address, struct buf *problem)
+{
+    struct buf complete = {0};
+    struct buf sources = {0};
+    int error = s3_address_parse(address, &self->address, problem);
+    if (error == 0) {
+        bool reads_files = self->finds_credentials && aws_variable("AWS_ACCESS_KEY_ID").size == 0;
+        error = aws_address_complete(address, reads_files, &complete, &sources, problem) == 0
+                    ? s3_address_parse(buf_text(&complete), &self->address, problem)
+                    : ERR_BAD_CONFIG;
+    }
+    if (error != 0 && sources.size != 0) {
+        buf_printf(problem, " (tierd has taken %s)", buf_text(&sources));
+    }
+    buf_release(&complete);
+    buf_release(&sources);
+    return error;
+}
+
 int store_open_s3(const struct store_options *options, struct buf *problem,
                   struct store_base **ret_store)
 {
     struct s3 *self = MEM_NEW(struct s3);
-    int error = s3_address_parse(options->address, &self->address, problem);
-    if (error == 0 && options->credentials != NULL && options->credentials->access_key[0] != '\0') {
-        self->credentials = *options->credentials;
-    } else if (error == 0) {
-        self->finds_credentials = true;
+    self->finds_credentials =
+        options->credentials == NULL || options->credentials->access_key[0] == '\0';
+    int error = take_address(self, options->address, problem);
+    if (error == 0 && self->finds_credentials) {
         error = credentials_find(&self->credentials, problem) != 0 ? ERR_BAD_CONFIG : 0;
+    } else if (error == 0) {
+        self->credentials = *options->credentials;
     }
     if (error != 0) {
         credentials_clear(&self->credentials);

@@ -87,7 +87,7 @@ static int take_endpoint(struct s3_address *self, struct span value, struct buf 
     if (rest.size != 0 && rest.data[rest.size - 1] == '/') {
         rest.size--;
     }
-    if (rest.size == 0 || !consists_of(rest, ".-:[]") ||
+    if (rest.size == 0 || !consists_of(rest, ".-_:[]") ||
         str_copy(self->host, sizeof(self->host), rest) != 0) {
         return refuse(problem, "invalid endpoint", value, remedy);
     }
@@ -116,7 +116,15 @@ static int take_option(struct s3_address *self, struct span name, struct span va
                    ? 0
                    : refuse(problem, "invalid ca_file", value, "write the whole path");
     }
-    return refuse(problem, "unknown option", name, "the options are endpoint, region and ca_file");
+    if (span_is(name, "addressing")) {
+        self->addressing = span_is(value, "path") ? S3_IN_PATH : S3_IN_HOST;
+        return span_is(value, "path") || span_is(value, "virtual")
+                   ? 0
+                   : refuse(problem, "invalid addressing", value,
+                            "write virtual for BUCKET.HOST, or path for HOST/BUCKET");
+    }
+    return refuse(problem, "unknown option", name,
+                  "the options are endpoint, region, addressing and ca_file");
 }
 
 static int take_options(struct s3_address *self, struct span rest, struct buf *problem)
@@ -159,6 +167,20 @@ static int take_place(struct s3_address *self, struct span place, struct buf *pr
     return 0;
 }
 
+/* Can the bucket be put before the host? */
+static int check_virtual(const struct s3_address *self, struct buf *problem)
+{
+    const char *host = self->host;
+    if (host[0] == '[' || (host[0] != '\0' && host[strspn(host, "0123456789.:")] == '\0')) {
+        return refuse(problem, "invalid endpoint", span_of(host),
+                      "addressing=virtual needs a host name, not an IP address");
+    }
+    return self->bucket[strspn(self->bucket, "abcdefghijklmnopqrstuvwxyz0123456789-.")] == '\0'
+               ? 0
+               : refuse(problem, "invalid bucket", span_of(self->bucket),
+                        "with addressing=virtual, its name cannot have capitals or _");
+}
+
 int s3_address_parse(const char *text, struct s3_address *ret_address, struct buf *problem)
 {
     static const char scheme[] = "s3://";
@@ -169,7 +191,9 @@ int s3_address_parse(const char *text, struct s3_address *ret_address, struct bu
     struct span rest = span_of(text + sizeof(scheme) - 1);
     struct span place = str_take(&rest, '?');
     int error = take_place(ret_address, place, problem);
-    return error != 0 ? error : take_options(ret_address, rest, problem);
+    error = error == 0 ? take_options(ret_address, rest, problem) : error;
+    return error == 0 && ret_address->addressing == S3_IN_HOST ? check_virtual(ret_address, problem)
+                                                               : error;
 }
 
 /* --- where requests go --- */
@@ -179,17 +203,20 @@ int s3_address_parse(const char *text, struct s3_address *ret_address, struct bu
 static bool is_in_host(const struct s3_address *self)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyz0123456789-";
+    if (self->addressing != S3_AS_USUAL) {
+        return self->addressing == S3_IN_HOST;
+    }
     return self->host[0] == '\0' && self->bucket[strspn(self->bucket, allowed)] == '\0';
 }
 
 void s3_address_host(const struct s3_address *self, const char *region, struct buf *out)
 {
+    if (is_in_host(self)) {
+        buf_printf(out, "%s.", self->bucket);
+    }
     if (self->host[0] != '\0') {
         buf_append_text(out, self->host);
         return;
-    }
-    if (is_in_host(self)) {
-        buf_printf(out, "%s.", self->bucket);
     }
     buf_printf(out, "s3.%s.amazonaws.com%s", region, strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
 }

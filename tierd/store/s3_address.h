@@ -1,6 +1,6 @@
 /* s3_address: the address of a store in S3, as the operator types it:
  *
- *     s3://BUCKET/PREFIX?endpoint=URL&region=NAME&ca_file=PATH
+ *     s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual|path&ca_file=PATH
  *
  * Without an endpoint, it is a bucket of AWS. */
 #ifndef TIERD_STORE_S3_ADDRESS_H
@@ -11,6 +11,9 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
+/* Where the bucket's name is in a request. Usually it is in the host for AWS, else in the path. */
+enum s3_addressing { S3_AS_USUAL, S3_IN_HOST, S3_IN_PATH };
+
 struct s3_address {
     char bucket[64];
     char prefix[513]; /* "" or ends with `/` */
@@ -18,12 +21,13 @@ struct s3_address {
     char scheme[8];   /* "https://" without the slashes: "https" or "http" */
     char host[256];   /* with the port, if there is one; "": AWS */
     char ca_file[1024];
+    enum s3_addressing addressing;
 };
 
 /* Returns 0, or ERR_BAD_CONFIG. Then `problem` says what is wrong and how to write it. */
 int s3_address_parse(const char *text, struct s3_address *ret_address, struct buf *problem);
 
-/* Where to send requests. The bucket is a part of the host for AWS, and of the path elsewhere. */
+/* Where to send requests. */
 void s3_address_host(const struct s3_address *self, const char *region, struct buf *out);
 /* The path for this object, or with "" for the bucket. */
 void s3_address_path(const struct s3_address *self, const char *name, struct buf *out);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
@@ -115,6 +116,32 @@ static int on_progress(void *ud, curl_off_t down_all, curl_off_t down, curl_off_
     return self->call->is_stopping != NULL && atomic_load(self->call->is_stopping);
 }
 
+/* libcurl chooses the proxy by the environment. Before version 8.7, only its trace says whether it
+ * has used one: Uses proxy env variable http_proxy == 'http://USER:PASSWORD@HOST:PORT' */
+static int on_trace(CURL *curl, curl_infotype type, char *data, size_t size, void *ud)
+{
+    static const char start[] = "Uses proxy env variable ";
+    struct s3_exchange *self = ud;
+    char host[80];
+    (void) curl;
+    if (type != CURLINFO_TEXT || size < sizeof(start) ||
+        memcmp(data, start, sizeof(start) - 1) != 0 || self->call == NULL) {
+        return 0;
+    }
+    struct span rest = span_make(data + sizeof(start) - 1, size - (sizeof(start) - 1));
+    char name[16];
+    if (str_copy(name, sizeof(name), str_take(&rest, ' ')) != 0 ||
+        strcasecmp(name, "no_proxy") == 0 || getenv(name) == NULL) {
+        return 0;
+    }
+    const char *url = getenv(name);
+    const char *user_end = strrchr(url, '@'); /* never show the password */
+    (void) snprintf(self->answer->proxy, sizeof(self->answer->proxy), "%s (%s)",
+                    str_escape(span_of(user_end != NULL ? user_end + 1 : url), host, sizeof(host)),
+                    name);
+    return 0;
+}
+
 static void begin_curl(void)
 {
     INVARIANT(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
@@ -199,6 +226,9 @@ static void prepare(struct s3_exchange *self, struct curl_slist *headers)
     SET(CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(CURLOPT_XFERINFODATA, self);
     SET(CURLOPT_NOPROGRESS, 0L);
+    SET(CURLOPT_DEBUGFUNCTION, on_trace);
+    SET(CURLOPT_DEBUGDATA, self);
+    SET(CURLOPT_VERBOSE, 1L);
     if (call->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, call->ca_file);
     }
@@ -268,6 +298,10 @@ static const char *reason_of(const struct s3_exchange *self, CURLcode code)
         return "cannot connect";
     case CURLE_COULDNT_RESOLVE_HOST:
         return "the host name has no address";
+    case CURLE_COULDNT_RESOLVE_PROXY:
+        return "the host name of the proxy has no address";
+    case CURLE_SSL_CACERT_BADFILE:
+        return "ca_file cannot be read, or is no PEM file in ASCII or UTF-8 (UTF-16 does not work)";
     case CURLE_OPERATION_TIMEDOUT:
         return "no answer in time";
     case CURLE_GOT_NOTHING:

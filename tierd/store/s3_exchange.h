@@ -41,6 +41,7 @@ struct s3_answer {
     uint64_t time_s;    /* the clock of the store; 0: not known */
     char region[64];    /* the region of the bucket, if the store names it */
     char location[256]; /* of a redirect */
+    char proxy[128];    /* "HOST:PORT (VARIABLE)" if the request went through one */
     uint64_t object_size;
 };
 

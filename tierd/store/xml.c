@@ -1,4 +1,4 @@
-/* xml: see the header. Allocates nothing. */
+/* xml: see the header. */
 #include "tierd/store/xml.h"
 
 #include "common/base/err.h"
@@ -65,4 +65,47 @@ struct span xml_find(struct span document, const char *name)
         }
     }
     return (struct span){0};
+}
+
+/* Take the next character of a text. A tag counts as a space. */
+static uint8_t take_plain(struct span text, size_t *at)
+{
+    static const char *const entities[] = {"&&amp;",  "<&lt;",  ">&gt;",   "\"&quot;",
+                                           "'&apos;", "'&#39;", "\"&#34;", " &#xA;"};
+    const uint8_t *start = text.data + *at;
+    size_t left = text.size - *at;
+    if (*start == '<') {
+        const uint8_t *end = memchr(start, '>', left);
+        *at += end != NULL ? (size_t) (end - start) + 1 : left;
+        return ' ';
+    }
+    for (size_t i = 0; *start == '&' && i < sizeof(entities) / sizeof(entities[0]); i++) {
+        size_t size = strlen(entities[i] + 1);
+        if (left >= size && memcmp(start, entities[i] + 1, size) == 0) {
+            *at += size;
+            return (uint8_t) entities[i][0];
+        }
+    }
+    ++*at;
+    return *start;
+}
+
+void xml_append_plain(struct buf *out, struct span text, size_t size_max)
+{
+    size_t first = out->size;
+    bool needs_space = false;
+    for (size_t at = 0; at < text.size;) {
+        uint8_t byte = take_plain(text, &at);
+        if (byte <= ' ') {
+            needs_space = out->size != first;
+            continue;
+        }
+        if (out->size - first >= size_max) {
+            buf_append_text(out, "...");
+            return;
+        }
+        buf_append_text(out, needs_space ? " " : "");
+        buf_append_byte(out, byte == '"' ? '\'' : byte > '~' ? '?' : byte);
+        needs_space = false;
+    }
 }

@@ -2,6 +2,7 @@
 #ifndef TIERD_STORE_XML_H
 #define TIERD_STORE_XML_H
 
+#include "common/base/buf.h"
 #include "common/base/span.h"
 
 struct xml_element {
@@ -15,5 +16,9 @@ int xml_next(struct span *rest, struct xml_element *ret_element);
 
 /* The text of the first element with this name; empty if there is none. */
 struct span xml_find(struct span document, const char *name);
+
+/* Append a text or a whole page for people, in one line of ASCII: without tags, with the characters
+ * for entities such as &amp;, and with ' for ". After `size_max` bytes it ends with "...". */
+void xml_append_plain(struct buf *out, struct span text, size_t size_max);
 
 #endif

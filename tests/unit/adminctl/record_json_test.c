@@ -16,13 +16,22 @@ static void expect_bytes(struct rg_bytes got, struct span wanted)
     ck_assert(span_equal(span_make(got.data, got.size), wanted));
 }
 
+static unsigned unknown_count;
+
+static void on_unknown(void *ud, struct span field, bool is_of_header)
+{
+    (void) ud;
+    (void) field;
+    unknown_count += is_of_header ? 100 : 1;
+}
+
 /* Read a copy that ends where the line ends, so that a sanitizer finds reads behind it. */
 static const char *read_text(struct buf *copy, const char *text, struct rg_message *ret_message)
 {
     static struct rg_header headers[MESSAGE_HEADERS_MAX];
     buf_release(copy);
     buf_append_text(copy, text);
-    return record_json_read(copy->data, copy->size, headers, ret_message);
+    return record_json_read(copy->data, copy->size, headers, ret_message, on_unknown, NULL);
 }
 
 /* Random bytes, or random text with everything that JSON escapes. */
@@ -75,7 +84,8 @@ TEST(every_record_is_read_as_it_was_written)
                                                .key = {key.data, key.size},
                                                .raw = {record.raw.data, record.raw.size}});
 
-        const char *problem = record_json_read(line.data, line.size, headers, &message);
+        const char *problem =
+            record_json_read(line.data, line.size, headers, &message, on_unknown, NULL);
         ck_assert_msg(problem == NULL, "round %d: %s", round, problem);
         expect_bytes(message.payload, payload);
         expect_bytes(message.id, id);
@@ -112,13 +122,35 @@ TEST(json_of_other_programs_is_read)
     ck_assert_uint_eq(message.headers[1].value.size, 0);
 }
 
+TEST(no_field_is_dropped_in_silence)
+{
+    struct buf copy CLOSED_BY(buf_release) = {0};
+    struct rg_message message;
+    unknown_count = 0;
+    const char *problem = read_text(
+        &copy, "{\"offset\": 1, \"ts_us\": 2, \"headers\": null, \"payload\": \"a\"}", &message);
+    ck_assert_msg(problem == NULL, "%s", problem);
+    ck_assert_uint_eq(unknown_count, 0);
+    problem = read_text(&copy,
+                        "{\"topic\": \"t\", \"headers\": [{\"key\": \"trace\", \"val\": \"7\"}], "
+                        "\"payload\": \"a\"}",
+                        &message);
+    ck_assert_msg(problem == NULL, "%s", problem);
+    expect_bytes(message.headers[0].name, span_of("trace"));
+    ck_assert_uint_eq(unknown_count, 101);
+}
+
 TEST(what_is_no_record_is_refused_with_the_reason)
 {
     static const struct {
         const char *line, *problem;
     } wrong[] = {
-        {"", "not a JSON object"},
-        {"apple", "not a JSON object"},
+        {"", "one JSON object"},
+        {"apple", "--format raw"},
+        {"{", "indented JSON"},
+        {"{\"payload\": \"a\", \"payload\": \"b\"}", "twice"},
+        {"{\"headers\": [{\"Key\": \"a\"}], \"payload\": \"a\"}", "a header has no name"},
+        {"{\"headers\": [[\"a\", \"b\"]], \"payload\": \"a\"}", "a header has no name"},
         {"{}", "no payload"},
         {"{\"payload\": 5}", "must be texts"},
         {"{\"payload\": \"a", "cut off"},
@@ -155,7 +187,7 @@ TEST(damaged_lines_are_read_without_harm)
         struct rg_header headers[MESSAGE_HEADERS_MAX];
         struct rg_message message;
         copy[prng_below(&prng, size + 1)] = (uint8_t) "{}[]\",:\\un0= "[prng_below(&prng, 13)];
-        (void) record_json_read(copy, size + 1, headers, &message);
+        (void) record_json_read(copy, size + 1, headers, &message, on_unknown, NULL);
         mem_free(copy);
     }
 }

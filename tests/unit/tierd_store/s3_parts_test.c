@@ -87,7 +87,7 @@ TEST(a_wrong_address_is_refused_with_the_remedy)
         {"s3://data/a//b", "invalid prefix"},
         {"s3://data?endpoint=minio:9000", "write http://HOST:PORT"},
         {"s3://data?endpoint=http://user@minio", "write http://HOST:PORT"},
-        {"s3://data?endpoit=http://minio", "the options are endpoint, region and ca_file"},
+        {"s3://data?endpoit=http://minio", "the options are endpoint, region, addressing and"},
         {"s3://data?region=%zz", "write % as %25"},
         {"s3://data?region=a.b", "eu-central-1"},
         {"s3://data?ca_file=ca.pem", "the whole path"},

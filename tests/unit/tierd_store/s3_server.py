@@ -157,13 +157,18 @@ class Handler(BaseHTTPRequestHandler):
         if State.fails("400 403 409 500 503"):
             self.refuse(int(State.kind), ERRORS[int(State.kind)])
             return
+        if State.fails("kms"):
+            self.refuse(403, "AccessDenied", "<Message>no &quot;kms:Decrypt&quot;\n here</Message>")
+            return
         problem = self.problem(body)
         if State.kind == "full" and State.left < 0:
             problem = 403, "AccessDenied", ""
         if problem:
             self.refuse(*problem)
             return
-        bucket, _, key = unquote(urlsplit(self.path).path)[1:].partition("/")
+        path = unquote(urlsplit(self.path).path)[1:]
+        in_host, is_virtual, _ = self.headers["Host"].partition(".localhost")
+        bucket, _, key = (f"{in_host}/{path}" if is_virtual else path).partition("/")
         if bucket != "bucket":
             self.refuse(404, "NoSuchBucket")
         elif not key:

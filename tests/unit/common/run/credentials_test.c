@@ -25,12 +25,13 @@ static const char FILE_TEXT[] = "# comment\n"
 
 static void clear_environment(void)
 {
-    static const char *const names[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-                                        "AWS_SESSION_TOKEN", "AWS_PROFILE",
-                                        "AWS_SHARED_CREDENTIALS_FILE"};
+    static const char *const names[] = {
+        "AWS_ACCESS_KEY_ID",           "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",  "AWS_PROFILE",
+        "AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE",       "AWS_DEFAULT_PROFILE"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ck_assert_int_eq(unsetenv(names[i]), 0);
     }
+    ck_assert_int_eq(setenv("HOME", test_folder(), 1), 0);
 }
 
 static const char *write_file(void)
@@ -47,15 +48,20 @@ static const char *write_file(void)
 TEST(each_section_of_a_file_has_its_own_keys)
 {
     struct credentials found;
-    ck_assert_int_eq(credentials_read(span_of(FILE_TEXT), "default", &found), 0);
+    struct buf problem CLOSED_BY(buf_release) = {0};
+    clear_environment();
+    ck_assert_int_eq(setenv("AWS_SHARED_CREDENTIALS_FILE", write_file(), 1), 0);
+    ck_assert_int_eq(credentials_find(&found, &problem), 0);
     ck_assert_str_eq(found.access_key, "AK1");
     ck_assert_str_eq(found.secret_key, "SK1==");
     ck_assert_str_eq(found.session_token, "");
-    ck_assert_int_eq(credentials_read(span_of(FILE_TEXT), "other", &found), 0);
+    ck_assert_int_eq(setenv("AWS_PROFILE", "other", 1), 0);
+    ck_assert_int_eq(credentials_find(&found, &problem), 0);
     ck_assert_str_eq(found.secret_key, "SK2");
     ck_assert_str_eq(found.session_token, "T2");
-    ck_assert_int_eq(credentials_read(span_of(FILE_TEXT), "half", &found), ERR_NOT_FOUND);
-    ck_assert_int_eq(credentials_read(span_of(FILE_TEXT), "none", &found), ERR_NOT_FOUND);
+    ck_assert_int_eq(setenv("AWS_PROFILE", "half", 1), 0);
+    ck_assert_int_eq(credentials_find(&found, &problem), ERR_BAD_FORMAT);
+    ck_assert_ptr_nonnull(strstr(buf_text(&problem), "but no aws_secret_access_key"));
 }
 
 TEST(the_environment_comes_before_the_file)
