@@ -1,8 +1,8 @@
 /* lost: see the header. Owns nothing between calls. */
 #include "adminctl/lost.h"
 
-#include <inttypes.h>
-#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/crypto.h>
@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/chunk/key.h"
+#include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -18,33 +19,15 @@
 
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
+#include "adminctl/rebuild.h"
+#include "adminctl/recent.h"
 #include "adminctl/store.h"
 
 enum {
-    NEWEST = 3,        /* heads of a stream that are tried */
     FOLDER_BYTES = 35, /* h/, 32 digits and a / */
-    TIME_DIGITS = 16,
+    HEAD_NAME_BYTES = FOLDER_BYTES + 37,
     STATE_MAX = 64 << 20,
-    NAMED_MAX = 100, /* streams in a message */
 };
-
-static void stream_release(struct lost_stream *self)
-{
-    backup_release(&self->backup);
-    mem_free(self->marks);
-    mem_free(self->path);
-    *self = (struct lost_stream){0};
-}
-
-void lost_release(struct lost_streams *self)
-{
-    for (size_t i = 0; i < self->count; i++) {
-        stream_release(&self->items[i]);
-    }
-    mem_free(self->items);
-    buf_release(&self->problems);
-    *self = (struct lost_streams){0};
-}
 
 /* --- objects --- */
 
@@ -58,10 +41,29 @@ int lost_list(struct ctl *ctl, const char *folder, const char *after,
     return store_send(ctl, &request, "list what is in the store", ret_answer);
 }
 
-/* Append bytes of an object from `begin` + out->size on, until there are `size`, or to its end. If
- * the store does not give it now, *ret_problem says why, and is to be freed. */
-static int read_part(struct ctl *ctl, const char *name, uint64_t begin, size_t size,
-                     struct buf *out, char **ret_problem)
+int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_fn *visit, void *ud)
+{
+    char *last = mem_strdup(after);
+    int result = 0;
+    for (bool more = true; more;) {
+        Railgun__ClusterOk *answer = NULL;
+        result = lost_list(ctl, folder, last, &answer);
+        more = result == 0 && answer->n_objects != 0;
+        for (size_t i = 0; more && i < answer->n_objects; i++) {
+            more = visit(ud, answer->objects[i]);
+        }
+        if (more) {
+            mem_free(last);
+            last = mem_strdup(answer->objects[answer->n_objects - 1]);
+        }
+        SCAN_FREE(&answer);
+    }
+    mem_free(last);
+    return result;
+}
+
+int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
+              char **ret_problem)
 {
     while (out->size < size) {
         Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
@@ -94,13 +96,67 @@ static int read_part(struct ctl *ctl, const char *name, uint64_t begin, size_t s
     return 0;
 }
 
-int lost_read_object(struct ctl *ctl, const char *name, size_t size, struct buf *out,
-                     char **ret_problem)
+/* --- the folders with states --- */
+
+static uint64_t time_of(const char *head)
 {
-    return read_part(ctl, name, 0, size, out, ret_problem);
+    return strtoull(head + FOLDER_BYTES, NULL, 16);
+}
+
+static bool add_head(void *ud, const char *name)
+{
+    struct buf *all = ud;
+    struct lost_folder fresh = {0};
+    if (strlen(name) != HEAD_NAME_BYTES || !relatives_stream_of(span_of(name), &fresh.id)) {
+        return true; /* not ours, or not complete */
+    }
+    struct lost_folder *folders = (struct lost_folder *) (void *) all->data;
+    size_t count = all->size / sizeof(fresh);
+    if (count == 0 || !uuid_equal(&folders[count - 1].id, &fresh.id)) {
+        fresh.oldest_us = time_of(name);
+        buf_append(all, span_make(&fresh, sizeof(fresh)));
+        folders = (struct lost_folder *) (void *) all->data;
+        count++;
+    }
+    struct lost_folder *last = &folders[count - 1];
+    memmove(last->heads[1], last->heads[0], sizeof(last->heads) - sizeof(last->heads[0]));
+    memcpy(last->heads[0], name, HEAD_NAME_BYTES + 1);
+    return true;
+}
+
+int lost_list_folders(struct ctl *ctl, struct lost_folders *ret_folders)
+{
+    struct buf all = {0};
+    int result = lost_walk(ctl, "h/", "", add_head, &all);
+    ret_folders->items = (struct lost_folder *) (void *) all.data;
+    ret_folders->count = all.size / sizeof(struct lost_folder);
+    return result;
+}
+
+size_t lost_folder_from(const struct lost_folders *self, const struct uuid *id)
+{
+    size_t low = 0;
+    for (size_t high = self->count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (memcmp(&self->items[middle].id, id, sizeof(*id)) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
 /* --- the state of a stream --- */
+
+void lost_stream_release(struct lost_stream *self)
+{
+    backup_release(&self->backup);
+    mem_free(self->group_ids);
+    mem_free(self->marks);
+    mem_free(self->path);
+    *self = (struct lost_stream){0};
+}
 
 static int read_mark(struct span message, struct lost_stream *stream)
 {
@@ -118,15 +174,8 @@ static int read_mark(struct span message, struct lost_stream *stream)
 
 static int read_shipped(struct span shipped, struct lost_stream *stream)
 {
-    struct span key = pb_find_bytes(shipped, SHIPPED__KEY);
-    struct span wrapped = pb_find_bytes(key, STREAM_KEY__WRAPPED);
     struct pb_field field;
     int error = 0;
-    if (uuid_from_bytes(pb_find_bytes(key, STREAM_KEY__ID), &stream->key_id) != 0 ||
-        wrapped.size != sizeof(stream->wrapped_key)) {
-        return ERR_BAD_FORMAT;
-    }
-    memcpy(stream->wrapped_key, wrapped.data, wrapped.size);
     stream->backup.next_offset = pb_find_varint(shipped, SHIPPED__END);
     while (error == 0 && pb_next(&shipped, &field) == 1) {
         if (field.number == SHIPPED__MARKS && field.type == PB_BYTES) {
@@ -159,6 +208,7 @@ static int read_stream(struct span state, struct lost_stream *stream)
     uint64_t end = pb_find_varint(state, STREAM_STATE__NEXT_OFFSET);
     uint64_t *next = &backup->next_offset;
     *next = *next > backup->first_offset ? *next : backup->first_offset;
+    backup->spec->epochs_above += pb_find_varint(config, ENTRY_CONFIG__REPAIRS) * REBUILD_EPOCHS;
     stream->missing = end > *next ? end - *next : 0;
     return 0;
 }
@@ -172,6 +222,10 @@ static int read_group(struct span state, struct lost_stream *stream)
     struct pb_field field;
     group->name = mem_text(name.data, name.size);
     group->version = 1;
+    group->epoch = pb_find_varint(pb_find_bytes(state, GROUP_STATE__EPOCH), EPOCH__EPOCH);
+    stream->group_ids = mem_resize(stream->group_ids, stream->backup.group_count, sizeof(uint64_t));
+    stream->group_ids[stream->backup.group_count - 1] =
+        pb_find_varint(state, GROUP_STATE__GROUP_ID);
     group->position = pb_find_varint(state, GROUP_STATE__FLOOR);
     group->paused = pb_find_varint(state, GROUP_STATE__PAUSED) != 0;
     int error =
@@ -192,6 +246,10 @@ static int read_state(struct span state, struct lost_stream *stream)
 {
     struct pb_field field;
     int error = read_stream(pb_find_bytes(state, STATE_CONTENT__STREAM), stream);
+    (void) PB_READ(state, PB_TO(STATE_CONTENT__SAVED_US, &stream->time_us),
+                   PB_TO(STATE_CONTENT__LOG_GROUP, &stream->log_group)); /* else they stay */
+    (void) uuid_from_bytes(pb_find_bytes(state, STATE_CONTENT__CLUSTER),
+                           &stream->cluster); /* else it stays nil */
     while (error == 0 && pb_next(&state, &field) == 1) {
         if (field.number == STATE_CONTENT__GROUPS && field.type == PB_BYTES) {
             error = read_group(field.bytes, stream);
@@ -200,36 +258,14 @@ static int read_state(struct span state, struct lost_stream *stream)
     return error;
 }
 
-/* --- all streams --- */
-
-/* If two streams had the same name, the later one counts. */
-static void add(struct lost_streams *self, struct lost_stream *stream)
-{
-    size_t i = 0;
-    while (i < self->count && strcmp(self->items[i].path, stream->path) != 0) {
-        i++;
-    }
-    if (i == self->count) {
-        self->items = mem_resize(self->items, self->count + 1, sizeof(*self->items));
-        self->items[self->count++] = *stream;
-    } else if (strcmp(self->items[i].time, stream->time) < 0) {
-        stream_release(&self->items[i]);
-        self->items[i] = *stream;
-    } else {
-        stream_release(stream);
-    }
-}
-
-struct heads { /* the newest ones of a stream, the last one first */
-    char names[NEWEST][CHUNK_OBJECT_NAME_BYTES];
-};
-
 /* The new cluster has only the newest master key. */
-static int wrap_key(struct span masters, struct lost_stream *stream)
+static int wrap_key(struct span masters, struct span head, struct lost_stream *stream)
 {
     uint8_t key[CHUNK_KEY_BYTES];
-    int error = chunk_key_unwrap(masters, &stream->key_id,
-                                 span_make(stream->wrapped_key, sizeof(stream->wrapped_key)), key);
+    int error = uuid_from_bytes(pb_find_bytes(head, STREAM_HEAD__KEY_ID), &stream->key_id);
+    error = error == 0 ? chunk_key_unwrap(masters, &stream->key_id,
+                                          pb_find_bytes(head, STREAM_HEAD__WRAPPED), key)
+                       : error;
     error = error == 0 ? chunk_key_wrap(masters.data, &stream->key_id, key, stream->wrapped_key)
                        : error;
     OPENSSL_cleanse(key, sizeof(key));
@@ -237,282 +273,56 @@ static int wrap_key(struct span masters, struct lost_stream *stream)
 }
 
 /* Returns 0, or an error if the state is damaged; ERR_DENIED: no master key opens it. */
-static int read_head(struct span masters, struct span object, struct lost_stream *stream)
+static int read_head(struct span masters, struct recents *recents, struct span object,
+                     struct lost_stream *stream)
 {
     struct buf state = {0};
     int error = stream_head_read(masters, object, &state);
+    if (error == 0) {
+        recents_take_state(recents, masters, object, &state);
+    }
     error = error == 0 ? read_state(buf_span(&state), stream) : error;
-    error = error == 0 ? wrap_key(masters, stream) : error;
+    error = error == 0 ? wrap_key(masters, object, stream) : error;
     buf_release(&state);
     return error;
 }
 
-/* Read the newest head that is whole. One that may be readable later is not replaced by an older
- * one: then the stream would lack records for good. */
-static int read_newest(struct ctl *ctl, struct span masters, const struct heads *heads,
-                       struct lost_streams *streams)
+/* A state that may be readable later is not replaced by an older one: then the stream would lack
+ * records for good. */
+int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recents,
+                    const struct lost_folder *folder, struct lost_stream *ret_stream,
+                    int *ret_error, struct buf *problem)
 {
     const char *name = "";
-    char *problem = NULL;
+    char *refusal = NULL;
     int result = 0;
     int error = ERR_CORRUPT;
-    for (size_t i = 0; error != 0 && error != ERR_DENIED && i < NEWEST; i++) {
+    for (size_t i = 0;
+         result == 0 && error == ERR_CORRUPT && i < LOST_HEADS && folder->heads[i][0] != '\0';
+         i++) {
         struct buf object = {0};
-        struct lost_stream stream = {.is_older = i != 0};
-        if (heads->names[i][0] == '\0') {
-            break;
+        name = folder->heads[i];
+        *ret_stream = (struct lost_stream){.is_older = i != 0, .time_us = time_of(name)};
+        result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
+        error = result != 0 || refusal != NULL
+                    ? ERR_TIER_UNAVAILABLE
+                    : read_head(masters, recents, buf_span(&object), ret_stream);
+        if (error != 0 && error != ERR_DENIED && error != ERR_TIER_UNAVAILABLE) {
+            error = ERR_CORRUPT;
         }
-        name = heads->names[i];
-        result = lost_read_object(ctl, name, STATE_MAX, &object, &problem);
-        error = result != 0 || problem != NULL ? ERR_DENIED
-                                               : read_head(masters, buf_span(&object), &stream);
+        if (error == 0 && !uuid_equal(&ret_stream->backup.stream_id, &folder->id)) {
+            error = ERR_CORRUPT; /* it was copied into the wrong folder */
+        }
+        if (error != 0) {
+            lost_stream_release(ret_stream);
+        }
         buf_release(&object);
-        if (error == 0) {
-            memcpy(stream.time, name + FOLDER_BYTES, TIME_DIGITS);
-            add(streams, &stream);
-        } else {
-            stream_release(&stream);
-        }
-    }
-    if (error == ERR_DENIED && result == 0 && problem == NULL &&
-        strncmp(streams->denied, name + FOLDER_BYTES, TIME_DIGITS) < 0) {
-        memcpy(streams->denied, name + FOLDER_BYTES, TIME_DIGITS);
     }
     if (error != 0) {
-        streams->unreadable++;
-        streams->refused += problem != NULL;
-        if (streams->unreadable <= NAMED_MAX) {
-            buf_printf(&streams->problems, "\n  %s: %s", name,
-                       problem != NULL ? problem : "it is damaged, or needs another master key");
-        }
-        mem_free(problem);
+        buf_printf(problem, "%s: %s", name,
+                   refusal != NULL ? refusal : "it is damaged, or needs another master key");
     }
-    return result;
-}
-
-int lost_read(struct ctl *ctl, struct span masters, struct lost_streams *ret_streams)
-{
-    struct heads heads = {0};
-    char after[CHUNK_OBJECT_NAME_BYTES] = "";
-    int result = 0;
-    bool more = true;
-    while (result == 0 && more) {
-        Railgun__ClusterOk *answer = NULL;
-        result = lost_list(ctl, "h/", after, &answer);
-        more = result == 0 && answer->n_objects != 0;
-        for (size_t i = 0; more && result == 0 && i < answer->n_objects; i++) {
-            const char *name = answer->objects[i];
-            size_t size = strlen(name);
-            if (size >= sizeof(after)) {
-                continue; /* not ours */
-            }
-            memcpy(after, name, size + 1);
-            if (size < FOLDER_BYTES + TIME_DIGITS) {
-                continue;
-            }
-            if (heads.names[0][0] != '\0' && strncmp(heads.names[0], name, FOLDER_BYTES) != 0) {
-                result = read_newest(ctl, masters, &heads, ret_streams);
-                heads = (struct heads){0};
-            }
-            memmove(heads.names[1], heads.names[0], sizeof(heads.names) - sizeof(heads.names[0]));
-            memcpy(heads.names[0], name, size + 1);
-        }
-        SCAN_FREE(&answer);
-    }
-    return result == 0 && heads.names[0][0] != '\0' ? read_newest(ctl, masters, &heads, ret_streams)
-                                                    : result;
-}
-
-/* --- records --- */
-
-int lost_add_newer(struct ctl *ctl, struct lost_stream *stream)
-{
-    const struct lost_mark *mark =
-        stream->mark_count != 0 ? &stream->marks[stream->mark_count - 1] : NULL;
-    uint64_t *next = &stream->backup.next_offset;
-    uint64_t end = *next + stream->missing;
-    char folder[CHUNK_OBJECT_NAME_BYTES];
-    char after[CHUNK_OBJECT_NAME_BYTES];
-    int result = 0;
-    bool more = mark != NULL && uuid_equal(&mark->stream, &stream->backup.stream_id);
-    if (more) {
-        chunk_object_folder(&mark->stream, folder);
-        chunk_object_before(&mark->stream, *next, after);
-    }
-    while (result == 0 && more) {
-        Railgun__ClusterOk *answer = NULL;
-        struct chunk_object object;
-        result = lost_list(ctl, folder, after, &answer);
-        more = result == 0 && answer->n_objects != 0;
-        for (size_t i = 0; more && i < answer->n_objects; i++) {
-            if (chunk_object_parse(span_of(answer->objects[i]), &object) == 0) {
-                chunk_object_name(&object, after);
-                *next = object.mark == mark->mark && object.last >= *next ? object.last + 1 : *next;
-            }
-        }
-        SCAN_FREE(&answer);
-    }
-    stream->missing = end > *next ? end - *next : 0;
-    return result;
-}
-
-void lost_close(struct lost_piece *self)
-{
-    chunk_close(&self->chunk);
-    mem_free(self->problem);
-    *self = (struct lost_piece){0};
-}
-
-/* The piece stays closed if the object is damaged or missing, and gets a problem if the store does
- * not give it now. */
-static int open_object(struct ctl *ctl, const uint8_t *key, struct lost_piece *piece)
-{
-    char name[CHUNK_OBJECT_NAME_BYTES];
-    struct buf head = {0};
-    size_t size = 0;
-    chunk_object_name(&piece->object, name);
-    int result = lost_read_object(ctl, name, CHUNK_HEADER_BYTES, &head, &piece->problem);
-    if (result == 0 && piece->problem == NULL && chunk_heads_bytes(buf_span(&head), &size) == 0) {
-        result = lost_read_object(ctl, name, size, &head, &piece->problem);
-        if (result == 0 && piece->problem == NULL) {
-            (void) chunk_open(&piece->chunk, buf_span(&head), key); /* or it stays closed */
-        }
-    }
-    buf_release(&head);
-    return result;
-}
-
-/* Look among the objects with this mark for the first record from `offset` on. An object that the
- * store does not give now is only found if no other one has the record. */
-static int find_marked(struct ctl *ctl, const uint8_t *key, const struct lost_mark *mark,
-                       uint64_t offset, struct lost_piece *ret_piece)
-{
-    char folder[CHUNK_OBJECT_NAME_BYTES];
-    char after[CHUNK_OBJECT_NAME_BYTES];
-    struct lost_piece refused = {0};
-    bool more = true;
-    int result = 0;
-    chunk_object_folder(&mark->stream, folder);
-    chunk_object_before(&mark->stream, offset, after);
-    while (result == 0 && more) {
-        Railgun__ClusterOk *answer = NULL;
-        result = lost_list(ctl, folder, after, &answer);
-        more = result == 0 && answer->n_objects != 0;
-        for (size_t i = 0; more && result == 0 && i < answer->n_objects; i++) {
-            struct lost_piece piece = {.mark = mark};
-            if (chunk_object_parse(span_of(answer->objects[i]), &piece.object) != 0) {
-                continue;
-            }
-            chunk_object_name(&piece.object, after);
-            if (piece.object.mark != mark->mark) {
-                continue;
-            }
-            if (refused.problem != NULL && piece.object.first > offset) {
-                more = false; /* the names are in the order of their last offsets */
-                continue;
-            }
-            result = open_object(ctl, key, &piece);
-            if (piece.problem != NULL && refused.problem == NULL) {
-                refused = piece;
-            } else if (piece.chunk.blocks != 0) {
-                *ret_piece = piece;
-                more = false;
-            } else {
-                lost_close(&piece);
-            }
-        }
-        SCAN_FREE(&answer);
-    }
-    if (ret_piece->mark == NULL) {
-        *ret_piece = refused;
-    } else {
-        lost_close(&refused);
-    }
-    return result;
-}
-
-int lost_find(struct ctl *ctl, struct span masters, const struct lost_stream *stream,
-              uint64_t *offset, struct lost_piece *ret_piece)
-{
-    uint8_t key[CHUNK_KEY_BYTES];
-    int result = 0;
-    int error = chunk_key_unwrap(masters, &stream->key_id,
-                                 span_make(stream->wrapped_key, sizeof(stream->wrapped_key)), key);
-    *ret_piece = (struct lost_piece){0};
-    for (size_t i = 0;
-         error == 0 && result == 0 && ret_piece->mark == NULL && i < stream->mark_count; i++) {
-        const struct lost_mark *mark = &stream->marks[i];
-        bool is_last = i + 1 == stream->mark_count;
-        uint64_t end = is_last ? stream->backup.next_offset : mark[1].from;
-        uint64_t from = *offset > mark->from ? *offset : mark->from;
-        if (from >= end || mark->mark == 0) { /* 0: the records are lost, and were never stored */
-            continue;
-        }
-        result = find_marked(ctl, key, mark, from, ret_piece);
-        if (ret_piece->mark == NULL) {
-            continue;
-        }
-        if (ret_piece->object.first < end) {
-            *offset = ret_piece->object.first > from ? ret_piece->object.first : from;
-        } else {
-            lost_close(ret_piece);
-        }
-    }
-    OPENSSL_cleanse(key, sizeof(key));
-    return result;
-}
-
-bool lost_read_block(struct ctl *ctl, const struct lost_piece *piece,
-                     const struct chunk_block *block, struct buf *content,
-                     struct chunk_records *ret_records)
-{
-    char name[CHUNK_OBJECT_NAME_BYTES];
-    char *problem = NULL;
-    struct buf stored = {0};
-    chunk_object_name(&piece->object, name);
-    bool is_read = read_part(ctl, name, block->position, block->bytes, &stored, &problem) == 0 &&
-                   stored.size >= block->bytes &&
-                   chunk_read(&piece->chunk, block, span_make(stored.data, block->bytes), content,
-                              ret_records) == 0;
-    buf_release(&stored);
-    mem_free(problem);
-    return is_read;
-}
-
-static bool has_mark(const struct lost_stream *stream, uint64_t mark)
-{
-    size_t i = 0;
-    while (i < stream->mark_count && stream->marks[i].mark != mark) {
-        i++;
-    }
-    return i < stream->mark_count;
-}
-
-int lost_count_bytes(struct ctl *ctl, const struct lost_stream *stream, uint64_t offset,
-                     uint64_t *ret_bytes)
-{
-    int result = 0;
-    *ret_bytes = 0;
-    for (size_t i = 0; result == 0 && i < stream->mark_count; i++) {
-        const struct uuid *id = &stream->marks[i].stream;
-        char folder[CHUNK_OBJECT_NAME_BYTES];
-        char after[CHUNK_OBJECT_NAME_BYTES];
-        bool more = i == 0 || !uuid_equal(id, &stream->marks[i - 1].stream);
-        chunk_object_folder(id, folder);
-        chunk_object_before(id, offset, after);
-        while (result == 0 && more) {
-            Railgun__ClusterOk *answer = NULL;
-            struct chunk_object object;
-            result = lost_list(ctl, folder, after, &answer);
-            more = result == 0 && answer->n_objects != 0;
-            for (size_t j = 0; more && j < answer->n_objects; j++) {
-                if (chunk_object_parse(span_of(answer->objects[j]), &object) == 0) {
-                    chunk_object_name(&object, after);
-                    *ret_bytes += has_mark(stream, object.mark) ? object.raw_bytes : 0;
-                }
-            }
-            SCAN_FREE(&answer);
-        }
-    }
+    mem_free(refusal);
+    *ret_error = error;
     return result;
 }

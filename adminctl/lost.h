@@ -1,5 +1,6 @@
-/* lost: what the object store says about the streams of a cluster: the newest state of each
- * (common/chunk/stream_head.h), and where its records are. */
+/* lost: reads the object store through a cluster: lists, objects, and the newest state of a stream
+ * (common/chunk/stream_head.h). Unless said otherwise, functions return 0, or an exit code after
+ * printing the error. */
 #ifndef ADMINCTL_LOST_H
 #define ADMINCTL_LOST_H
 
@@ -9,74 +10,72 @@
 
 #include "adminctl/backup.h"
 
+struct lost_entry;
+struct recents;
+
+/* The names in a folder after this one, at most 1,000. */
+int lost_list(struct ctl *ctl, const char *folder, const char *after,
+              Railgun__ClusterOk **ret_answer);
+/* Call `visit` for each name in a folder after this one, until it returns false. */
+typedef bool lost_name_fn(void *ud, const char *name);
+int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_fn *visit,
+              void *ud);
+
+/* Append bytes of an object from `begin` + out->size on, until there are `size`, or to its end.
+ * Appends nothing if it is missing. If the store does not give it now, *ret_problem says why, and is
+ * to be freed. */
+int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
+              char **ret_problem);
+
+/* --- states --- */
+
+enum { LOST_HEADS = 3 }; /* of a stream, that are tried */
+
+struct lost_folder { /* the states of one stream */
+    struct uuid id;
+    uint64_t oldest_us;
+    char heads[LOST_HEADS][CHUNK_OBJECT_NAME_BYTES]; /* the newest first */
+};
+
+struct lost_folders {
+    struct lost_folder *items; /* in the order of their IDs */
+    size_t count;
+};
+/* List all of them. The caller frees `items`. */
+int lost_list_folders(struct ctl *ctl, struct lost_folders *ret_folders);
+/* The index of the first one that has this ID, or a higher one. */
+size_t lost_folder_from(const struct lost_folders *self, const struct uuid *id);
+
 struct lost_mark { /* these records are in objects with this mark of this stream */
     uint64_t from;
     uint64_t mark;
     struct uuid stream;
 };
 
+/* Zeroed is empty. */
 struct lost_stream {
-    char *path; /* with the namespace */
-    char time[20];
+    char *path;           /* with the namespace */
+    uint64_t time_us;     /* when the state was saved; 0: the store has none */
     bool is_older;        /* its newest state is damaged, so this is the one before it */
+    struct uuid cluster;  /* that has saved it; nil: it is of release 0.1.0 */
+    uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
+    uint64_t *group_ids;  /* of the groups in the state */
     uint64_t missing;     /* newer records that were not uploaded */
-    uint64_t left;        /* bytes of the objects that follow, see lost_count_bytes */
     uint64_t holes;       /* records before next_offset that the store has lost */
     struct lost_mark *marks;
     size_t mark_count;
     struct uuid key_id;
-    uint8_t wrapped_key[64]; /* with the newest master key */
+    uint8_t wrapped_key[64];        /* with the newest master key */
+    const struct lost_entry *entry; /* in a copy of the catalogue; NULL: none */
 };
+void lost_stream_release(struct lost_stream *self);
 
-struct lost_streams {
-    struct lost_stream *items;
-    size_t count;
-    size_t unreadable;   /* streams whose state cannot be read */
-    size_t refused;      /* of these: the store does not give it now */
-    char denied[20];     /* time of the newest state that needs another master key, or "" */
-    struct buf problems; /* lines with the object and the reason, for the first 100 */
-};
-void lost_release(struct lost_streams *self);
-
-/* Read the state of each stream. `masters`: the master keys (common/chunk/key.h). Returns 0, or an
- * exit code after printing the error. */
-int lost_read(struct ctl *ctl, struct span masters, struct lost_streams *ret_streams);
-
-/* The names in a folder after this one, at most 1,000. */
-int lost_list(struct ctl *ctl, const char *folder, const char *after,
-              Railgun__ClusterOk **ret_answer);
-
-/* Append an object to `out`, or its first `size` bytes. Appends nothing if it is missing. If the
- * store does not give it now, *ret_problem says why, and is to be freed. Returns 0, or an exit code
- * after printing the error. */
-int lost_read_object(struct ctl *ctl, const char *name, size_t size, struct buf *out,
-                     char **ret_problem);
-
-/* Objects are stored before the state that has their records. Let the stream end with the last one.
- * Returns the same. */
-int lost_add_newer(struct ctl *ctl, struct lost_stream *stream);
-
-struct lost_piece { /* an object in the store */
-    const struct lost_mark *mark;
-    struct chunk_object object;
-    struct chunk chunk; /* its head; closed if the store does not give it now */
-    char *problem;      /* why; else NULL */
-};
-void lost_close(struct lost_piece *self);
-/* Find the object with this record, and open its head. If there is none, find the next record that
- * the store has, and change *offset to it. `mark` is NULL if there is no such record. Returns 0, or
- * an exit code after printing the error. */
-int lost_find(struct ctl *ctl, struct span masters, const struct lost_stream *stream,
-              uint64_t *offset, struct lost_piece *ret_piece);
-/* How many bytes have the objects with records from this offset on, before compression? Returns the
- * same. */
-int lost_count_bytes(struct ctl *ctl, const struct lost_stream *stream, uint64_t offset,
-                     uint64_t *ret_bytes);
-/* Read a block of the object. The records point into `content`. Returns false if the store does not
- * give it, or if it is damaged. */
-bool lost_read_block(struct ctl *ctl, const struct lost_piece *piece,
-                     const struct chunk_block *block, struct buf *content,
-                     struct chunk_records *ret_records);
+/* Read the newest state that is whole. `masters`: the master keys (common/chunk/key.h). *ret_error
+ * is 0, ERR_CORRUPT, ERR_DENIED: it needs another master key, or ERR_TIER_UNAVAILABLE. With an
+ * error, the name of the object and the reason are appended to `problem`. */
+int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recents,
+                    const struct lost_folder *folder, struct lost_stream *ret_stream,
+                    int *ret_error, struct buf *problem);
 
 #endif

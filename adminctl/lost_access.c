@@ -1,24 +1,17 @@
 /* lost_access: see the header. Tokens are copied as their hashes, so programs keep theirs. */
 #include "adminctl/lost_access.h"
 
-#include <stdio.h>
 #include <string.h>
 
+#include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/name.h"
-#include "common/chunk/stream_head.h"
+#include "common/base/hash.h"
 #include "common/wire/catalog.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
 #include "adminctl/ask.h"
-#include "adminctl/lost.h"
-
-enum { COPY_MAX = 16 << 20 };
 
 /* Make a change, unless it was made before. */
 static int change(struct ctl *ctl, const Railgun__Access *request, const char *what,
@@ -88,223 +81,103 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
     return result;
 }
 
-static bool has_quota(const Railgun__AccessOk *known, const char *namespace_)
-{
-    size_t i = 0;
-    while (i < known->n_quotas && strcmp(known->quotas[i]->namespace_, namespace_) != 0) {
-        i++;
-    }
-    return i < known->n_quotas;
-}
-
-static int add_quotas(struct ctl *ctl, const Railgun__UserTable *table, uint64_t *made)
+static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     Railgun__AccessOk *known = NULL;
+    struct hash *names = hash_new();
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__QUOTAS;
-    int result = ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, "list the quotas", &known);
+    int result = access_fetch(ctl, &request, "list the quotas", &known);
+    for (size_t i = 0; result == 0 && i < known->n_quotas; i++) {
+        (void) hash_put(names, span_of(known->quotas[i]->namespace_), known); /* each comes once */
+    }
     request.op = RAILGUN__ACCESS__OP__SET_QUOTA;
-    for (size_t i = 0; result == 0 && i < table->n_quotas; i++) {
+    for (size_t i = 0; result == 0 && i < users_quota_count(users); i++) {
+        Railgun__Quota quota = *users_quota_at(users, i);
         bool is_new = false;
-        request.quota = table->quotas[i];
-        if (!has_quota(known, request.quota->namespace_)) {
+        request.quota = &quota;
+        if (hash_get(names, span_of(quota.namespace_)) == NULL) {
             result = change(ctl, &request, "restore a quota", &is_new);
             *made += is_new;
         }
     }
+    hash_destroy(&names);
     SCAN_FREE(&known);
     return result;
 }
 
-static int add_users(struct ctl *ctl, struct span table, struct lost_access *made)
+int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *made)
 {
-    Railgun__UserTable *users = NULL;
-    int result = SCAN_UNPACK(table, railgun__user_table, &users) == 0
+    struct users *users = users_new();
+    int result = users_set(users, table) == 0
                      ? 0
                      : ctl_refuse(ERR_BAD_FORMAT, "the copy of the users is damaged");
-    for (size_t i = 0; result == 0 && i < users->n_users; i++) {
-        result = add_user(ctl, users->users[i], &made->users);
+    for (size_t i = 0; result == 0 && i < users_count(users); i++) {
+        result = add_user(ctl, users_at(users, i), &made->users);
     }
     result = result == 0 ? add_quotas(ctl, users, &made->quotas) : result;
-    SCAN_FREE(&users);
+    users_destroy(&users);
     return result;
 }
 
 /* --- exchanges --- */
 
-static int add_exchange(struct ctl *ctl, struct span message, uint64_t *made)
+int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_access *made)
 {
     Railgun__CatalogExchange *exchange = NULL;
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__EnsureOk *answer = NULL;
-    const char *ours = ctl->namespace_ != NULL ? ctl->namespace_ : NAME_NAMESPACE;
     if (SCAN_UNPACK(message, railgun__catalog_exchange, &exchange) != 0) {
         return ctl_refuse(ERR_BAD_FORMAT, "the copy of an exchange is damaged");
     }
-    int result = 0;
-    if (exchange->namespace_ != NULL && strcmp(exchange->namespace_, ours) == 0) {
-        request.has_kind = request.has_version = request.has_mode = true;
-        request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-        request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-        request.name = exchange->name;
-        request.version = exchange->version;
-        request.exchange = exchange->spec;
-        result = ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "restore an exchange", &answer);
-        *made += result == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
-        SCAN_FREE(&answer);
-    }
+    request.has_kind = request.has_version = request.has_mode = true;
+    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
+    request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
+    request.name = exchange->name;
+    request.version = exchange->version;
+    request.exchange = exchange->spec;
+    int result = ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "restore an exchange", &answer);
+    made->exchanges += result == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
+    SCAN_FREE(&answer);
     SCAN_FREE(&exchange);
     return result;
 }
 
-/* --- locks and versions --- */
-
-/* Change a stream or group, unless it was not restored. */
-static int change_restored(struct ctl *ctl, unsigned field, const ProtobufCMessage *request,
-                           const ProtobufCMessageDescriptor *type)
-{
-    ProtobufCMessage *answer = NULL;
-    Railgun__Error *refusal = NULL;
-    int error = ask_quietly(ctl, field, request, type, &answer, &refusal);
-    if (error != 0 && error != ERR_NOT_FOUND && error != ERR_STREAM_DELETED) {
-        return ask_explain(ctl, error, refusal, "restore locks and versions");
-    }
-    SCAN_FREE(&refusal);
-    scan_free(&answer);
-    return 0;
-}
+/* --- locks --- */
 
 /* `group` is NULL for the locks of the stream. */
 static int lock(struct ctl *ctl, char *stream, char *group, char **paths, size_t count)
 {
     Railgun__Lock request = RAILGUN__LOCK__INIT;
+    Railgun__LockOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    if (count == 0) {
+        return 0;
+    }
     request.has_kind = 1;
     request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     request.name = stream;
     request.group = group;
     request.paths = paths;
     request.n_paths = count;
-    return count == 0
-               ? 0
-               : change_restored(ctl, ASK_LOCK, &request.base, &railgun__lock_ok__descriptor);
+    int error = ask_quietly(ctl, ASK_LOCK, &request.base, &railgun__lock_ok__descriptor,
+                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    if (error != 0 && error != ERR_NOT_FOUND) { /* the state of the stream may lack the group */
+        return ask_explain(ctl, error, refusal, "restore locks");
+    }
+    SCAN_FREE(&refusal);
+    SCAN_FREE(&answer);
+    return 0;
 }
 
-static int add_group(struct ctl *ctl, char *stream, struct span message)
+int lost_access_locks(struct ctl *ctl, const struct lost_entry *entry)
 {
-    Railgun__CatalogGroup *group = NULL;
-    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT; /* changes nothing */
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    if (SCAN_UNPACK(message, railgun__catalog_group, &group) != 0) {
-        return ctl_refuse(ERR_BAD_FORMAT, "the copy of a group is damaged");
+    Railgun__CatalogStream *stream = entry->stream;
+    int result = lock(ctl, stream->name, NULL, stream->locked, stream->n_locked);
+    for (size_t i = 0; result == 0 && i < entry->group_count; i++) {
+        Railgun__CatalogGroup *group = entry->groups[i];
+        result = lock(ctl, stream->name, group->name, group->locked, group->n_locked);
     }
-    request.has_kind = request.has_version = request.has_mode = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
-    request.name = stream;
-    request.group = group->name;
-    request.version = group->version;
-    request.group_spec = &spec;
-    int result = change_restored(ctl, ASK_ENSURE, &request.base, &railgun__ensure_ok__descriptor);
-    result = result == 0 ? lock(ctl, stream, group->name, group->locked, group->n_locked) : result;
-    SCAN_FREE(&group);
-    return result;
-}
-
-/* *stream is the one before, and becomes this one, or NULL if it is in another namespace. */
-static int add_stream(struct ctl *ctl, struct span message, Railgun__CatalogStream **stream)
-{
-    const char *ours = ctl->namespace_ != NULL ? ctl->namespace_ : NAME_NAMESPACE;
-    SCAN_FREE(stream);
-    if (SCAN_UNPACK(message, railgun__catalog_stream, stream) != 0) {
-        return ctl_refuse(ERR_BAD_FORMAT, "the copy of a stream's locks is damaged");
-    }
-    if ((*stream)->namespace_ == NULL || strcmp((*stream)->namespace_, ours) != 0) {
-        SCAN_FREE(stream);
-        return 0;
-    }
-    return lock(ctl, (*stream)->name, NULL, (*stream)->locked, (*stream)->n_locked);
-}
-
-/* --- the copy --- */
-
-/* The cluster that owns the store has written the copy. If it is this one, it needs none. */
-static int find_copy(struct ctl *ctl, char ret_name[64], char **ret_problem)
-{
-    struct buf owner = {0};
-    char own[UUID_TEXT_SIZE] = "";
-    struct uuid id;
-    Railgun__DescribeOk *node = NULL;
-    int result = ask_describe(ctl, NULL, NULL, "ask for the cluster", &node);
-    if (result == 0 &&
-        uuid_from_bytes(span_make(node->node->cluster.data, node->node->cluster.len), &id) == 0) {
-        uuid_format(&id, own);
-    }
-    SCAN_FREE(&node);
-    result = result == 0 ? lost_read_object(ctl, "owner", COPY_MAX, &owner, ret_problem) : result;
-    bool has_id = owner.size >= UUID_TEXT_SIZE - 1 &&
-                  uuid_parse(span_make(owner.data, UUID_TEXT_SIZE - 1), &id) == 0;
-    bool is_own = has_id && memcmp(owner.data, own, UUID_TEXT_SIZE - 1) == 0;
-    ret_name[0] = '\0';
-    if (has_id && !is_own) {
-        (void) snprintf(ret_name, 64, "catalogue/%.*s", UUID_TEXT_SIZE - 1,
-                        (const char *) owner.data);
-    }
-    buf_release(&owner);
-    return result;
-}
-
-static int restore(struct ctl *ctl, struct span masters, struct span object,
-                   struct lost_access *made)
-{
-    struct buf content = {0};
-    struct pb_field field;
-    if (stream_head_read(masters, object, &content) != 0) {
-        ctl_note(
-            "users, quotas and exchanges are not restored: their copy in the store is damaged, "
-            "or needs another master key");
-        made->has_failed = true;
-    }
-    struct span rest = buf_span(&content);
-    Railgun__CatalogStream *stream = NULL; /* the last one in the copy */
-    int result = 0;
-    while (result == 0 && pb_next(&rest, &field) == 1) {
-        if (field.number == CATALOG_CHANGES__USERS && field.type == PB_BYTES) {
-            result = add_users(ctl, field.bytes, made);
-        } else if (field.number == CATALOG_CHANGES__EXCHANGES && field.type == PB_BYTES) {
-            result = add_exchange(ctl, field.bytes, &made->exchanges);
-        } else if (field.number == CATALOG_CHANGES__STREAMS && field.type == PB_BYTES) {
-            result = add_stream(ctl, field.bytes, &stream);
-        } else if (field.number == CATALOG_CHANGES__GROUPS && field.type == PB_BYTES &&
-                   stream != NULL) {
-            result = add_group(ctl, stream->name, field.bytes);
-        }
-    }
-    SCAN_FREE(&stream);
-    buf_release(&content);
-    return result;
-}
-
-int lost_access_restore(struct ctl *ctl, struct span masters, struct lost_access *ret_made)
-{
-    char name[64];
-    struct buf object = {0};
-    char *problem = NULL;
-    *ret_made = (struct lost_access){0};
-    int result = find_copy(ctl, name, &problem);
-    if (result == 0 && problem == NULL && name[0] != '\0') {
-        result = lost_read_object(ctl, name, COPY_MAX, &object, &problem);
-    }
-    if (problem != NULL) {
-        ctl_note("users, quotas and exchanges are not restored: the store does not give their "
-                 "copy: %s. Correct this, and repeat the command",
-                 problem);
-        ret_made->has_failed = true;
-    }
-    if (result == 0 && object.size != 0 && problem == NULL) {
-        result = restore(ctl, masters, buf_span(&object), ret_made);
-    }
-    buf_release(&object);
-    mem_free(problem);
     return result;
 }

@@ -1,23 +1,25 @@
-/* lost_access: makes the users, quotas and exchanges of a lost cluster again, from the copy that
- * its raftd kept in the object store (raftd/store_copy.h). What exists already stays as it is. */
+/* lost_access: makes the users, quotas, exchanges and locks of a lost cluster again, from the copy of
+ * its catalogue. What exists already stays as it is. Functions return 0, or an exit code after
+ * printing the error. */
 #ifndef ADMINCTL_LOST_ACCESS_H
 #define ADMINCTL_LOST_ACCESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/span.h"
 
-struct ctl;
+#include "adminctl/lost_copy.h"
 
 struct lost_access { /* how many were made */
     uint64_t users;
     uint64_t quotas;
-    uint64_t exchanges; /* of the namespace in use */
-    bool has_failed;    /* the copy cannot be read now */
+    uint64_t exchanges;
 };
-/* `masters`: the master keys (common/chunk/key.h). Returns 0, or an exit code after printing the
- * error. */
-int lost_access_restore(struct ctl *ctl, struct span masters, struct lost_access *ret_made);
+
+/* The users and quotas of a UserTable. */
+int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *made);
+/* For these two, `ctl` is in the right namespace. `message` is a CatalogExchange. */
+int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_access *made);
+int lost_access_locks(struct ctl *ctl, const struct lost_entry *entry);
 
 #endif

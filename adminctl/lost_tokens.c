@@ -3,23 +3,18 @@
 #include "adminctl/lost_tokens.h"
 
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 
 #include <openssl/crypto.h>
 
 #include "common/access/users.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/chunk/stream_head.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/access.h"
 #include "adminctl/ask.h"
-#include "adminctl/lost.h"
+#include "adminctl/lost_copy.h"
 
-enum { COPY_MAX = 16 << 20, PAUSE_MS = 200, TRIES = 25 };
+enum { PAUSE_MS = 200, TRIES = 25 };
 
 /* Get the state of the store with the master key, when tierd has a session with raftd again. */
 static int ask_store(struct ctl *ctl, Railgun__ClusterOk **ret_answer)
@@ -42,28 +37,12 @@ static int ask_store(struct ctl *ctl, Railgun__ClusterOk **ret_answer)
 /* Returns false if the store does not give the copy. */
 static bool read_copy(struct ctl *ctl, struct span master_key, struct users *users)
 {
-    Railgun__DescribeOk *node = NULL;
     struct uuid id;
-    char cluster[UUID_TEXT_SIZE];
-    char name[64];
-    char *problem = NULL;
-    struct buf object = {0};
-    struct buf content = {0};
-    bool is_read =
-        ask_describe(ctl, NULL, NULL, NULL, &node) == 0 &&
-        uuid_from_bytes(span_make(node->node->cluster.data, node->node->cluster.len), &id) == 0;
-    if (is_read) {
-        uuid_format(&id, cluster);
-        (void) snprintf(name, sizeof(name), "catalogue/%s", cluster);
-        is_read = lost_read_object(ctl, name, COPY_MAX, &object, &problem) == 0 &&
-                  problem == NULL &&
-                  stream_head_read(master_key, buf_span(&object), &content) == 0 &&
-                  users_set(users, pb_find_bytes(buf_span(&content), CATALOG_CHANGES__USERS)) == 0;
-    }
-    mem_free(problem);
-    buf_release(&content);
-    buf_release(&object);
-    SCAN_FREE(&node);
+    struct lost_copy copy = {0};
+    bool is_read = lost_own_cluster(ctl, &id) == 0 &&
+                   lost_copy_read(ctl, master_key, &id, &copy) == 0 && copy.error == 0 &&
+                   users_set(users, copy.users) == 0;
+    lost_copy_release(&copy);
     return is_read;
 }
 
@@ -90,7 +69,7 @@ void lost_tokens_tell(struct ctl *ctl)
     Railgun__ClusterOk *answer = NULL;
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__USERS;
-    if (ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &now) == 0 && now->n_users != 0 &&
+    if (access_fetch(ctl, &request, NULL, &now) == 0 && now->n_users != 0 &&
         ask_store(ctl, &answer) == 0 && answer->store != NULL && answer->store->address != NULL) {
         ProtobufCBinaryData key = answer->store->master_key;
         struct users *copy = users_new();

@@ -30,15 +30,46 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
 }
 
+/* The lost stream may have used further epochs after its state was saved, and so may another stream
+ * that was restored from the same state. The time is above those of the latter, too. */
+static uint64_t epochs_above(const struct backup *backup)
+{
+    uint64_t now_us = timesource_real_us(timesource_system());
+    uint64_t highest = backup->spec->epochs_above;
+    for (size_t i = 0; i < backup->group_count; i++) {
+        highest = backup->groups[i].epoch > highest ? backup->groups[i].epoch : highest;
+    }
+    return highest + REBUILD_EPOCHS > now_us ? highest + REBUILD_EPOCHS : now_us;
+}
+
+static void put_origin(Railgun__Ensure *request, const struct uuid *origin)
+{
+    if (origin != NULL) {
+        request->has_origin = true;
+        request->origin.len = sizeof(origin->bytes);
+        request->origin.data = (uint8_t *) (uintptr_t) origin->bytes; /* only read */
+    }
+}
+
 int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *backup,
                    struct uuid *ret_id, bool *ret_is_new)
 {
+    return rebuild_create_from(ctl, stream, backup, NULL, ret_id, ret_is_new);
+}
+
+int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup *backup,
+                        const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
+{
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
+    Railgun__StreamSpec spec = *backup->spec;
     Railgun__EnsureOk *answer = NULL;
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.version = backup->version;
     request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    request.stream = backup->spec;
+    put_origin(&request, origin);
+    request.stream = &spec;
+    request.stream->has_epochs_above = true;
+    request.stream->epochs_above = epochs_above(backup);
     request.stream->has_restoring = true;
     request.stream->restoring = true;
     request.stream->has_replicas = false; /* as many as this cluster gives to new streams */
@@ -72,12 +103,19 @@ int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
     int error =
         rg_reader_open(ctl->client, stream, (struct rg_start){.at = RG_START_LATEST}, &reader);
     rg_reader_close(&reader);
-    return error == 0 ? 0
-                      : ctl_fail(ctl, error, rg_last_error(ctl->client),
-                                 "stream '%s' is restored, but cannot be used", stream);
+    return error == 0 || error == RG_ERR_DENIED /* the user need not be allowed to read */
+               ? 0
+               : ctl_fail(ctl, error, rg_last_error(ctl->client),
+                          "stream '%s' is restored, but cannot be used", stream);
 }
 
 int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group)
+{
+    return rebuild_group_from(ctl, stream, group, NULL);
+}
+
+int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_group *group,
+                       const struct uuid *origin)
 {
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__EnsureOk *answer = NULL;
@@ -88,6 +126,7 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
     request.version = group->version;
     request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     request.group_spec = group->spec;
+    put_origin(&request, origin);
     int result = ensure(ctl, stream, &request, &answer);
     SCAN_FREE(&answer);
     if (result != 0) {

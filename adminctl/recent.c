@@ -167,7 +167,7 @@ static int read_new(struct recents *self, struct ctl *ctl, bool *ret_lacks)
         char *problem = NULL;
         at += strlen(name) + 1;
         buf_reset(&object);
-        result = lost_read_object(ctl, name, OBJECT_BYTES_MAX, &object, &problem);
+        result = lost_read(ctl, name, 0, OBJECT_BYTES_MAX, &object, &problem);
         *ret_lacks = *ret_lacks || (problem == NULL && object.size == 0);
         if (problem != NULL) {
             add_problem(self, name, problem);

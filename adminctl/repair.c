@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
@@ -324,7 +325,10 @@ static void choose(struct repair *self, struct census *census,
     Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogReplica survivor = RAILGUN__CATALOG_REPLICA__INIT;
     Railgun__CatalogRepair repair = RAILGUN__CATALOG_REPAIR__INIT;
-    struct uuid sender_id = uuid_random();
+    ProtobufCBinaryData known = id_of(self, census);
+    struct uuid id = uuid_random();
+    (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays random */
+    struct uuid sender_id = relatives_new(&id); /* `adminctl restore` still knows the stream */
     survivor.has_node = survivor.has_incarnation = survivor.has_disk = 1;
     survivor.node = choice->node;
     survivor.incarnation = choice->incarnation;

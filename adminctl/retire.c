@@ -12,6 +12,7 @@
 #include "adminctl/ask.h"
 #include "adminctl/ensure.h"
 #include "adminctl/options.h"
+#include "adminctl/shred.h"
 #include "adminctl/store.h"
 
 /* Parse a stream's ID. Returns 0 with *ret_has_id (false if `text` is NULL), or an exit code. */
@@ -50,58 +51,6 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
-enum { SHREDDED_MAX = 16 };
-
-struct shredded { /* streams whose objects are to be deleted: this one, and those it comes from */
-    struct uuid ids[SHREDDED_MAX];
-    size_t count;
-};
-
-/* Find out from which lost streams this one was restored. Their objects have its key and records.
- * A stream that was deleted before does not tell it. Returns 0, or an exit code after printing the
- * error. */
-static int find_lost(struct ctl *ctl, char *name, const char *what, struct shredded *streams)
-{
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = name;
-    int error = ask_quietly(ctl, ASK_DESCRIBE, &request.base, &railgun__describe_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
-    if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) {
-        SCAN_FREE(&refusal);
-        return 0;
-    }
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, what);
-    }
-    const Railgun__StreamInfo *info = answer->stream;
-    (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len), &streams->ids[0]);
-    streams->count = 1;
-    for (size_t i = 0; i < info->n_restored_from && streams->count < SHREDDED_MAX; i++) {
-        struct span id = span_make(info->restored_from[i].data, info->restored_from[i].len);
-        streams->count += uuid_from_bytes(id, &streams->ids[streams->count]) == 0;
-    }
-    SCAN_FREE(&answer);
-    return 0;
-}
-
-/* Wait until its records and its key are deleted in the store. */
-static int shred(struct ctl *ctl, const Railgun__DeleteOk *answer, struct shredded *streams)
-{
-    struct uuid id = {{0}};
-    (void) uuid_from_bytes(span_make(answer->stream_id.data, answer->stream_id.len), &id);
-    if (!uuid_equal(&id, &streams->ids[0])) { /* it was deleted before */
-        streams->ids[0] = id;
-        streams->count = 1;
-        ctl_note("if this stream came from `adminctl restore`, the objects of the lost stream are "
-                 "deleted soon after this command");
-    }
-    return store_wait_erased(ctl, streams->ids, streams->count);
-}
-
 int retire_delete(struct ctl *ctl, int argc, char **argv)
 {
     const char *confirm = NULL;
@@ -127,7 +76,7 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     Railgun__Delete request = RAILGUN__DELETE__INIT;
     Railgun__DeleteOk *answer = NULL;
     Railgun__Error *refusal = NULL;
-    struct shredded streams = {.count = 0};
+    struct shred shred = {0};
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
@@ -142,7 +91,7 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
     (void) snprintf(what, sizeof(what), "delete stream '%.255s'", args.arguments[0]);
     result = shreds ? store_require(ctl, NULL) : ctl_connect(ctl);
-    result = result == 0 && shreds ? find_lost(ctl, request.name, what, &streams) : result;
+    result = result == 0 && shreds ? shred_begin(ctl, request.name, what, &shred) : result;
     if (result != 0) {
         return result;
     }
@@ -158,12 +107,14 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
                             (ProtobufCMessage **) (void *) &answer, &refusal);
     if (error == ERR_NOT_FOUND && shreds && has_id) { /* deleted for good: wait for its objects */
         SCAN_FREE(&refusal);
-        return store_wait_erased(ctl, &id, 1);
+        return shred_wait(ctl, &shred, uuid_span(&id));
     }
     if (error != 0) {
         return ask_explain(ctl, error, refusal, what);
     }
-    result = shreds ? shred(ctl, answer, &streams) : 0;
+    result = shreds
+                 ? shred_wait(ctl, &shred, span_make(answer->stream_id.data, answer->stream_id.len))
+                 : 0;
     result = result == 0 ? show_deleted(ctl, args.arguments[0], answer, shreds) : result;
     SCAN_FREE(&answer);
     return result;

@@ -449,7 +449,9 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         struct buf path = {0};
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
-        field_show(out, buf_text(&path), field, message);
+        if (strcmp(field->name, "epochs_above") != 0) { /* a restore sets it, not the user */
+            field_show(out, buf_text(&path), field, message);
+        }
         buf_release(&path);
     }
 }

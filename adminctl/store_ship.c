@@ -16,6 +16,7 @@
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
 #include "adminctl/lost.h"
+#include "adminctl/lost_copy.h"
 #include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
@@ -200,6 +201,7 @@ int store_ship(struct ctl *ctl, int argc, char **argv)
     while (result == 0 && waits && streams.done < streams.count) {
         result = wait_for_namespace(ctl, &streams);
     }
+    result = result == 0 && waits ? lost_copy_wait(ctl) : result;
     for (size_t i = 0; i < streams.count; i++) {
         mem_free(streams.items[i].name);
         mem_free(streams.items[i].namespace_);

@@ -246,7 +246,7 @@ void claim_old_keys_for(const struct claim *self, struct buf *out)
         bool is_up = is_here || leader_link_to(raftd_bus(self->raftd), node) != NULL;
         bool is_done =
             object_store_is_done(self->store, is_here ? 0 : node) &&
-            (!is_here || self->owner.state == OWNER_OTHER || store_copy_is_new(self->copy));
+            (!is_here || self->owner.state == OWNER_OTHER || store_copy_has_key(self->copy));
         if (!is_up || !is_done) {
             buf_printf(out, "%snode %" PRIu32 "%s", out->size != 0 ? ", " : "", node,
                        is_up ? "" : " (down)");
@@ -258,8 +258,8 @@ void claim_drop_old_keys(struct claim *self)
 {
     struct buf nodes = {0};
     if (object_store_has_old_keys(self->store) && raftd_leads(self->raftd)) {
-        if (may_change(self)) {
-            store_copy_look(self->copy);
+        if (!store_copy_has_key(self->copy)) {
+            store_copy_write(self->copy);
         }
         claim_old_keys_for(self, &nodes);
         if (nodes.size == 0) {
@@ -364,6 +364,16 @@ void claim_give(struct claim *self, const struct bus_link *link, const struct bu
     claim_drop_old_keys(self);
 }
 
+bool claim_may_change(const struct claim *self)
+{
+    return may_change(self);
+}
+
+struct store_copy *claim_copy(const struct claim *self)
+{
+    return self->copy;
+}
+
 bool claim_has_problem(const struct claim *self)
 {
     return self->is_warned;
@@ -414,7 +424,7 @@ int claim_open(struct raftd *raftd, struct daemon_context *context, const struct
     self->loop = daemon_loop(context);
     self->is_new = true;
     self->store = store;
-    self->copy = store_copy_new(raftd, store);
+    self->copy = store_copy_new(raftd, store, self->loop, look_ms);
     self->look_ms = look_ms;
     self->owner.look_ms = look_ms;
     self->owner.usual_ms = conf->store_look_ms;

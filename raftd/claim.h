@@ -13,12 +13,16 @@ struct claim;
 struct object_store;
 struct raftd;
 struct raftd_conf;
+struct store_copy;
 
 /* Returns an error of object_store_open. */
 int claim_open(struct raftd *raftd, struct daemon_context *context, const struct raftd_conf *conf,
                struct claim **ret_claim);
 void claim_close(struct claim **self); /* accepts NULL */
 struct object_store *claim_store(const struct claim *self);
+struct store_copy *claim_copy(const struct claim *self);
+/* May objects be stored and deleted now? */
+bool claim_may_change(const struct claim *self);
 
 /* May this cluster use a store whose object `owner` has this content? It may if there is none. */
 bool claim_accepts(const struct claim *self, struct span owner);

@@ -160,6 +160,7 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
         case RAILGUN__CLUSTER__OP__STORE_LIST:
         case RAILGUN__CLUSTER__OP__STORE_READ:
         case RAILGUN__CLUSTER__OP__ROTATE_KEY:
+        case RAILGUN__CLUSTER__OP__NOTE_RESTORE:
             error = handle_store(self, request, message->ticket, &detail);
             break;
         case RAILGUN__CLUSTER__OP__UPGRADE:

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/leader.h"
 #include "raftd/cluster/placement.h"
@@ -166,7 +167,10 @@ static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure
 static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *ensure,
                                   struct founding *founding, uint64_t ticket, struct span key)
 {
-    struct uuid fresh = uuid_random();
+    struct uuid origin;
+    struct span given = span_make(ensure->ensure->origin.data, ensure->ensure->origin.len);
+    struct uuid fresh =
+        uuid_from_bytes(given, &origin) == 0 ? relatives_new(&origin) : uuid_random();
     struct uuid fresh_dlq = uuid_random();
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     command.ensure = ensure;
@@ -231,6 +235,18 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     return error;
 }
 
+/* Replicas of the catalogue with the previous release would not know these fields. */
+static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensure *ensure)
+{
+    if (ensure != NULL && catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST) {
+        ensure->has_origin = 0;
+        ensure->origin.len = 0;
+        if (ensure->stream != NULL) {
+            ensure->stream->has_epochs_above = 0;
+        }
+    }
+}
+
 void handle_ensure(struct raftd *self, const struct bus_message *message)
 {
     Railgun__CatalogEnsure *ensure = NULL;
@@ -241,6 +257,7 @@ void handle_ensure(struct raftd *self, const struct bus_message *message)
     }
     struct ensure_request request;
     struct buf problem = {0};
+    handle_ensure_limit_to_level(self, ensure->ensure);
     error = ensure_read(ensure->namespace_, ensure->ensure, &request, &problem);
     if (error == 0 && request.kind != SPEC_EXCHANGE && ensure->ensure->exchange != NULL) {
         buf_append_text(&problem, "exchange: the specification is for another kind");

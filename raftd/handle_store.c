@@ -15,6 +15,7 @@
 #include "raftd/cluster/master_keys.h"
 #include "raftd/cluster/object_store.h"
 #include "raftd/raftd.h"
+#include "raftd/store_copy.h"
 
 enum { READ_BYTES = 256 << 10, KEYS_MAX = 64 };
 
@@ -26,6 +27,7 @@ struct check {
     bool takes_over;                /* also from another cluster */
     bool is_waiting;                /* for the store that is in use now */
     struct buf master_keys;         /* to be stored with it, the newest first; empty: none */
+    struct uuid owner;              /* the cluster that uses the store; nil: none */
 };
 
 static void check_free(struct check *check)
@@ -46,7 +48,8 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
     if (object_store_has_old_keys(store)) {
         claim_old_keys_for(raftd_claim(self), &nodes);
     }
-    object_store_describe(store, with_key, buf_text(&nodes), &meta);
+    object_store_describe(store, with_key, buf_text(&nodes),
+                          store_copy_lag_ms(claim_copy(raftd_claim(self))), &meta);
     if (!raftd_leads(self)) {
         pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
     }
@@ -71,12 +74,27 @@ static void answer_set(struct raftd *self, uint64_t ticket, int error)
     }
 }
 
+/* A cluster that never had a stream takes a store over: it may restore the streams afterwards. */
+static int note_owner(const struct check *check, struct object_store *store)
+{
+    const struct catalog *catalog = raftd_catalog(check->raftd);
+    struct uuid owner = check->owner;
+    Railgun__StoreRestored restored = RAILGUN__STORE_RESTORED__INIT;
+    restored.has_cluster = 1;
+    restored.cluster = (ProtobufCBinaryData){sizeof(owner.bytes), owner.bytes};
+    bool follows = !uuid_is_nil(&owner) && !uuid_equal(&owner, catalog_cluster(catalog)) &&
+                   object_store_restored(store) == NULL &&
+                   catalog_next_log_group(catalog) == CATALOG_LOG_GROUP_FIRST;
+    return follows ? object_store_note_restored(store, &restored) : 0;
+}
+
 static void save(const struct check *check, bool has_no_owner)
 {
     struct claim *claim = raftd_claim(check->raftd);
     int error = object_store_set(claim_store(claim), check->address, buf_span(&check->master_keys));
     if (error == 0 && check->takes_over) {
-        error = object_store_renew_mark(claim_store(claim), false);
+        error = note_owner(check, claim_store(claim));
+        error = error == 0 ? object_store_renew_mark(claim_store(claim), false) : error;
     }
     claim_begin(claim, check->takes_over || has_no_owner);
     answer_set(check->raftd, check->ticket, error);
@@ -157,6 +175,8 @@ static void use(struct check *check, struct span checked)
                    object_store_set(claim_store(claim), check->address, (struct span){0}));
         return;
     }
+    struct span text = owner;
+    (void) uuid_parse(str_take(&text, ' '), &check->owner); /* else it stays nil */
     bool is_ours = owner.size != 0 && claim_accepts(claim, owner);
     if (!check->takes_over && is_ours && object_store_is_set(claim_store(claim)) &&
         object_store_is_key(claim_store(claim), key)) {
@@ -390,10 +410,20 @@ int handle_store(struct raftd *self, const Railgun__Cluster *request, uint64_t t
         return look_at(self, request, ticket, detail);
     case RAILGUN__CLUSTER__OP__ROTATE_KEY:
         return rotate_key(self, request, ticket, detail);
+    case RAILGUN__CLUSTER__OP__NOTE_RESTORE:
+        if (!object_store_is_set(store)) {
+            buf_append_text(detail, "no store is set; `adminctl store set URL` does it");
+            return ERR_NOT_FOUND;
+        }
+        answer_set(self, ticket, object_store_note_restored(store, request->restored));
+        return 0;
     case RAILGUN__CLUSTER__OP__UNSET_STORE:
         answer_set(self, ticket, object_store_set(store, NULL, (struct span){0}));
         return 0;
     default:
+        if (request->copy_now) {
+            store_copy_write(claim_copy(raftd_claim(self)));
+        }
         answer(self, ticket, request->op == RAILGUN__CLUSTER__OP__STORE_KEY);
         return 0;
     }

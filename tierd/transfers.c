@@ -220,7 +220,8 @@ static void note_cache(struct worker *self, struct job *job, int error)
 static int run_get(struct worker *self, struct job *job)
 {
     const struct cache_part part = {job->name, job->position, job->size};
-    bool uses_cache = self->cache != NULL && job->size != 0 && !job->avoids_cache;
+    bool is_replaced = strcmp(job->name, "owner") == 0 || strncmp(job->name, "catalogue/", 10) == 0;
+    bool uses_cache = self->cache != NULL && job->size != 0 && !job->avoids_cache && !is_replaced;
     int found = ERR_NOT_FOUND;
     if (uses_cache) {
         found = cache_get(self->cache, &part, &job->out, &job->object_size);

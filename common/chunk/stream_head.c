@@ -24,6 +24,15 @@ void stream_head_name(const struct uuid *stream, uint64_t now_us,
                     "%016" PRIx64 "-%016" PRIx64 ".rgh", now_us, entropy_u64());
 }
 
+void stream_head_copy_name(const struct uuid *cluster, unsigned number,
+                           char ret_name[CHUNK_OBJECT_NAME_BYTES])
+{
+    char id[UUID_TEXT_SIZE];
+    uuid_format(cluster, id);
+    (void) snprintf(ret_name, CHUNK_OBJECT_NAME_BYTES, "catalogue/%s%s", id,
+                    number != 0 ? ".2" : "");
+}
+
 int stream_head_write(struct span masters, const struct uuid *key_id, struct span wrapped,
                       struct span state, struct buf *out)
 {

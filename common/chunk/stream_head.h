@@ -16,6 +16,12 @@
 void stream_head_name(const struct uuid *stream, uint64_t now_us,
                       char ret_name[CHUNK_OBJECT_NAME_BYTES]);
 
+/* raftd's copy of the catalogue has the same format, and two names: catalogue/<cluster>, and the same
+ * with `.2`. `number` is 0 or 1. */
+enum { STREAM_HEAD_COPIES = 2 };
+void stream_head_copy_name(const struct uuid *cluster, unsigned number,
+                           char ret_name[CHUNK_OBJECT_NAME_BYTES]);
+
 /* Append the object. `state` is an encoded StateContent (log.proto). `wrapped` is the key of the
  * stream; `masters`: see key.h. Returns 0, ERR_NO_MEMORY, or ERR_CORRUPT: the master key is another
  * one. */

@@ -92,7 +92,8 @@ int handle_ensure(struct session *self, const struct frame_view *view, struct pa
     }
     const char *problem = names_problem(ensure->has_kind, ensure->kind, ensure->name, ensure->group,
                                         text, sizeof(text));
-    bool is_allowed = auth_allows_dlq(self, view, ensure->group_spec);
+    bool is_allowed = auth_allows_dlq(self, view, ensure->group_spec) &&
+                      (!ensure->has_origin || auth_allows(self, view, ACCESS_ROOT));
     bool sets_fence = problem == NULL && ensure->kind == RAILGUN__KIND__KIND_STREAM &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
                       ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';

@@ -29,7 +29,8 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
         return ERR_PROTOCOL;
     }
     int result = session_find_stream(self, view, name, pin, ERR_NOT_FOUND, &stream);
-    if (result == 0 && stored_is_full(self->frontd->stored, self->namespace_)) {
+    bool is_root = (self->who.verbs & ACCESS_ROOT) != 0; /* may restore a lost cluster */
+    if (result == 0 && !is_root && stored_is_full(self->frontd->stored, self->namespace_)) {
         return session_refuse(self, view, ERR_QUOTA,
                               "the namespace stores as many bytes as its quota allows");
     }

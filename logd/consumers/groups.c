@@ -326,7 +326,8 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         }
         /* The stream may have lost an earlier beginning of this group. */
         state.epoch.epoch =
-            state.limits.is_exclusive * GROUP_EPOCH_REPAIR * stream_repairs(self->stream);
+            state.limits.is_exclusive *
+            (stream_epochs_above(self->stream) + GROUP_EPOCH_REPAIR * stream_repairs(self->stream));
         memory_groups_yield(self, entry.name);
         hosted = groups_host(self, &state);
         if (self->drops_unsaved != NULL) {

@@ -50,6 +50,9 @@ void snapshot_add_unused_groups(struct snapshot *self)
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
     pb_append_fixed64(&self->content, STATE_CONTENT__SAVED_US, clocks_real_us(self->stream->logd));
+    pb_append_bytes(&self->content, STATE_CONTENT__CLUSTER,
+                    uuid_span(&self->stream->logd->cluster));
+    pb_append_varint(&self->content, STATE_CONTENT__LOG_GROUP, self->stream->log_group);
 }
 
 int snapshot_go_on(struct snapshot *self)

@@ -4,10 +4,13 @@
 
 #include <string.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
+#include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -29,6 +32,7 @@ enum step {
     READING_HEAD,
     DELETING_HEADS,
     DELETING_RECORDS,
+    FINDING_RELATIVE,
 };
 
 struct cleaner {
@@ -38,6 +42,11 @@ struct cleaner {
     bool is_active;    /* some streams were not looked at yet */
     bool is_quick;     /* only streams that were just deleted for good */
     size_t cursor;
+    /* The streams that are not deleted, by the first bytes of their IDs and of their keys' IDs; the
+     * cleaner itself where there are several. NULL: not collected yet. */
+    struct hash64 *users;
+    struct buf unsettled; /* log groups of those that may yet get the key of another stream */
+    size_t streams;       /* how many there were when these two were collected */
     enum step step;
     /* the stream that is being looked at: */
     uint64_t log_group;
@@ -50,9 +59,10 @@ struct cleaner {
     bool is_deleted; /* the whole stream */
     bool has_found;  /* there was something to delete */
     bool has_failed; /* not everything could be deleted */
-    char heads[CHUNK_OBJECT_NAME_BYTES];   /* heads with names before this one may be deleted */
-    char records[CHUNK_OBJECT_NAME_BYTES]; /* the same for records */
-    char after[CHUNK_OBJECT_NAME_BYTES];   /* the last name that was seen */
+    char heads[CHUNK_OBJECT_NAME_BYTES];     /* heads with names before this one may be deleted */
+    char records[CHUNK_OBJECT_NAME_BYTES];   /* the same for records */
+    char after[CHUNK_OBJECT_NAME_BYTES];     /* the last name that was seen */
+    char relatives[CHUNK_OBJECT_NAME_BYTES]; /* look for relatives of the stream after this name */
     bool has_more;
     struct buf page;  /* a list of names: these objects are being deleted */
     struct span rest; /* the part of `page` that was not read yet */
@@ -80,16 +90,69 @@ static bool shares(const struct shipped *self, const struct stream *stream)
     return is_shared;
 }
 
-/* Does another stream on this node use the objects? It was restored from this one. */
-static bool has_successor(const struct logd *logd, const struct stream *stream)
+static bool is_successor(const struct stream *other, const struct stream *stream)
 {
-    size_t cursor = 0;
-    const struct stream *other;
-    do {
-        other = hash64_next(logd->streams, &cursor);
-    } while (other != NULL &&
-             (other == stream || other->deleted || !shares(&other->shipped, stream)));
-    return other != NULL;
+    return other != NULL && other != stream && !other->deleted &&
+           ((stream->deleted && relatives_are(&other->id, &stream->id)) ||
+            shares(&other->shipped, stream));
+}
+
+static void add_user(struct cleaner *self, const struct uuid *id, struct stream *stream)
+{
+    uint64_t key = bytes_get_u64(id->bytes);
+    if (!uuid_is_nil(id) && hash64_put(self->users, key, stream) != NULL) {
+        (void) hash64_put(self->users, key, self); /* replaces the stream */
+    }
+}
+
+/* A stream comes to share objects only while it is restored, that is, while it is new. */
+static void collect_users(struct cleaner *self)
+{
+    struct stream *stream;
+    hash64_destroy(&self->users);
+    buf_reset(&self->unsettled);
+    self->users = hash64_new();
+    self->streams = hash64_count(self->logd->streams);
+    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+        if (stream->deleted) {
+            continue;
+        }
+        add_user(self, &stream->id, stream);
+        add_user(self, &stream->shipped.key_id, stream);
+        if (stream->is_restoring || stream->config.size == 0) {
+            buf_append(&self->unsettled, span_make(&stream->log_group, sizeof(uint64_t)));
+        }
+    }
+}
+
+static bool has_other_user(const struct cleaner *self, const struct uuid *id,
+                           const struct stream *stream)
+{
+    const void *user = hash64_get(self->users, bytes_get_u64(id->bytes));
+    return user != NULL && user != stream;
+}
+
+/* Does another stream on this node use the objects? It was restored from this one. Looks at all
+ * streams only if one has the same key, or is a relative. */
+static bool has_successor(struct cleaner *self, const struct stream *stream)
+{
+    const struct stream *other = NULL;
+    bool has = false;
+    if (self->users == NULL || self->streams != hash64_count(self->logd->streams)) {
+        collect_users(self);
+    }
+    for (size_t at = 0; !has && at < self->unsettled.size; at += sizeof(uint64_t)) {
+        uint64_t log_group;
+        memcpy(&log_group, self->unsettled.data + at, sizeof(log_group));
+        has = is_successor(streams_find(self->logd, log_group), stream);
+    }
+    bool may_have = has_other_user(self, &stream->id, stream) ||
+                    has_other_user(self, &stream->shipped.key_id, stream);
+    for (size_t at = 0;
+         may_have && !has && (other = hash64_next(self->logd->streams, &at)) != NULL;) {
+        has = is_successor(other, stream);
+    }
+    return has;
 }
 
 /* Returns the stream if this node may delete its objects, else NULL. */
@@ -170,7 +233,57 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
     return false;
 }
 
-/* Everything on the page is deleted. */
+static void finish(struct cleaner *self, struct stream *stream)
+{
+    self->step = IDLE;
+    if (stream != NULL && self->is_deleted && !self->has_failed) {
+        memset(stream->shipped.key, 0, sizeof(stream->shipped.key));
+        if (!self->has_found && !self->is_quick) {
+            /* From now on nobody looks for objects of this stream. So not after a quick look: an
+             * upload may still be going on. */
+            shipped_release(&stream->shipped);
+        }
+        stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    }
+}
+
+static void find_relative(struct cleaner *self);
+
+/* Relatives are looked for first among the heads, then among the records. */
+static void on_relative(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct cleaner *self = ud;
+    struct stream *stream = current(self);
+    struct uuid id;
+    if (outcome != BUS_OK || reply->status != 0 || stream == NULL || has_successor(self, stream)) {
+        self->step = IDLE;
+        return;
+    }
+    struct span rest = reply->meta;
+    if (next_name(self, &rest) && relatives_stream_of(span_of(self->after), &id) &&
+        relatives_are(&id, &stream->id)) {
+        relatives_behind(&id, self->relatives[0], self->relatives);
+        begin_folder(self, &id);
+    } else if (self->relatives[0] == 'h') {
+        id = relatives_first(&stream->id);
+        relatives_behind(&id, 's', self->relatives);
+        find_relative(self);
+    } else {
+        finish(self, stream);
+    }
+}
+
+static void find_relative(struct cleaner *self)
+{
+    const char *folder = self->relatives[0] == 'h' ? "h/" : "s/";
+    self->step = FINDING_RELATIVE;
+    if (store_list(self->store, folder, self->relatives, 1, on_relative, self) != 0) {
+        self->step = IDLE;
+    }
+}
+
+/* Everything on the page is deleted. A stream whose restore was given up leaves the objects of the
+ * lost stream alone: the next restore needs them. */
 static void go_on(struct cleaner *self)
 {
     struct stream *stream = current(self);
@@ -178,16 +291,13 @@ static void go_on(struct cleaner *self)
         list(self, on_names);
     } else if (stream != NULL && self->step == DELETING_HEADS) {
         begin_deleting(self, DELETING_RECORDS);
-    } else if (stream == NULL || !begin_source(self, stream)) {
-        self->step = IDLE;
-        if (stream != NULL && self->is_deleted && !self->has_failed) {
-            memset(stream->shipped.key, 0, sizeof(stream->shipped.key));
-            if (!self->has_found && !self->is_quick) {
-                /* From now on nobody looks for objects of this stream. So not after a quick look:
-                 * an upload may still be going on. */
-                shipped_release(&stream->shipped);
-            }
-            stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    } else if (stream == NULL || stream->is_restoring) {
+        finish(self, stream);
+    } else if (!begin_source(self, stream)) {
+        if (self->is_deleted) {
+            find_relative(self);
+        } else {
+            finish(self, stream);
         }
     }
 }
@@ -346,6 +456,11 @@ static void look_for_successor(struct cleaner *self, const struct stream *stream
     const struct elsewhere *successor;
     do {
         successor = elsewhere_next(all, stream_path(stream), self->successor);
+        if (successor != NULL && successor->log_group != stream->log_group &&
+            relatives_are(&successor->id, &stream->id)) {
+            self->step = IDLE;
+            return;
+        }
         self->successor = successor != NULL ? successor->log_group : 0;
     } while (successor != NULL && successor->is_deleted &&
              is_known_here(self->logd, self->successor));
@@ -381,10 +496,12 @@ static void begin(struct cleaner *self, const struct stream *stream)
     self->has_found = false;
     self->has_failed = false;
     if (uuid_is_nil(&stream->shipped.key_id) || current(self) == NULL ||
-        has_successor(self->logd, stream)) {
+        has_successor(self, stream)) {
         return;
     }
     if (stream->deleted) {
+        struct uuid first = relatives_first(&stream->id);
+        relatives_behind(&first, 'h', self->relatives);
         self->first = UINT64_MAX;
         look_for_successor(self, stream);
     } else {
@@ -409,6 +526,7 @@ void cleaner_begin(struct cleaner *self)
 {
     self->is_active = true;
     self->is_quick = false;
+    hash64_destroy(&self->users);
     self->cursor = 0;
 }
 
@@ -433,6 +551,8 @@ void cleaner_destroy(struct cleaner **self)
 {
     if (*self != NULL) {
         buf_release(&(*self)->page);
+        buf_release(&(*self)->unsettled);
+        hash64_destroy(&(*self)->users);
         MEM_FREE(*self);
     }
 }

@@ -4,7 +4,8 @@
  * old. It deletes all other heads, and the objects whose records had all been removed when the
  * older of the two was written. So copies of the data directory that are less than a day old still
  * find their objects. If a stream was deleted for good, all its objects are deleted at once:
- * first the heads, because they have the key.
+ * first the heads, because they have the key. So are those of its relatives
+ * (common/chunk/relatives.h), unless its own restore was never completed.
  *
  * If another stream was restored from the deleted one, it still needs the objects. Then its leader
  * deletes them, in the same way as its own. */

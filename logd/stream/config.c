@@ -233,6 +233,12 @@ struct span stream_path(const struct stream *self)
     return pb_find_bytes(buf_span(config), ENTRY_CONFIG__NAME);
 }
 
+uint64_t stream_epochs_above(const struct stream *self)
+{
+    struct span spec = pb_find_bytes(buf_span(&self->config), ENTRY_CONFIG__SPEC);
+    return pb_find_varint(spec, STREAM_SPEC__EPOCHS_ABOVE);
+}
+
 struct span stream_name(const struct stream *self)
 {
     return name_path_name(stream_path(self));

@@ -144,6 +144,27 @@ static int propose_records(struct restoring *self)
     return result;
 }
 
+/* Propose that the stream gets the key of the lost one. Then the objects of that stream are deleted
+ * with this one, even if it has none of their records. */
+static int propose_key(struct restoring *self)
+{
+    struct stream *stream = self->stream;
+    struct span key = pb_find_bytes(self->stored, STORED_RECORDS__WRAPPED_KEY);
+    struct buf entry = {0};
+    struct uuid key_id;
+    if (uuid_from_bytes(pb_find_bytes(self->stored, STORED_RECORDS__KEY_ID), &key_id) != 0 ||
+        key.size != CHUNK_WRAPPED_BYTES) {
+        return ERR_BAD_REQUEST;
+    }
+    uint64_t end = stream->shipped.end;
+    shipped_put_entry(
+        &(struct shipped_upload){.from = end, .end = end, .key_id = &key_id, .key = key.data},
+        &entry);
+    int error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
+    buf_release(&entry);
+    return error;
+}
+
 /* Propose that the stream continues with these records in the object store. */
 static int propose_stored(struct restoring *self)
 {
@@ -216,7 +237,8 @@ static int restore_propose(struct restoring *self)
         stream->next_proposed = self->base;
     }
     if (self->stored.data != NULL && self->base <= stream->next_proposed) {
-        return propose_stored(self);
+        bool has_records = pb_find_bytes(self->stored, STORED_RECORDS__HEAD).data != NULL;
+        return has_records ? propose_stored(self) : propose_key(self);
     }
     return self->base == stream->next_proposed ? propose_records(self) : 0;
 }

@@ -22,6 +22,8 @@ uint64_t stream_log_group(const struct stream *self);
 /* The ID by which clients know the stream. It changes with each repair. */
 const struct uuid *stream_id(const struct stream *self);
 uint32_t stream_repairs(const struct stream *self);
+/* The stream that it was restored from may have used the epochs up to this one. */
+uint64_t stream_epochs_above(const struct stream *self);
 /* Does the sender of a request mean another stream? That happens when the data here were restored
  * from an older copy and the log group now belongs to a new stream. `id` is the stream's id in the
  * request; it may be empty. */

@@ -195,19 +195,27 @@ static void catalog_decide_exchange(const struct catalog *self,
  * for ever. */
 #define FREE_NOW "; to free a deleted one: adminctl stream delete NAME --now --yes NAME"
 
-const char *catalog_streams_problem(const struct catalog *self, struct span namespace_)
+static const Railgun__Quota *quota_of(const struct catalog *self,
+                                      const struct ensure_request *request)
+{
+    bool is_free = request->has_origin && self->mode.level >= CLUSTER_LEVEL_REPAIR;
+    return is_free ? NULL : users_quota(self->users, request->namespace_);
+}
+
+const char *catalog_streams_problem(const struct catalog *self,
+                                    const struct ensure_request *request)
 {
     if (hash64_count(self->streams_by_group) >= CATALOG_STREAMS_MAX) {
         return "no more streams can be created: there are 100,000, deleted ones included" FREE_NOW;
     }
-    const Railgun__Quota *quota = users_quota(self->users, namespace_);
+    const Railgun__Quota *quota = quota_of(self, request);
     if (quota == NULL || quota->streams == 0) {
         return NULL;
     }
     uint64_t count = 0;
     const struct catalog_stream *stream;
     for (size_t cursor = 0; (stream = hash64_next(self->streams_by_group, &cursor)) != NULL;) {
-        count += span_equal(catalog_stream_namespace(stream), namespace_);
+        count += span_equal(catalog_stream_namespace(stream), request->namespace_);
     }
     return count >= quota->streams
                ? "no more streams can be created: the namespace has as many as its quota allows, "
@@ -216,19 +224,19 @@ const char *catalog_streams_problem(const struct catalog *self, struct span name
 }
 
 /* Why no group can be created in this namespace, or NULL. */
-static const char *groups_problem(const struct catalog *self, struct span namespace_)
+static const char *groups_problem(const struct catalog *self, const struct ensure_request *request)
 {
     if (hash64_count(self->groups_by_id) >= CATALOG_GROUPS_MAX) {
         return "there are 100,000 groups, those of deleted streams included" FREE_NOW;
     }
-    const Railgun__Quota *quota = users_quota(self->users, namespace_);
+    const Railgun__Quota *quota = quota_of(self, request);
     if (quota == NULL || quota->groups == 0) {
         return NULL;
     }
     uint64_t count = 0;
     const struct catalog_group *group;
     for (size_t cursor = 0; (group = catalog_next_group(self, &cursor)) != NULL;) {
-        count += span_equal(catalog_stream_namespace(group->stream), namespace_);
+        count += span_equal(catalog_stream_namespace(group->stream), request->namespace_);
     }
     return count >= quota->groups ? "the namespace has as many groups as its quota allows, those "
                                     "of deleted streams included" FREE_NOW
@@ -252,7 +260,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
             ret_decision->error = catalog_missing(self, request->namespace_, request->name);
         }
         const char *problem = ret_decision->action == ENSURE_DO_CREATE
-                                  ? catalog_streams_problem(self, request->namespace_)
+                                  ? catalog_streams_problem(self, request)
                                   : NULL;
         if (problem != NULL) {
             ensure_decision_release(ret_decision);
@@ -266,9 +274,8 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         ensure_decide(request, group != NULL ? &group->spec : NULL,
                       group != NULL ? group->version : 0, group != NULL ? group->locked : 0,
                       ret_decision);
-        const char *problem = ret_decision->action == ENSURE_DO_CREATE
-                                  ? groups_problem(self, request->namespace_)
-                                  : NULL;
+        const char *problem =
+            ret_decision->action == ENSURE_DO_CREATE ? groups_problem(self, request) : NULL;
         if (problem != NULL) {
             ensure_decision_release(ret_decision);
             ensure_decide_error(ERR_QUOTA, problem, ret_decision);
@@ -509,6 +516,11 @@ static int catalog_apply_endpoint(struct catalog *self, const Railgun__CatalogEn
 }
 
 /* --- numbers that a restored backup lacks --- */
+
+uint64_t catalog_next_group_id(const struct catalog *self)
+{
+    return self->next_group_id;
+}
 
 uint64_t catalog_next_log_group(const struct catalog *self)
 {

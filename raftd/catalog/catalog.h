@@ -157,6 +157,7 @@ void catalog_outcome_release(struct catalog_outcome *self);
 bool catalog_has_lost_stream(const struct catalog *self, uint64_t log_group);
 /* The log group that the next stream gets. */
 uint64_t catalog_next_log_group(const struct catalog *self);
+uint64_t catalog_next_group_id(const struct catalog *self);
 /* Has this catalogue assigned these numbers? If not, its data are from an older copy. */
 bool catalog_gave_out(const struct catalog *self, const Railgun__CatalogNumbers *numbers);
 /* Streams and groups up to these numbers may exist in logd although the catalogue lacks them. */

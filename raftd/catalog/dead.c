@@ -83,7 +83,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
     const char *problem = dead_problem(self, request, target, name);
     int error = problem != NULL ? ERR_BAD_CONFIG : 0;
     if (error == 0 && target == NULL) {
-        problem = catalog_streams_problem(self, request->namespace_);
+        problem = catalog_streams_problem(self, request);
         error = problem != NULL ? ERR_QUOTA : 0;
     }
     if (error != 0) {

@@ -33,7 +33,8 @@ struct catalog {
 };
 
 /* Why no stream can be created in this namespace, or NULL. */
-const char *catalog_streams_problem(const struct catalog *self, struct span namespace_);
+const char *catalog_streams_problem(const struct catalog *self,
+                                    const struct ensure_request *request);
 
 /* Returns NULL if there is none. */
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,

@@ -466,6 +466,21 @@ void object_store_drop_old_keys(struct object_store *self)
     }
 }
 
+/* --- restores --- */
+
+Railgun__StoreRestored *object_store_restored(const struct object_store *self)
+{
+    return self->settings != NULL ? self->settings->restored : NULL;
+}
+
+int object_store_note_restored(struct object_store *self, Railgun__StoreRestored *restored)
+{
+    Railgun__StoreSettings wanted = *self->settings;
+    wanted.changed_us++; /* newer, but people see the same time */
+    wanted.restored = restored;
+    return change(self, &wanted);
+}
+
 /* --- the owner --- */
 
 void object_store_marks(const struct object_store *self, struct owner_marks *ret_marks)
@@ -542,7 +557,7 @@ const Railgun__StoreAddress *object_store_address(const struct object_store *sel
 }
 
 void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           struct buf *out)
+                           uint64_t copy_lag_ms, struct buf *out)
 {
     Railgun__StoreInfo info = RAILGUN__STORE_INFO__INIT;
     char state[16];
@@ -575,6 +590,9 @@ void object_store_describe(const struct object_store *self, bool with_key, const
         info.has_old_keys = 1;
         info.old_keys = (uint32_t) (self->settings->old_keys.len / MASTER_KEY_BYTES);
         info.old_keys_for = (char *) (uintptr_t) old_keys_for; /* protobuf-c has no const */
+        info.restored = self->settings->restored;
+        info.has_copy_lag_ms = copy_lag_ms != 0;
+        info.copy_lag_ms = copy_lag_ms;
         info.has_master_key = with_key;
         info.master_key = self->settings->master_key;
     }

@@ -38,6 +38,11 @@ bool object_store_has_old_keys(const struct object_store *self);
 bool object_store_is_done(struct object_store *self, uint32_t node);
 void object_store_drop_old_keys(struct object_store *self);
 
+/* What this cluster has taken from the one before it; NULL: nothing. */
+Railgun__StoreRestored *object_store_restored(const struct object_store *self);
+/* A store was set. Returns 0 or an error of the file system. */
+int object_store_note_restored(struct object_store *self, Railgun__StoreRestored *restored);
+
 /* The marks of this cluster for the object `owner`; `cluster` is left out. */
 void object_store_marks(const struct object_store *self, struct owner_marks *ret_marks);
 /* Choose a new mark, and save it. Returns 0 or an error of the file system. */
@@ -49,7 +54,7 @@ void object_store_allow(struct object_store *self, bool may_change, bool waits,
 
 /* Append ClusterOk.store. `old_keys_for`: which nodes need the older master keys. */
 void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           struct buf *out);
+                           uint64_t copy_lag_ms, struct buf *out);
 
 /* Test a store: this one, or the one in use if `address` is empty. `done` is called as by
  * bus_request. Returns ERR_CLOSED if no tierd runs on this node. */

@@ -150,6 +150,7 @@ int ensure_read(const char *namespace_, const Railgun__Ensure *message,
         return ensure_refuse(ERR_BAD_REQUEST, problem, "version", "must be a number from 1");
     }
     request.allow_data_loss = message->has_allow_data_loss && message->allow_data_loss != 0;
+    request.has_origin = message->origin.len != 0;
     error = ensure_read_spec(message, &request, problem);
     if (error == 0) {
         *ret_request = request;

@@ -29,6 +29,7 @@ struct ensure_request {
     uint64_t version;
     enum ensure_mode mode;
     bool allow_data_loss;
+    bool has_origin;    /* it is restored from the object store: quotas do not apply */
     struct spec wanted; /* owned */
 };
 

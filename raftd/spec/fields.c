@@ -101,6 +101,8 @@ static const struct spec_field spec_stream_fields[] = {
     [SPEC_STREAM_DELETE_GRACE] = NUMBER("delete_grace_ms", SPEC_DYNAMIC, 86400000, 0,
                                         SPEC_YEARS_100_MS, TOP, STREAM_M, delete_grace_ms),
     [SPEC_STREAM_RESTORING] = BOOL("restoring", SPEC_ENDING, TOP, STREAM_M, restoring),
+    [SPEC_STREAM_EPOCHS_ABOVE] =
+        NUMBER("epochs_above", SPEC_ENDING, 0, 0, UINT64_C(1) << 62, TOP, STREAM_M, epochs_above),
 };
 
 static const struct spec_field spec_group_fields[] = {
