@@ -20,6 +20,7 @@
 #include "adminctl/key_file.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
+#include "adminctl/store_missing.h"
 #include "adminctl/stored_key.h"
 #include "adminctl/verbs.h"
 
@@ -267,19 +268,6 @@ static int store_cache(struct ctl *ctl, int argc, char **argv)
     return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
-/* A verb without arguments, which prints the store afterwards. */
-static int run_plain(struct ctl *ctl, int argc, char **argv, const struct command_help *help,
-                     Railgun__Cluster__Op op, const char *what)
-{
-    struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
-    if (!options_read(help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    int result = store_ask(ctl, op, what, &answer);
-    return result != 0 ? result : store_show(ctl, answer, NULL);
-}
-
 static int store_unset(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
@@ -350,8 +338,17 @@ static int store_check(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl store check",
         "Test the store: write an object there, read it, list it and delete it. Then test its "
-        "cache. If something fails, say why, with exit code 5."};
-    return run_plain(ctl, argc, argv, &help, RAILGUN__CLUSTER__OP__CHECK_STORE, "use the store");
+        "cache. Then check that it still has the objects of all streams: what it has lost is "
+        "uploaded again if a disk has it, and else named. Only the newest objects are read; "
+        "`adminctl stream verify` reads all. If something fails, say why, with exit code 5."};
+    struct options_result args;
+    Railgun__ClusterOk *answer = NULL;
+    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
+        return args.exit_code;
+    }
+    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__CHECK_STORE, "use the store", &answer);
+    result = result != 0 ? result : store_show(ctl, answer, NULL);
+    return result != 0 ? result : store_missing_check_all(ctl);
 }
 
 /* Returns 0, ERR_CLOSED or ERR_IO. */
@@ -456,7 +453,7 @@ int cmd_store(struct ctl *ctl, int argc, char **argv)
         {"cache", store_cache, "share a cache between the nodes"},
         {"status", store_status, "show the address, and whether the store works"},
         {"ship", store_ship, "upload all records now"},
-        {"check", store_check, "test the store, and say what is wrong"},
+        {"check", store_check, "test the store, and look for lost objects"},
         {"key", store_key, "print the master key, or change it"},
     };
     return VERBS_RUN("store", verbs, ctl, argc, argv);

@@ -18,6 +18,8 @@
 #include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/pace.h"
+#include "adminctl/store.h"
+#include "adminctl/store_missing.h"
 
 enum {
     VERIFY_DEGRADED = 3, /* exit code, as of `cluster status` */
@@ -111,19 +113,19 @@ static void on_wait(void *ud)
     (void) poll(NULL, 0, WAIT_MS);
 }
 
-static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t first,
-                     uint64_t last)
+/* `node` 0: the line is about the object store. */
+static void put_row(struct verifying *self, uint32_t node, const char *state, uint64_t first,
+                    uint64_t last)
 {
-    static const char *const words[] = {
-        [COMPARE_OK] = "ok",           [COMPARE_BEHIND] = "behind",       [COMPARE_DOWN] = "down",
-        [COMPARE_DAMAGED] = "damaged", [COMPARE_DIFFERENT] = "different",
-    };
-    struct verifying *self = ud;
     self->has_rows = true;
     output_object(self->out, NULL);
     output_text(self->out, "stream", span_of(self->name));
-    output_number(self->out, "node", node);
-    output_text(self->out, "state", span_of(words[state]));
+    if (node != 0) {
+        output_number(self->out, "node", node);
+    } else {
+        output_unknown(self->out, "node");
+    }
+    output_text(self->out, "state", span_of(state));
     if (first <= last) {
         output_number(self->out, "first", first);
         output_number(self->out, "last", last);
@@ -135,9 +137,48 @@ static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t
         output_text(self->out, "namespace", span_of(self->ctl->namespace_));
     }
     output_end(self->out);
-    if (state != COMPARE_OK && self->exit_code == CTL_OK) {
+    if (strcmp(state, "ok") != 0 && self->exit_code == CTL_OK) {
         self->exit_code = VERIFY_DEGRADED;
     }
+}
+
+static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t first,
+                     uint64_t last)
+{
+    static const char *const words[] = {
+        [COMPARE_OK] = "ok",           [COMPARE_BEHIND] = "behind",       [COMPARE_DOWN] = "down",
+        [COMPARE_DAMAGED] = "damaged", [COMPARE_DIFFERENT] = "different",
+    };
+    put_row(ud, node, words[state], first, last);
+}
+
+/* Let the leader read the stream's objects. */
+static int verify_store(struct verifying *self)
+{
+    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    Railgun__ClusterOk *state = NULL;
+    Railgun__DescribeOk *answer = NULL;
+    request.op = RAILGUN__CLUSTER__OP__STORE;
+    int result = store_send(self->ctl, &request, "get the state of the store", &state);
+    const Railgun__StoreInfo *store = state != NULL ? state->store : NULL;
+    if (result == 0 && (store == NULL || store->address == NULL)) {
+        ctl_note("no store is set, so the objects of stream '%s' are not verified", self->name);
+    } else if (result == 0 && store->state != NULL && strcmp(store->state, "fails") == 0) {
+        put_row(self, 0, "store down", 1, 0);
+    } else if (result == 0) {
+        result = store_missing_find(self->ctl, self->name, true, &answer);
+    }
+    const Railgun__StreamInfo *info = answer != NULL ? answer->stream : NULL;
+    if (info != NULL && info->check_failed) {
+        put_row(self, 0, "store down", 1, 0);
+    }
+    for (size_t i = 0; info != NULL && i < info->n_missing; i++) {
+        put_row(self, 0, "missing", info->missing[i]->first, info->missing[i]->last);
+    }
+    SCAN_FREE(&answer);
+    SCAN_FREE(&state);
+    self->exit_code = result != 0 ? result : self->exit_code;
+    return result;
 }
 
 static void on_progress(void *ud, uint64_t next)
@@ -183,6 +224,7 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
     result = compare_replicas(&events, nodes, put_nodes(info, nodes), info->first_offset,
                               info->next_offset);
     (void) pace_stop(&self->pace);
+    result = result == 0 && info->shipped > info->first_offset ? verify_store(self) : result;
     SCAN_FREE(&answer);
     return result == 0 ? 0 : self->exit_code;
 }
@@ -203,7 +245,11 @@ int stream_verify(struct ctl *ctl, int argc, char **argv)
         "different: the first one differs from the other nodes; the rest was not compared.\n"
         "behind: the node does not have them yet.\n"
         "down: the node does not answer.\n"
-        "Exit code 0: all are ok; 3: some are not. Changes nothing, and can be interrupted."};
+        "Then the leader reads all objects of the stream in the object store. What the store has "
+        "lost is uploaded again if a disk has it. Otherwise there is a line without a node:\n"
+        "missing: neither the store nor a disk has these records.\n"
+        "store down: the objects cannot be read now.\n"
+        "Exit code 0: all are ok; 3: some are not. It can be interrupted."};
     struct options_result args;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, OPTIONS_ARGUMENTS_MAX,
                       &args)) {

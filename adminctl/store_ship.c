@@ -20,6 +20,7 @@
 #include "adminctl/namespaces.h"
 #include "adminctl/options.h"
 #include "adminctl/store.h"
+#include "adminctl/store_missing.h"
 
 enum {
     LOOK_MS = 200,
@@ -35,6 +36,7 @@ struct shipping {     /* a stream that is not in the store yet */
     uint64_t end;  /* wait until the records below this offset are there */
     uint64_t left; /* records */
     bool is_going_on;
+    uint64_t term; /* of the leader that was asked */
     char fact[64]; /* a possible reason why the stream is not uploaded */
 };
 
@@ -45,6 +47,7 @@ struct ships {
     int say_ms;         /* time until the next note */
     uint64_t said_left; /* records, at the last note */
     size_t said_done;
+    int lost;        /* the exit code if the store has lost records */
     struct buf wait; /* why uploads to the store wait; "": they do not */
 };
 
@@ -65,7 +68,8 @@ static void look(struct shipping *stream, const Railgun__StreamInfo *info)
 }
 
 /* Ask for the upload, or whether it is done. *ret_is_done is also true if the stream was deleted. */
-static int ship_stream(struct ctl *ctl, struct shipping *stream, bool *ret_is_done)
+static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *stream,
+                       bool *ret_is_done)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     Railgun__DescribeOk *answer = NULL;
@@ -84,9 +88,13 @@ static int ship_stream(struct ctl *ctl, struct shipping *stream, bool *ret_is_do
     const Railgun__StreamInfo *info = answer->stream;
     if (info != NULL) {
         stream->end = stream->end != 0 ? stream->end : info->next_offset;
-        *ret_is_done =
-            !info->shipping && (info->shipped >= stream->end || info->first_offset >= stream->end);
-        stream->is_going_on = info->shipping != 0; /* a new leader has to be asked again */
+        bool is_asked = request.ship || info->term == stream->term; /* else a new leader */
+        *ret_is_done = is_asked && !info->shipping &&
+                       (info->shipped >= stream->end || info->first_offset >= stream->end);
+        stream->is_going_on = is_asked && info->shipping;
+        stream->term = info->term;
+        int lost = *ret_is_done ? store_missing_say(ctl, stream->name, info) : 0;
+        self->lost = lost != 0 ? lost : self->lost;
         look(stream, info);
     }
     SCAN_FREE(&answer);
@@ -99,7 +107,7 @@ static int begin_stream(void *ud, struct ctl *ctl, const char *name)
     struct ships *self = ud;
     struct shipping stream = {.name = mem_strdup(name)};
     bool is_done = false;
-    int result = ship_stream(ctl, &stream, &is_done);
+    int result = ship_stream(ctl, self, &stream, &is_done);
     if (result != 0 || is_done) {
         mem_free(stream.name);
         return result;
@@ -125,7 +133,7 @@ static int look_again(struct ctl *inside, struct ships *self)
     bool is_done = true;
     while (result == 0 && is_done && self->done < self->count &&
            is_in(&self->items[self->done], inside->namespace_)) {
-        result = ship_stream(inside, &self->items[self->done], &is_done);
+        result = ship_stream(inside, self, &self->items[self->done], &is_done);
         self->done += is_done;
     }
     return result;
@@ -208,7 +216,7 @@ int store_ship(struct ctl *ctl, int argc, char **argv)
     }
     mem_free(streams.items);
     buf_release(&streams.wait);
-    return result != 0 ? result : left_out;
+    return result != 0 ? result : left_out != 0 ? left_out : streams.lost;
 }
 
 /* What is left of some streams in the store. */

@@ -148,9 +148,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         ids_handle(stream, message);
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO:
-        if (pb_find_varint(message->meta, LOG_STREAM_INFO__SHIP) != 0) {
-            shipper_ship(self->shipper, stream);
-        }
+        shipper_take_request(self->shipper, stream, message->meta);
         info_answer_stream(stream, message, release_pinned_bytes(self->release, stream));
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_PURGE:

@@ -12,6 +12,8 @@
 #include "logd/ship/lag.h"
 #include "logd/stream/body.h"
 
+enum { MISSING_STREAMS_MAX = 8 }; /* that a report names */
+
 static bool has_replica(const struct stream *stream)
 {
     return stream->replica != NULL && !stream->is_lost && !stream->is_stopped &&
@@ -55,6 +57,32 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     pb_end(out, item);
 }
 
+static uint64_t count_missing(const struct stream *stream)
+{
+    const struct ranges *missing = stream->ship.missing;
+    return missing != NULL && !stream_is_gone(stream) ? ranges_total(missing) : 0;
+}
+
+static void put_missing(const struct logd *logd, struct buf *out)
+{
+    const struct stream *stream;
+    struct range range;
+    unsigned named = 0;
+    for (size_t at = 0;
+         named < MISSING_STREAMS_MAX && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        if (count_missing(stream) != 0 && ranges_lowest(stream->ship.missing, &range)) {
+            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
+            pb_append_varint(out, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST);
+            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, count_missing(stream));
+            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
+            pb_append_varint(out, DAEMON_PROBLEM__FIRST, range.first);
+            pb_append_varint(out, DAEMON_PROBLEM__LAST, range.last);
+            pb_end(out, problem);
+            named++;
+        }
+    }
+}
+
 void report_write(void *ud, struct span ask, struct buf *out)
 {
     struct logd *logd = ud;
@@ -73,6 +101,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     uint64_t stopped = 0;
+    put_missing(logd, out);
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
         stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
@@ -104,8 +133,20 @@ static uint64_t read_leaders(void *ud)
     return count_replicas(ud, true);
 }
 
+static uint64_t read_missing(void *ud)
+{
+    const struct logd *logd = ud;
+    const struct stream *stream;
+    uint64_t count = 0;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        count += count_missing(stream);
+    }
+    return count;
+}
+
 void report_add_gauges(struct metrics *metrics, struct logd *logd)
 {
+    metrics_gauge(metrics, "railgun_ship_missing_records", read_missing, logd);
     metrics_gauge(metrics, "railgun_replicas", read_replicas, logd);
     metrics_gauge(metrics, "railgun_leaders", read_leaders, logd);
 }

@@ -83,6 +83,19 @@ groups:
         annotations:
           summary: "Stored records of {{ $labels.instance }} are damaged"
 
+      - alert: RailgunStoreLostRecords
+        expr: railgun_ship_missing_records > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The object store has lost records of {{ $labels.instance }}"
+
+      - alert: RailgunStoreLosesObjects
+        expr: increase(railgun_ship_reuploads_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had to upload lost objects again"
+
       - alert: RailgunStoreDown
         expr: railgun_store_failing == 1
         for: 10m

@@ -373,26 +373,35 @@ int chunk_writer_finish(struct chunk_writer *self, struct buf *out)
 int chunk_copy_head(const struct chunk *chunk, const struct uuid *stream, uint64_t end,
                     struct buf *out)
 {
+    return chunk_copy_part(chunk, stream, 0, end, out);
+}
+
+int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64_t first,
+                    uint64_t end, struct buf *out)
+{
     size_t at = out->size;
     uint32_t tag_bytes = chunk->is_encrypted ? TAG_BYTES : 0;
     struct chunk_block block = {0};
     uint32_t blocks = 0;
-    if (chunk->first >= end) {
+    bool has_block = chunk_find_offset(chunk, first, &block);
+    if (!has_block || block.first >= end || first >= end) {
         return ERR_OUT_OF_RANGE;
     }
     buf_append(out, span_make(chunk->head.data, CHUNK_HEADER_BYTES));
-    while (chunk_block_next(chunk, &block) && block.first < end) {
-        uint64_t records = end - block.first < block.records ? end - block.first : block.records;
-        buf_append(out,
-                   span_make(chunk->head.data + CHUNK_HEADER_BYTES + (size_t) blocks * ENTRY_SIZE,
-                             ENTRY_SIZE));
+    for (; has_block && block.first < end; has_block = chunk_block_next(chunk, &block)) {
+        uint64_t from = block.first > first ? block.first : first;
+        uint64_t records =
+            (end - block.first < block.records ? end : block.first + block.records) - from;
+        size_t place = CHUNK_HEADER_BYTES + (size_t) (block.number - 1) * ENTRY_SIZE;
+        buf_append(out, span_make(chunk->head.data + place, ENTRY_SIZE));
         uint8_t *entry = out->data + out->size - ENTRY_SIZE;
+        bytes_put_u64(entry + ENTRY_FIRST, from);
         bytes_put_u32(entry + ENTRY_RECORDS, (uint32_t) records);
         bytes_put_u32(entry + ENTRY_BYTES, block.bytes - tag_bytes);
         blocks++;
     }
     uint8_t *head = out->data + at;
-    if (blocks < chunk->blocks) { /* no later record is older */
+    if (has_block) { /* no later record is older */
         bytes_put_u64(head + AT_LAST_TS, block.ts_us);
     }
     memset(head + AT_TAG, 0, TAG_BYTES);

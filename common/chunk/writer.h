@@ -48,6 +48,10 @@ int chunk_writer_finish(struct chunk_writer *self, struct buf *out);
 int chunk_copy_head(const struct chunk *chunk, const struct uuid *stream, uint64_t end,
                     struct buf *out);
 
+/* The same, with only the records from `first` on. */
+int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64_t first,
+                    uint64_t end, struct buf *out);
+
 /* Append a head like that of chunk_copy_head for an object that cannot be read now. It says as much
  * as the object's name: offsets, sizes and the last time. Returns 0, or ERR_OUT_OF_RANGE: there are
  * no records before `end`, or the name is impossible. */

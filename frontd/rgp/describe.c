@@ -228,6 +228,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         stream_head(&request->keep, stream);
         replicas_append(&request->keep, frontd, stream);
         pb_append_varint(&ref, LOG_STREAM_INFO__SHIP, describe->ship != 0);
+        pb_append_varint(&ref, LOG_STREAM_INFO__CHECK, describe->check);
     }
     to_logd_ask(frontd->logd, request,
                 is_group ? RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO
@@ -247,7 +248,7 @@ int handle_describe(struct session *self, const struct frame_view *view, struct 
     }
     bool is_stream =
         describe->kind == RAILGUN__KIND__KIND_STREAM || describe->kind == RAILGUN__KIND__KIND_GROUP;
-    if (describe->ship && !auth_allows(self, view, ACCESS_OPERATE)) {
+    if ((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) {
         result = 0; /* answered */
     } else if (is_stream &&
                !auth_sees(self, span_of(describe->name != NULL ? describe->name : ""))) {

@@ -32,7 +32,8 @@ struct chunk_file {
     uint64_t rest;   /* used by chunks_find_rests: how many of these bytes are needed */
     bool is_joined;  /* used by chunks_find_rests: its needed records are visited */
     uint32_t places; /* how many places of streams are in this file; it is deleted at 0 */
-    uint32_t stored; /* used by chunks_evict: how many of the places are in the object store */
+    uint32_t stored; /* used by chunks_find_stored: how many of the places were uploaded */
+    bool is_chosen;  /* used by chunks_find_stored */
     bool is_damaged; /* a head cannot be read: never delete the file */
     bool is_evicted; /* it has only heads */
     bool is_kept;    /* see chunks_keep */
@@ -55,7 +56,7 @@ struct chunks {
     uint64_t files;
     uint64_t bytes;
     uint64_t removed; /* bytes of removed records since chunks_find_rests */
-    bool is_above;    /* chunks_evict could not delete enough */
+    bool is_above;    /* see chunks_set_crowded */
 };
 
 static void file_forget(struct chunks *self, struct chunk_file *file)
@@ -607,6 +608,7 @@ static struct chunk_file **find_stored(const struct chunks *self, chunks_stored_
             for (size_t i = 0; i < list->count; i++) {
                 struct chunk_file *file = list->places[i].file;
                 file->stored = round != 0 ? file->stored + (list->places[i].last < below) : 0;
+                file->is_chosen = false;
                 bool is_stored = round != 0 && file->stored == file->places;
                 if (is_stored && !file->is_evicted && !file->is_damaged && !file->is_kept) {
                     files[(*ret_count)++] = file;
@@ -617,28 +619,82 @@ static struct chunk_file **find_stored(const struct chunks *self, chunks_stored_
     return files;
 }
 
-void chunks_evict(struct chunks *self, uint64_t bytes_max, chunks_stored_fn *stored_below, void *ud)
+static int by_file(const void *a, const void *b)
+{
+    return strcmp(((const struct chunk_part *) a)->file, ((const struct chunk_part *) b)->file);
+}
+
+size_t chunks_find_stored(const struct chunks *self, chunks_stored_fn *stored_below, void *ud,
+                          const char *after, uint64_t bytes, struct chunk_part **ret_parts)
 {
     size_t count = 0;
-    struct chunk_file **files =
-        self->bytes > bytes_max ? find_stored(self, stored_below, ud, &count) : NULL;
+    size_t places = 0;
+    struct chunk_file **files = bytes != 0 ? find_stored(self, stored_below, ud, &count) : NULL;
     if (count != 0) {
         qsort(files, count, sizeof(*files), older_first);
     }
-    for (size_t i = 0; i < count && self->bytes > bytes_max; i++) {
-        struct chunk_file *file = files[i];
-        int error = objects_cut(&self->objects, file->name, file->heads_bytes);
-        if (error != 0) {
-            log_warn("a chunk file cannot be made smaller", "file=%s error=%s", file->name,
-                     err_reason(error));
-            break;
+    for (size_t i = 0; i < count && bytes != 0; i++) {
+        if (strcmp(files[i]->name, after) > 0) {
+            files[i]->is_chosen = true;
+            places += files[i]->places;
+            bytes -= min_of(bytes, files[i]->bytes - files[i]->heads_bytes);
         }
-        self->bytes -= file->bytes - file->heads_bytes;
-        file->bytes = file->heads_bytes;
-        file->is_evicted = true;
     }
-    self->is_above = self->bytes > bytes_max;
     mem_free(files);
+    *ret_parts = NULL;
+    if (places == 0) {
+        return 0;
+    }
+    struct chunk_part *parts = MEM_NEW_ARRAY(places, struct chunk_part);
+    const struct place_list *list;
+    count = 0;
+    for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+        for (size_t i = 0; i < list->count; i++) {
+            const struct chunk_place *place = &list->places[i];
+            if (place->file->is_chosen) {
+                parts[count] = (struct chunk_part){"", list->stream, place->first, place->last};
+                memcpy(parts[count++].file, place->file->name, CHUNKS_NAME_BYTES);
+            }
+        }
+    }
+    qsort(parts, count, sizeof(*parts), by_file);
+    *ret_parts = parts;
+    return count;
+}
+
+/* Returns NULL if the file was deleted, or newer files have the first records of all its parts. */
+static struct chunk_file *find_file(const struct chunks *self, const struct chunk_part *parts,
+                                    size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct chunk_place *place = chunks_find(self, &parts[i].stream, parts[i].first);
+        if (place != NULL && strcmp(place->file->name, parts[i].file) == 0) {
+            return place->file;
+        }
+    }
+    return NULL;
+}
+
+void chunks_evict(struct chunks *self, const struct chunk_part *parts, size_t count)
+{
+    struct chunk_file *file = find_file(self, parts, count);
+    if (file == NULL || file->is_kept) {
+        return;
+    }
+    int error = objects_cut(&self->objects, file->name, file->heads_bytes);
+    if (error != 0) {
+        log_warn("a chunk file cannot be made smaller", "file=%s error=%s", file->name,
+                 err_reason(error));
+        return;
+    }
+    self->bytes -= file->bytes - file->heads_bytes;
+    file->bytes = file->heads_bytes;
+    file->is_evicted = true;
+}
+
+void chunks_set_crowded(struct chunks *self, bool is_crowded)
+{
+    self->is_above = is_crowded;
 }
 
 /* --- files that are needed only for a few records --- */

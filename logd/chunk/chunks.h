@@ -94,18 +94,30 @@ const char *chunks_file_name(const struct chunk_place *place);
 int chunks_read_file(const struct chunks *self, const char *name, uint64_t position, size_t size,
                      struct buf *out); /* @thread any */
 
-/* Delete the blocks of chunks until all files have at most `bytes_max`, the oldest files first. The
- * heads stay: they say which records there are, and of which time. `stored_below` returns the first
- * offset of a stream that only this disk has. Files with such records are left alone. */
+/* The records of one stream in a file. */
+struct chunk_part {
+    char file[CHUNKS_NAME_BYTES];
+    struct uuid stream;
+    uint64_t first;
+    uint64_t last;
+};
+/* Find the oldest files after the one named `after` that may be evicted, until they have `bytes`.
+ * `stored_below` returns the first offset of a stream that was not uploaded. Returns the number of
+ * their parts, sorted by file. Free them with mem_free; NULL: there are none. */
 typedef uint64_t chunks_stored_fn(void *ud, const struct uuid *stream);
-void chunks_evict(struct chunks *self, uint64_t bytes_max, chunks_stored_fn *stored_below,
-                  void *ud);
+size_t chunks_find_stored(const struct chunks *self, chunks_stored_fn *stored_below, void *ud,
+                          const char *after, uint64_t bytes, struct chunk_part **ret_parts);
+/* Delete the blocks of the file that has these parts. The heads stay: they say which records there
+ * are, and of which time. */
+void chunks_evict(struct chunks *self, const struct chunk_part *parts, size_t count);
+/* Does the disk need more room than evicting files has made? */
+void chunks_set_crowded(struct chunks *self, bool is_crowded);
 
 /* Find files of which less than half is needed. The other records were removed; or they are in the
  * object store, and the disk needs room. Visit the needed records: if the caller stores them again,
  * the old file is deleted, or can be evicted. If the caller fails, the file is found again when
  * half of these records are gone, or after a restart. Does nothing if little was removed since the
- * last call and chunks_evict could delete enough. */
+ * last call and the disk is not crowded. */
 struct chunk_rest {
     uint64_t first;
     uint64_t end;

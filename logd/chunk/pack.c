@@ -30,12 +30,13 @@ struct pack {
     struct task task;
 };
 
-struct pack *pack_new(const struct chunks *chunks, const struct chunk_options *options,
-                      uint64_t from)
+struct pack *pack_new(const struct chunks *chunks, const struct uuid *stream,
+                      const struct chunk_options *options, uint64_t from)
 {
     struct pack *self = MEM_NEW(struct pack);
     self->chunks = chunks;
-    self->stream = options->stream;
+    self->stream = *stream;
+    self->object.stream = options->stream;
     self->from = from;
     self->writer = chunk_writer_new(options);
     return self;
@@ -53,7 +54,7 @@ void pack_destroy(struct pack **self)
     MEM_FREE(*self);
 }
 
-void pack_add(struct pack *self, const struct chunk_place *place)
+static void add(struct pack *self, const struct chunk_place *place)
 {
     const char *name = chunks_file_name(place);
     struct source *last = self->count != 0 ? &self->sources[self->count - 1] : NULL;
@@ -66,6 +67,22 @@ void pack_add(struct pack *self, const struct chunk_place *place)
     *source = (struct source){
         .end = place->last + 1, .position = place->position, .head_bytes = place->head_bytes};
     (void) snprintf(source->name, sizeof(source->name), "%s", name);
+}
+
+void pack_fill(struct pack *self, uint64_t end, uint64_t bytes)
+{
+    const struct chunk_place *place;
+    uint64_t offset = self->from;
+    uint64_t added = 0;
+    while (added < bytes && offset < end &&
+           (place = chunks_find(self->chunks, &self->stream, offset)) != NULL &&
+           place->first <= offset && !chunks_is_evicted(self->chunks, &self->stream, offset)) {
+        struct chunk_place part = *place;
+        part.last = part.last < end ? part.last : end - 1;
+        add(self, &part);
+        added += part.raw_bytes;
+        offset = part.last + 1;
+    }
 }
 
 /* --- in the thread --- */
@@ -122,7 +139,8 @@ static void count_bytes(struct pack *self, const struct chunk *chunk, uint64_t e
 static int join(void *ud)
 {
     struct pack *self = ud;
-    int error = 0;
+    int error = self->count != 0 ? 0 : ERR_CORRUPT;
+    self->damaged = self->from;
     for (size_t i = 0; error == 0 && i < self->count && !chunk_writer_is_full(self->writer); i++) {
         struct chunk chunk = {0};
         struct buf blocks = {0};
@@ -165,16 +183,26 @@ bool pack_is_done(const struct pack *self)
     return task_is_done(&self->task);
 }
 
-int pack_take(struct pack *self, struct buf *ret_content, struct chunk_object *ret_object)
+static void release_content(void *hint)
 {
+    mem_free(hint);
+}
+
+int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object *ret_object)
+{
+    struct buf *content = &self->content;
     int error = task_end(&self->task);
     if (error != 0) {
         return error;
     }
-    *ret_content = self->content;
-    self->content = (struct buf){0};
+    struct payload *owner =
+        payload_wrap(content->data, content->size, release_content, content->data);
+    if (owner == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    *content = (struct buf){0};
+    *ret_content = (struct slice){owner, payload_span(owner)};
     *ret_object = self->object;
-    ret_object->stream = self->stream;
     return 0;
 }
 

@@ -6,21 +6,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/base/buf.h"
+#include "common/base/payload.h"
 #include "common/chunk/object.h"
 #include "common/chunk/writer.h"
 #include "logd/chunk/chunks.h"
 
 struct pack;
 
-/* An object with the stream's records from `from` on. */
-struct pack *pack_new(const struct chunks *chunks, const struct chunk_options *options,
-                      uint64_t from);
+/* An object with the stream's records from `from` on. In the object, the stream has the ID of the
+ * options. */
+struct pack *pack_new(const struct chunks *chunks, const struct uuid *stream,
+                      const struct chunk_options *options, uint64_t from);
 /* Waits for the thread. Accepts NULL. */
 void pack_destroy(struct pack **self);
 
-/* Add the stream's next place. */
-void pack_add(struct pack *self, const struct chunk_place *place);
+/* Choose the chunks: until they have so many bytes before compression, up to the record before
+ * `end`, or up to one that is not on this disk. */
+void pack_fill(struct pack *self, uint64_t end, uint64_t bytes);
 
 /* Join the chunks until the object is full, which may be before the last place. `done` is called in
  * the thread at its end. Returns 0; or ERR_NO_MEMORY: no thread can be started now. */
@@ -28,7 +30,7 @@ int pack_start(struct pack *self, void (*done)(void *ud), void *ud);
 bool pack_is_done(const struct pack *self);
 /* Get the object; the caller fills in its mark and random number. May return an error of
  * chunks_read_file, chunk_open or chunk_writer_join. */
-int pack_take(struct pack *self, struct buf *ret_content, struct chunk_object *ret_object);
+int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object *ret_object);
 /* After ERR_CORRUPT or ERR_IO of pack_take: the first record that could not be read. */
 uint64_t pack_damaged(const struct pack *self);
 

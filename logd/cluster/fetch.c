@@ -157,7 +157,8 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     self->is_unsure = false;
     self->lost_upto = 0;
     if (pb_find_varint(reply->meta, LOG_FETCH_OK__HEADS) != 0) {
-        self->error = fill_take_heads(self->fetcher->logd->chunks, reply->body.bytes);
+        const struct stream *stream = streams_find(self->fetcher->logd, self->log_group);
+        self->error = fill_take_heads(&self->fill, stream, self->records, reply->body.bytes);
         return;
     }
     self->error = filler_add(self->fetcher->filler, &self->fill, self->log_group, &reply->body);

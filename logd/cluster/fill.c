@@ -72,8 +72,13 @@ uint64_t fill_next(const struct fill *self, const struct stream *stream)
     return next < self->end ? next : self->end;
 }
 
-int fill_take_heads(struct chunks *chunks, struct span heads)
+int fill_take_heads(const struct fill *self, const struct stream *stream, uint64_t from,
+                    struct span heads)
 {
+    struct chunks *chunks = stream->logd->chunks;
+    struct cold_stream places = {stream->log_group, &self->stream, &stream->extents, 0, false};
+    uint64_t end = cold_next(chunks, &places, from, UINT64_MAX);
+    end = end != from ? end : UINT64_MAX; /* this disk has them, but they are damaged */
     struct buf *parts = NULL;
     struct buf file = {0};
     size_t count = 0;
@@ -81,15 +86,15 @@ int fill_take_heads(struct chunks *chunks, struct span heads)
     while (error == 0 && heads.size != 0) {
         struct chunk chunk = {0};
         error = chunk_open(&chunk, heads, NULL);
-        if (error == 0) {
-            size_t size = chunk.head.size;
+        struct buf part = {0};
+        if (error == 0 && chunk_copy_part(&chunk, &chunk.stream, from, end, &part) == 0) {
             parts = mem_resize(parts, count + 1, sizeof(*parts));
-            parts[count++] = chunk.head;
-            chunk.head = (struct buf){0};
-            heads = span_make(heads.data + size, heads.size - size);
+            parts[count++] = part;
         }
+        heads = span_make(heads.data + chunk.head.size, heads.size - chunk.head.size);
         chunk_close(&chunk);
     }
+    error = error == 0 && count == 0 ? ERR_BAD_FORMAT : error;
     error = error == 0 ? chunk_join(parts, count, &file) : error;
     error = error == 0 ? chunks_add(chunks, buf_span(&file)) : error;
     for (size_t i = 0; i < count; i++) {

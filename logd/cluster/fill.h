@@ -35,9 +35,11 @@ void fill_take_stream(struct fill *self, struct span reply);
 /* The first record that this node lacks; `end` if there is none. */
 uint64_t fill_next(const struct fill *self, const struct stream *stream);
 
-/* The object store has the next records: keep only the heads of their chunks. Returns 0, or an error
- * of chunk_open or chunks_add. */
-int fill_take_heads(struct chunks *chunks, struct span heads);
+/* The other replica has evicted the records from `from` on: keep only the heads of their chunks. A
+ * head may have more records. It never replaces those on this disk, which may be their last copy.
+ * Returns 0, or an error of chunk_open or chunks_add. */
+int fill_take_heads(const struct fill *self, const struct stream *stream, uint64_t from,
+                    struct span heads);
 
 struct filler; /* makes the chunk files; one for all streams */
 struct filler *filler_new(struct logd *logd);

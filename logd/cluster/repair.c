@@ -141,9 +141,9 @@ static void give_up(struct repairer *self, struct stream *stream)
 {
     if (chunks_is_evicted(self->logd->chunks, &stream->id, self->next)) {
         /* Their object may be put back into the store: readers and groups wait for it. */
-        (void) ranges_clear_range(stream->corrupt, self->next, self->range.last);
-        self->range.last = self->next - 1;
+        (void) ranges_clear_range(stream->corrupt, self->next, self->lost_upto);
         wake(self);
+        ask_first(self, self->lost_upto + 1);
         return;
     }
     if (self->is_unsure) {
@@ -201,9 +201,6 @@ static void finish(struct repairer *self, struct stream *stream)
     struct range has = {0};
     for (uint64_t from = 0; ranges_find_from(self->fill.has, from, &has); from = has.last + 1) {
         (void) ranges_clear_range(stream->corrupt, has.first, has.last);
-        if (has.first < stream->shipped.end) { /* the object store has lost them */
-            chunks_keep(self->logd->chunks, &stream->id, has.first, has.last);
-        }
     }
     if (ranges_count(stream->corrupt) == 0) {
         ranges_destroy(&stream->corrupt);

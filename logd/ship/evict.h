@@ -1,13 +1,29 @@
 /* evict: deletes old records of which the store has a copy, if this disk has too many of them, or
- * too little room. */
+ * too little room. Each replica does it for itself, the oldest files first.
+ *
+ * Right before a file is evicted, the objects with its records are read from the store. A full disk
+ * is no exception. If they are not intact, the file stays until they are uploaded again (audit.h),
+ * and the next one has its turn. */
 #ifndef LOGD_SHIP_EVICT_H
 #define LOGD_SHIP_EVICT_H
 
 #include <stdbool.h>
 
-#include "logd/ship/proof.h"
+#include "logd/ship/store.h"
 
-/* Returns whether the disk still has too many. */
-bool evict_look(struct logd *logd, struct proof *proof);
+struct evictor;
+
+struct evictor *evictor_new(struct logd *logd, struct store *store);
+void evictor_destroy(struct evictor **self); /* accepts NULL */
+
+/* Look whether the disk needs room, and begin to make some. */
+void evictor_look(struct evictor *self);
+/* Go on with it. Call it at the end of each turn. */
+void evictor_turn(struct evictor *self);
+/* The store or its state has changed: what was read there does not count any more. */
+void evictor_forget(struct evictor *self);
+
+/* Does the disk have too many records, although nothing more can be evicted? */
+bool evictor_is_crowded(const struct evictor *self);
 
 #endif

@@ -15,6 +15,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/records/cold.h"
+#include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 #include "logd/stream/wants.h"
 
@@ -137,13 +138,21 @@ static bool fail(struct load *self, uint64_t pause_ms, const char *reason)
     return is_first;
 }
 
-/* No object has the record. This disk or another replica may have it. */
-static void fail_missing(struct load *self)
+/* No object has the records up to before `end`. This disk or another replica may have them. */
+static void note_missing(const struct load *self, uint64_t end)
 {
     struct stream *stream = streams_find(self->loader->logd, self->log_group);
     if (stream != NULL) {
-        stream_note_missing(stream, self->offset, self->end);
+        stream_note_missing(stream, self->offset, end);
     }
+    if (stream != NULL && shipped_find(&stream->shipped, self->offset) != NULL) {
+        proof_note_missing(stream, self->offset, self->offset); /* the audit finds the others */
+    }
+}
+
+static void fail_missing(struct load *self)
+{
+    note_missing(self, self->end);
     (void) fail(self, MISSING_PAUSE_MS,
                 "no object has them: restore the object from a copy of the store, or let groups "
                 "continue after these records: `adminctl group seek`");
@@ -161,6 +170,8 @@ static void fail_answer(struct load *self, enum bus_outcome outcome,
 }
 
 /* --- records --- */
+
+static void ask_head(struct load *self);
 
 /* Take the blocks that were fetched. */
 static int take_records(const struct load *self, struct span bytes)
@@ -201,11 +212,19 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
         end(self, self->block.first, self->end);
         return;
     }
-    struct stream *stream = streams_find(self->loader->logd, self->log_group);
+    if (self->next + 1 < self->count) { /* the records were uploaded again */
+        source_close(self->source);
+        self->source = NULL;
+        self->blocks = 0;
+        self->next++;
+        buf_reset(&self->head);
+        ask_head(self);
+        return;
+    }
     bool is_first = fail(self, PAUSE_MS, err_reason(error));
     source_close(self->source);
-    if (error == ERR_CORRUPT && !is_first && stream != NULL) { /* not only on its way */
-        stream_note_missing(stream, self->offset, self->block.first + self->block.records);
+    if (error == ERR_CORRUPT && !is_first) { /* not only on its way */
+        note_missing(self, self->block.first + self->block.records);
     }
 }
 
@@ -256,8 +275,6 @@ static void ask_records(struct load *self)
 }
 
 /* --- the head of an object --- */
-
-static void ask_head(struct load *self);
 
 static struct source *free_source(struct loader *self)
 {

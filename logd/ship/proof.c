@@ -1,177 +1,378 @@
-/* proof: see the header. Looks for the objects of one stream after the other. */
+/* proof: see the header. Owns a page of the list of a stream's objects, and the result. Must never
+ * count an object for records that a reader would not take from it (chunk/shipped.h). */
 #include "logd/ship/proof.h"
 
-#include <inttypes.h>
+#include <openssl/crypto.h>
 
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
-#include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/chunk/chunks.h"
+#include "logd/ship/keys.h"
 #include "logd/stream/body.h"
-#include "logd/stream/trim.h"
 
-enum { LIST_MAX = 1000, MISSING_PAUSE_MS = 600000 };
-
-struct proof {
-    struct logd *logd;
-    struct store *store;
-    uint64_t store_number; /* rises when the object store changes */
-    struct hash64 *proven; /* streams */
-    bool is_busy;
-    /* what it looks for: */
-    uint64_t log_group;
-    uint64_t for_number;
-    uint64_t offset; /* the store has the records before it */
-    uint64_t end;
-    struct shipped_mark mark;
-    uint64_t mark_end; /* where the next mark begins, or `end` */
-    char after[CHUNK_OBJECT_NAME_BYTES];
+enum {
+    LIST_MAX = 1000,
+    READ_LIST_MAX = 100, /* if all objects are read */
+    NEWEST_OBJECTS = 16, /* SHIP_CHECK_NEWEST reads at most so many, */
+    NEWEST_BYTES = 32 << 20,
 };
 
-static void on_listed(void *ud, enum bus_outcome outcome, const struct bus_message *reply);
+struct listed {
+    struct chunk_object object;
+    uint64_t bytes;
+};
 
-static void list(struct proof *self)
+struct proof {
+    struct store *store;
+    bool is_busy;
+    struct proof_result result;
+    const struct stream *stream;
+    enum ship_check depth;
+    /* a restored stream has objects in several folders; this one is being listed: */
+    struct uuid folder;
+    uint64_t folder_first;
+    uint64_t folder_end;
+    char after[CHUNK_OBJECT_NAME_BYTES];
+    bool has_more;
+    struct listed *page; /* LIST_MAX */
+    size_t count;
+    size_t next;
+    size_t newest; /* the objects from this one on are read */
+};
+
+bool proof_has_any(const struct ranges *set, uint64_t first, uint64_t last)
 {
-    char folder[CHUNK_OBJECT_NAME_BYTES];
-    chunk_object_folder(&self->mark.stream, folder);
-    self->is_busy = store_list(self->store, folder, self->after, LIST_MAX, on_listed, self) == 0;
+    struct range range;
+    return set != NULL && ranges_find_from(set, first, &range) && range.first <= last;
 }
 
-/* Look for the object with the next record. */
-static void look(struct proof *self, struct stream *stream)
+bool proof_has_all(const struct ranges *set, uint64_t first, uint64_t last)
 {
-    const struct shipped *shipped = &stream->shipped;
-    struct range lacks = shipped_lacks(shipped, self->offset);
-    self->offset = lacks.first == self->offset ? lacks.last + 1 : self->offset; /* lost records */
-    const struct shipped_mark *mark = shipped_find(shipped, self->offset);
-    if (self->offset >= self->end) {
-        (void) hash64_put(self->proven, stream->log_group, stream);
-    } else if (mark != NULL) {
-        bool is_last = mark == &shipped->marks[shipped->count - 1];
-        self->mark = *mark;
-        self->mark_end = is_last || mark[1].from > self->end ? self->end : mark[1].from;
-        chunk_object_before(&mark->stream, self->offset, self->after);
-        list(self);
+    struct range range;
+    return set != NULL && ranges_find(set, first, &range) && range.last >= last;
+}
+
+void proof_note_missing(struct stream *stream, uint64_t first, uint64_t last)
+{
+    struct ship_state *ship = &stream->ship;
+    if (!proof_has_all(ship->missing, first, last)) {
+        ship->missing = ship->missing != NULL ? ship->missing : ranges_new();
+        ranges_set(ship->missing, first, last, 0);
+        ship->is_checking = true;
+        ship->check_after_ms = 1;
+        ship->check_pause_ms = 0;
     }
 }
 
-/* Records that this disk does not have either were lost before. */
-static uint64_t skip_lost(const struct proof *self, const struct stream *stream)
+/* --- the size in a name: 32 random bits, 16 for the size, and 16 that show this form --- */
+
+static uint64_t append_digest(uint64_t bits, uint64_t of)
 {
-    const struct chunk_place *place = chunks_find(self->logd->chunks, &stream->id, self->offset);
-    return place != NULL && place->first > self->offset ? place->first : self->offset;
+    uint8_t bytes[sizeof(of)];
+    bytes_put_u64(bytes, of);
+    return bits << 16 | (crc32c_extend(0, span_make(bytes, sizeof(bytes))) & UINT16_MAX);
 }
 
-enum found { FOUND, MISSING, NOT_YET };
-
-/* Go on to the end of the objects that follow each other. Those with other marks are useless. */
-static enum found find(struct proof *self, const struct stream *stream, struct span names)
+static uint64_t random_with_size(uint32_t random, uint64_t object_bytes)
 {
-    struct pb_field field;
-    bool has_more = false;
-    while (self->offset < self->mark_end && pb_next(&names, &field) == 1) {
-        struct chunk_object object;
-        struct span name = pb_find_bytes(field.bytes, TIER_OBJECT__NAME);
-        has_more = field.number == TIER_LIST_OK__MORE ? field.value != 0 : has_more;
-        if (field.number != TIER_LIST_OK__OBJECTS || field.type != PB_BYTES ||
-            str_copy(self->after, sizeof(self->after), name) != 0 ||
-            chunk_object_parse(name, &object) != 0 || object.mark != self->mark.mark) {
-            continue;
+    uint64_t bits = append_digest(random, object_bytes);
+    return append_digest(bits, bits);
+}
+
+uint64_t proof_random(uint64_t object_bytes)
+{
+    return random_with_size((uint32_t) entropy_u64(), object_bytes);
+}
+
+/* The names of earlier releases say nothing about the size. */
+static bool has_wrong_size(const struct listed *self)
+{
+    uint64_t random = self->object.random;
+    bool has_size = random == append_digest(random >> 16, random >> 16);
+    return self->bytes < CHUNK_HEADER_BYTES ||
+           (has_size && random != random_with_size((uint32_t) (random >> 32), self->bytes));
+}
+
+/* --- one object --- */
+
+static uint64_t mark_end(const struct shipped *shipped, size_t i)
+{
+    return i + 1 < shipped->count ? shipped->marks[i + 1].from : shipped->end;
+}
+
+/* Which of its records would a reader take from this object? Returns false if none. */
+static bool find_valid(const struct proof *self, const struct chunk_object *object,
+                       struct range *ret_valid)
+{
+    const struct shipped *shipped = &self->stream->shipped;
+    for (size_t i = 0; i < shipped->count; i++) {
+        const struct shipped_mark *mark = &shipped->marks[i];
+        uint64_t last = mark_end(shipped, i) - 1;
+        *ret_valid =
+            (struct range){.first = mark->from > object->first ? mark->from : object->first,
+                           .last = last < object->last ? last : object->last};
+        if (mark->mark == object->mark && uuid_equal(&mark->stream, &object->stream) &&
+            ret_valid->first <= ret_valid->last) {
+            return true;
         }
-        self->offset = object.first > self->offset ? skip_lost(self, stream) : self->offset;
-        if (object.first > self->offset) {
-            return MISSING;
-        }
-        self->offset = object.last >= self->offset ? object.last + 1 : self->offset;
     }
-    return self->offset >= self->mark_end ? FOUND : has_more ? NOT_YET : MISSING;
+    return false;
 }
 
-static void on_listed(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+/* Add the valid records of all intact blocks to the set. The key protects the head, which has the
+ * checksums of the blocks. Returns 0; ERR_CORRUPT: the object is damaged, or is another one; or
+ * another error, if that cannot be said. */
+static int read_blocks(const struct proof *self, const struct chunk_object *object,
+                       const struct range *valid, struct span content, struct ranges *intact)
+{
+    uint8_t key[CHUNK_KEY_BYTES];
+    struct chunk chunk = {0};
+    struct chunk_block block = {0};
+    if (keys_open(self->store, self->stream, key) != 0) {
+        return ERR_DENIED;
+    }
+    int error = chunk_open(&chunk, content, key);
+    OPENSSL_cleanse(key, sizeof(key));
+    bool is_named = error == 0 && uuid_equal(&chunk.stream, &object->stream) &&
+                    chunk.first == object->first && chunk.last == object->last;
+    bool is_intact = is_named;
+    while (is_named && chunk_block_next(&chunk, &block)) {
+        uint64_t first = block.first > valid->first ? block.first : valid->first;
+        uint64_t last = block.first + block.records - 1;
+        last = last < valid->last ? last : valid->last;
+        if (content.size < (uint64_t) block.position + block.bytes ||
+            crc32c_extend(0, span_make(content.data + block.position, block.bytes)) != block.crc) {
+            is_intact = false;
+        } else if (first <= last) {
+            ranges_set(intact, first, last, 0);
+        }
+    }
+    chunk_close(&chunk);
+    return error == ERR_NO_MEMORY ? error : is_intact ? 0 : ERR_CORRUPT;
+}
+
+static int take_object(struct proof *self, const struct chunk_object *object, struct span content)
+{
+    struct proof_result *result = &self->result;
+    struct range valid;
+    if (!find_valid(self, object, &valid)) {
+        return 0; /* its records were removed meanwhile */
+    }
+    struct ranges *intact = ranges_new();
+    struct range range = {0};
+    int error = read_blocks(self, object, &valid, content, intact);
+    for (uint64_t from = 0; ranges_find_from(intact, from, &range); from = range.last + 1) {
+        ranges_set(error == 0 ? result->read : result->readable, range.first, range.last, 0);
+        if (error == 0) {
+            (void) ranges_clear_range(result->gaps, range.first, range.last); /* any number */
+        }
+    }
+    ranges_destroy(&intact);
+    if (error == ERR_CORRUPT) {
+        buf_append(&result->damaged, span_make(object, sizeof(*object)));
+    }
+    return error == ERR_CORRUPT ? 0 : error;
+}
+
+/* --- all objects --- */
+
+static void go_on(struct proof *self);
+
+static void end(struct proof *self, int error)
+{
+    self->is_busy = false;
+    self->result.has_failed = self->result.has_failed || error != 0;
+    /* the stream may have removed records meanwhile */
+    (void) ranges_clear_range(self->result.gaps, 0, self->stream->first_offset - 1);
+}
+
+static void on_object(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct proof *self = ud;
-    struct stream *stream = streams_find(self->logd, self->log_group);
-    self->is_busy = false;
-    if (outcome != BUS_OK || reply->status != 0 || stream == NULL ||
-        self->for_number != self->store_number) {
+    const struct chunk_object *object = &self->page[self->next++].object;
+    int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
+    if (error == 0 || error == ERR_TOO_LARGE) {
+        error = take_object(self, object, error == 0 ? reply->body.bytes : (struct span){0});
+    }
+    if (error != 0 && error != ERR_NOT_FOUND) { /* a list may be out of date */
+        end(self, error);
+    } else {
+        go_on(self);
+    }
+}
+
+static size_t find_newest(const struct proof *self)
+{
+    size_t first = self->count;
+    uint64_t bytes = 0;
+    while (self->depth == SHIP_CHECK_NEWEST && !self->has_more && first > 0 &&
+           self->count - first < NEWEST_OBJECTS &&
+           bytes + self->page[first - 1].bytes <= NEWEST_BYTES) {
+        bytes += self->page[--first].bytes;
+    }
+    return first;
+}
+
+static void on_page(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct proof *self = ud;
+    struct pb_field field;
+    if (outcome != BUS_OK || reply->status != 0) {
+        end(self, ERR_TIER_UNAVAILABLE);
         return;
     }
-    enum found found = find(self, stream, reply->meta);
-    if (found == NOT_YET) {
-        list(self);
-    } else if (found == MISSING && self->offset >= stream->first_offset) {
-        log_error("the object store does not have the records that were uploaded",
-                  "log_group=%" PRIu64 " offset=%" PRIu64
-                  " action=\"the stream's files stay on this disk\"",
-                  self->log_group, self->offset);
-        stream->ship.check_after_ms = loop_now_ms(self->logd->loop) + MISSING_PAUSE_MS;
-    } else if (found == FOUND) {
-        self->offset = self->mark_end;
-        look(self, stream);
-    }
-}
-
-uint64_t proof_stored_below(void *ud, const struct uuid *id)
-{
-    struct proof *self = ud;
-    uint64_t below = trim_stored_below(self->logd, id);
-    struct stream *stream = hash_get(self->logd->stream_ids, uuid_span(id));
-    if (below == 0 || stream == NULL || hash64_get(self->proven, stream->log_group) != NULL) {
-        return below;
-    }
-    if (!self->is_busy && stream->shipped.end > stream->first_offset &&
-        loop_now_ms(self->logd->loop) >= stream->ship.check_after_ms) {
-        self->log_group = stream->log_group;
-        self->for_number = self->store_number;
-        self->offset = stream->first_offset;
-        self->end = stream->shipped.end;
-        look(self, stream);
-    }
-    return 0;
-}
-
-/* Records that the store lacked may be there now. */
-static void forget_missing(struct stream *stream)
-{
-    struct range lacks = {.last = 0};
-    while (stream->corrupt != NULL && lacks.last < stream->shipped.end) {
-        uint64_t from = lacks.last + 1;
-        lacks = shipped_lacks(&stream->shipped, from);
-        if (from < lacks.first) {
-            (void) ranges_clear_range(stream->corrupt, from, lacks.first - 1);
+    self->count = 0;
+    self->next = 0;
+    self->has_more = pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0;
+    for (struct span rest = reply->meta; self->count < LIST_MAX && pb_next(&rest, &field) == 1;) {
+        if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
+            struct span name = pb_find_bytes(field.bytes, TIER_OBJECT__NAME);
+            struct listed *listed = &self->page[self->count];
+            listed->bytes = pb_find_varint(field.bytes, TIER_OBJECT__SIZE);
+            self->count += str_copy(self->after, sizeof(self->after), name) == 0 &&
+                           chunk_object_parse(name, &listed->object) == 0;
         }
     }
+    self->newest = find_newest(self);
+    go_on(self);
 }
 
-void proof_forget(struct proof *self)
+/* Take objects by their names, up to one that has to be read. Returns false at the page's end. */
+static bool find_unsure(struct proof *self)
 {
-    size_t cursor = 0;
-    struct stream *stream;
-    self->store_number++;
-    hash64_destroy(&self->proven);
-    self->proven = hash64_new();
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
-        forget_missing(stream);
+    for (; self->next < self->count; self->next++) {
+        const struct listed *listed = &self->page[self->next];
+        struct range valid;
+        if (!find_valid(self, &listed->object, &valid)) {
+            continue;
+        }
+        if (self->depth == SHIP_CHECK_ALL) {
+            if (proof_has_any(self->result.gaps, valid.first, valid.last)) {
+                return true;
+            }
+        } else if (self->next >= self->newest || has_wrong_size(listed) ||
+                   proof_has_any(self->stream->ship.missing, valid.first, valid.last)) {
+            return true;
+        } else {
+            (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
+        }
+    }
+    return false;
+}
+
+/* Go to the folder with the next records that were not found. Returns false if there are none. */
+static bool next_folder(struct proof *self)
+{
+    const struct shipped *shipped = &self->stream->shipped;
+    struct range gap;
+    uint64_t from = self->folder_end;
+    from = from > self->stream->first_offset ? from : self->stream->first_offset;
+    if (!ranges_find_from(self->result.gaps, from, &gap)) {
+        return false;
+    }
+    self->folder_first = gap.first > from ? gap.first : from;
+    const struct shipped_mark *mark = shipped_find(shipped, self->folder_first);
+    if (mark == NULL) {
+        return false;
+    }
+    size_t i = (size_t) (mark - shipped->marks);
+    while (i + 1 < shipped->count && (shipped->marks[i + 1].mark == 0 ||
+                                      uuid_equal(&shipped->marks[i + 1].stream, &mark->stream))) {
+        i++;
+    }
+    self->folder = mark->stream;
+    self->folder_end = mark_end(shipped, i);
+    chunk_object_before(&self->folder, self->folder_first, self->after);
+    return true;
+}
+
+static void go_on(struct proof *self)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    bool reads_all = self->depth == SHIP_CHECK_ALL;
+    int error = 0;
+    if (self->result.has_failed) {
+        error = ERR_TIER_UNAVAILABLE;
+    } else if (find_unsure(self)) {
+        chunk_object_name(&self->page[self->next].object, name);
+        error = store_get(self->store, name, 0, 0, on_object, self);
+    } else if ((self->has_more &&
+                (!reads_all ||
+                 proof_has_any(self->result.gaps, self->folder_first, self->folder_end - 1))) ||
+               next_folder(self)) {
+        chunk_object_folder(&self->folder, name);
+        error = store_list(self->store, name, self->after, reads_all ? READ_LIST_MAX : LIST_MAX,
+                           on_page, self);
+    } else {
+        end(self, 0);
+    }
+    if (error != 0) {
+        end(self, error);
     }
 }
 
-struct proof *proof_new(struct logd *logd, struct store *store)
+void proof_begin(struct proof *self, const struct stream *stream, uint64_t first, uint64_t end,
+                 enum ship_check depth)
+{
+    struct proof_result *result = &self->result;
+    const struct shipped *shipped = &stream->shipped;
+    result->has_failed = false;
+    ranges_clear(result->gaps);
+    ranges_clear(result->read);
+    ranges_clear(result->readable);
+    buf_reset(&result->damaged);
+    for (size_t i = 0; i < shipped->count; i++) {
+        uint64_t from = shipped->marks[i].from > first ? shipped->marks[i].from : first;
+        uint64_t before = mark_end(shipped, i) < end ? mark_end(shipped, i) : end;
+        if (shipped->marks[i].mark != 0 && from < before) {
+            ranges_set(result->gaps, from, before - 1, 0);
+        }
+    }
+    self->is_busy = true;
+    self->stream = stream;
+    self->depth = depth;
+    self->folder_end = 0;
+    self->has_more = false;
+    self->count = 0;
+    self->next = 0;
+    go_on(self);
+}
+
+const struct proof_result *proof_result(const struct proof *self)
+{
+    return self->is_busy ? NULL : &self->result;
+}
+
+void proof_outdate(struct proof *self)
+{
+    self->result.has_failed = true;
+}
+
+struct proof *proof_new(struct store *store)
 {
     struct proof *self = MEM_NEW(struct proof);
-    self->logd = logd;
     self->store = store;
-    self->proven = hash64_new();
+    self->page = MEM_NEW_ARRAY(LIST_MAX, struct listed);
+    self->result =
+        (struct proof_result){.gaps = ranges_new(), .read = ranges_new(), .readable = ranges_new()};
     return self;
 }
 
 void proof_destroy(struct proof **self)
 {
-    if (*self != NULL) {
-        hash64_destroy(&(*self)->proven);
-        MEM_FREE(*self);
+    if (*self == NULL) {
+        return;
     }
+    ranges_destroy(&(*self)->result.gaps);
+    ranges_destroy(&(*self)->result.read);
+    ranges_destroy(&(*self)->result.readable);
+    buf_release(&(*self)->result.damaged);
+    mem_free((*self)->page);
+    MEM_FREE(*self);
 }

@@ -1,26 +1,52 @@
-/* proof: makes sure that the store in use has the records of a stream, before files are deleted on
- * this disk, or a new replica gets no copy. The state of a stream says what was uploaded, but not
- * to which store: an operator may have set another one before all objects were copied there, and a
- * rule of a bucket may delete some. So once after each change of the store, the names of a stream's
- * objects must cover all its records. */
+/* proof: finds out whether the store in use has some records of a stream. The state of a stream
+ * says only what was uploaded. Since then, a rule of the bucket may have deleted objects, or an
+ * operator may have set another store and copied only some of them, or only their first bytes.
+ *
+ * It changes nothing in the store. It reads objects as a whole, because only parts come from a
+ * cache. */
 #ifndef LOGD_SHIP_PROOF_H
 #define LOGD_SHIP_PROOF_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
-#include "common/base/uuid.h"
+#include "common/base/buf.h"
+#include "common/base/ranges.h"
 #include "logd/ship/store.h"
+#include "logd/stream/ship_state.h"
 
 struct proof;
 
-struct proof *proof_new(struct logd *logd, struct store *store);
+struct proof_result {
+    /* the store did not answer or was changed, or the key is missing: the rest means nothing */
+    bool has_failed;
+    struct ranges *gaps;     /* records that were uploaded, but no intact object has them */
+    struct ranges *read;     /* records in objects that were read and are intact; also others */
+    struct ranges *readable; /* records in intact blocks of damaged objects */
+    struct buf damaged;      /* these objects: struct chunk_object */
+};
+
+struct proof *proof_new(struct store *store);
 void proof_destroy(struct proof **self); /* accepts NULL */
 
-/* The store or its state has changed. */
-void proof_forget(struct proof *self);
+/* Look for the records from `first` to before `end`. At any depth, an object is read if its size is
+ * wrong, or if it should have missing records. Call it only while there is a result. */
+void proof_begin(struct proof *self, const struct stream *stream, uint64_t first, uint64_t end,
+                 enum ship_check depth);
+/* Returns NULL while it goes on. Valid until the next proof_begin. */
+const struct proof_result *proof_result(const struct proof *self);
+/* The store may be another one now: the result is a failure, even if it is complete. */
+void proof_outdate(struct proof *self);
 
-/* A chunks_stored_fn, with the proof as `ud`. Returns the same as trim_stored_below; but 0 as long
- * as the store was not seen to have the records. */
-uint64_t proof_stored_below(void *ud, const struct uuid *stream);
+/* The store seems to have lost these records. They are checked and mended soon (audit.h). */
+void proof_note_missing(struct stream *stream, uint64_t first, uint64_t last);
+
+/* Does the set have any, or all, of these offsets? NULL is an empty set. */
+bool proof_has_any(const struct ranges *set, uint64_t first, uint64_t last);
+bool proof_has_all(const struct ranges *set, uint64_t first, uint64_t last);
+
+/* The random number for the name of a new object. It also says whether a size is the right one, so
+ * a list of the store shows objects that were cut short. */
+uint64_t proof_random(uint64_t object_bytes);
 
 #endif

@@ -4,11 +4,13 @@
 
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/ship/audit.h"
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
 #include "logd/ship/evict.h"
 #include "logd/ship/load.h"
-#include "logd/ship/proof.h"
 #include "logd/ship/store.h"
 #include "logd/ship/upload.h"
 #include "logd/stream/body.h"
@@ -19,7 +21,8 @@ struct shipper {
     struct due_queue due;
     struct uploader *uploader;
     struct loader *loader;
-    struct proof *proof;
+    struct evictor *evictor;
+    struct auditor *auditor;
     struct cleaner *cleaner;
     struct wheel_timer timer;
     uint64_t round_ms; /* when to upload all records, also those of streams with few */
@@ -36,6 +39,7 @@ void shipper_begin_round(struct shipper *self)
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         if (due_can_ship(stream)) {
             shipper_ship(self, stream);
+            auditor_check(self->auditor, stream, SHIP_CHECK_NAMES);
         }
     }
 }
@@ -50,8 +54,12 @@ static void on_timer(struct wheel_timer *timer, void *ud)
             shipper_begin_round(self);
         }
         cleaner_look(self->cleaner);
-        self->due.is_crowded = evict_look(logd, self->proof);
+        evictor_look(self->evictor);
+        self->due.is_crowded = evictor_is_crowded(self->evictor);
         due_look(&self->due);
+    }
+    if (logd->ready) {
+        auditor_look(self->auditor);
     }
     loop_timer_start(logd->loop, timer,
                      logd->options.ship_look_ms); /* the turn after it looks for uploads */
@@ -59,9 +67,11 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 void shipper_turn(struct shipper *self)
 {
+    auditor_turn(self->auditor); /* it may want a head */
     if (uploader_turn(self->uploader) && self->logd->needs_room) {
-        self->due.is_crowded = evict_look(self->logd, self->proof);
+        evictor_look(self->evictor);
     }
+    evictor_turn(self->evictor);
     loader_turn(self->loader);
     cleaner_turn(self->cleaner);
 }
@@ -72,9 +82,10 @@ struct shipper *shipper_new(struct logd *logd)
     self->logd = logd;
     self->store = store_new(logd);
     self->loader = loader_new(logd, self->store);
-    self->proof = proof_new(logd, self->store);
+    self->evictor = evictor_new(logd, self->store);
     self->cleaner = cleaner_new(logd, self->store);
     due_init(&self->due, logd, self->store);
+    self->auditor = auditor_new(logd, self->store, &self->due);
     self->uploader = uploader_new(logd, self->store, &self->due);
     wheel_timer_init(&self->timer, on_timer, self);
     return self;
@@ -89,7 +100,8 @@ void shipper_destroy(struct shipper **self)
     uploader_destroy(&(*self)->uploader);
     cleaner_destroy(&(*self)->cleaner);
     loader_destroy(&(*self)->loader);
-    proof_destroy(&(*self)->proof);
+    evictor_destroy(&(*self)->evictor);
+    auditor_destroy(&(*self)->auditor);
     store_destroy(&(*self)->store);
     MEM_FREE(*self);
 }
@@ -100,7 +112,7 @@ void shipper_ship(struct shipper *self, struct stream *stream)
     stream->ship.wants_head =
         stream->ship.has_new_groups || stream->ship.head_index != stream->applied_index;
     due_add(&self->due, stream);
-    uploader_hurry(self->uploader);
+    uploader_hurry(self->uploader, stream);
     logd_start_saving(self->logd); /* this also looks for records to copy into chunks */
 }
 
@@ -109,12 +121,24 @@ void shipper_want_head(struct shipper *self, struct stream *stream)
     stream->ship.wants_head = true;
     stream->ship.is_urgent = true;
     due_add(&self->due, stream);
-    uploader_hurry(self->uploader);
+    uploader_hurry(self->uploader, stream);
 }
 
 uint64_t shipper_round_ms(const struct shipper *self)
 {
     return self->began_ms;
+}
+
+void shipper_take_request(struct shipper *self, struct stream *stream, struct span request)
+{
+    bool ships = pb_find_varint(request, LOG_STREAM_INFO__SHIP) != 0;
+    uint64_t check = pb_find_varint(request, LOG_STREAM_INFO__CHECK);
+    if (ships) {
+        shipper_ship(self, stream);
+    }
+    if (ships || check != 0) {
+        auditor_check(self->auditor, stream, check > 1 ? SHIP_CHECK_ALL : SHIP_CHECK_NEWEST);
+    }
 }
 
 void shipper_receive(struct shipper *self, const struct bus_message *message)
@@ -124,7 +148,8 @@ void shipper_receive(struct shipper *self, const struct bus_message *message)
         return;
     }
     store_take_state(self->store, message->meta);
-    proof_forget(self->proof);
+    evictor_forget(self->evictor);
+    auditor_forget(self->auditor);
     if (!wheel_timer_is_running(&self->timer)) {
         self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
         loop_timer_start(self->logd->loop, &self->timer, 0);

@@ -1,6 +1,6 @@
 /* ship: connects the parts of this module. They upload records to the object store (upload.h),
- * delete them from this disk when there is little room (evict.h), fetch them again (load.h), and
- * delete objects that are no longer needed (clean.h). */
+ * delete them from this disk when there is little room (evict.h), fetch them again (load.h), mend
+ * what the store has lost (audit.h), and delete objects that are no longer needed (clean.h). */
 #ifndef LOGD_SHIP_SHIP_H
 #define LOGD_SHIP_SHIP_H
 
@@ -30,6 +30,8 @@ void shipper_begin_round(struct shipper *self);
 /* The loop's time when the last round began; 0: there was none. */
 uint64_t shipper_round_ms(const struct shipper *self);
 
+/* Begin the upload or the check that a LogStreamInfo asks for. */
+void shipper_take_request(struct shipper *self, struct stream *stream, struct span request);
 /* Handle a message of tierd or raftd. */
 void shipper_receive(struct shipper *self, const struct bus_message *message);
 /* A session has begun or ended. */

@@ -79,9 +79,14 @@ void store_destroy(struct store **self)
     }
 }
 
+bool store_is_readable(const struct store *self)
+{
+    return self->works && self->masters.size != 0;
+}
+
 bool store_is_usable(const struct store *self)
 {
-    return self->works && self->masters.size != 0 && self->may_change;
+    return store_is_readable(self) && self->may_change;
 }
 
 uint64_t store_max_lag_ms(const struct store *self)

@@ -17,6 +17,8 @@ struct stream;
 struct store *store_new(struct logd *logd);
 void store_destroy(struct store **self); /* accepts NULL */
 
+/* Is there a store that works, and the key for it? */
+bool store_is_readable(const struct store *self);
 /* Is there a store that works and belongs to this cluster, and the key for it? */
 bool store_is_usable(const struct store *self);
 /* `store.max_lag`; 0: no store is set, or raftd has not said it. */

@@ -18,6 +18,7 @@
 #include "logd/chunk/pack.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/ship/keys.h"
+#include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
@@ -56,7 +57,8 @@ struct uploader {
     struct chunk_object object;
     char name[CHUNK_OBJECT_NAME_BYTES];
     struct slice content;
-    bool wraps; /* the head has the stream's key, encrypted with the new master key: */
+    bool is_head_old; /* a newer one was asked for while it was on its way */
+    bool wraps;       /* the head has the stream's key, encrypted with the new master key: */
     uint8_t wrapped[CHUNK_WRAPPED_BYTES];
 };
 
@@ -198,7 +200,8 @@ static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_me
     }
     stream->ship.head_index = self->index;
     stream->ship.wants_head =
-        stream->ship.wants_head && (stream->ship.has_new_groups || !due_is_done(stream));
+        stream->ship.wants_head &&
+        (self->is_head_old || stream->ship.has_new_groups || !due_is_done(stream));
     memcpy(stream->ship.head, self->name, sizeof(stream->ship.head));
     self->name[0] = '\0'; /* do not delete the head */
     self->stage = WRAPPING;
@@ -231,6 +234,7 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
     snapshot_add_unused_groups(&snapshot);
     stream->shipped = shipped;
     self->index = snapshot.applied_index;
+    self->is_head_old = false;
     int error = stream_head_write(store_master_keys(self->store), &stream->shipped.key_id,
                                   span_make(wrapped, CHUNK_WRAPPED_BYTES),
                                   buf_span(&snapshot.content), &object);
@@ -240,8 +244,10 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
     if (self->content.owner != NULL) {
         self->stage = PUTTING_HEAD;
         self->content.bytes = payload_span(self->content.owner);
-        /* a head with a new key must have the newest name */
-        stream_head_name(&stream->id, stream->ts_us + self->wraps, self->name);
+        /* The newest head must have the newest name. The time of the last entry would not do: after
+         * a restart, only that of the last record is known. No later entry may be older. */
+        stream->ts_us = stream_now_us(stream) + 1;
+        stream_head_name(&stream->id, stream->ts_us, self->name);
         error = store_put(self->store, self->name, &self->content, on_uploaded, self);
     }
     if (error != 0 || self->content.owner == NULL) {
@@ -278,33 +284,20 @@ static void pack(struct uploader *self, struct stream *stream)
         .stream = stream->id, .key = key, .key_id = stream->shipped.key_id};
     int error = keys_open(self->store, stream, key);
     uint64_t offset = due_begin(stream);
-    self->pack = error == 0 ? pack_new(logd->chunks, &options, offset) : NULL;
-    OPENSSL_cleanse(key, sizeof(key));
-    const struct chunk_place *place;
-    uint64_t bytes = 0;
     struct range damaged = {.first = UINT64_MAX};
     if (stream->corrupt != NULL) {
         (void) ranges_find_from(stream->corrupt, offset, &damaged);
     }
-    while (error == 0 && bytes < 2 * logd->options.ship_above && offset < damaged.first &&
-           (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL &&
-           place->first <= offset) {
-        struct chunk_place part = *place;
-        part.last = part.last < damaged.first ? part.last : damaged.first - 1;
-        pack_add(self->pack, &part);
-        bytes += part.raw_bytes;
-        offset = part.last + 1;
+    if (error == 0) {
+        self->pack = pack_new(logd->chunks, &stream->id, &options, offset);
+        pack_fill(self->pack, damaged.first, 2 * logd->options.ship_above);
     }
+    OPENSSL_cleanse(key, sizeof(key));
     self->stage = error == 0 ? PACKING : IDLE;
     error = error == 0 ? pack_start(self->pack, on_packed, logd->loop) : error;
     if (error != 0) {
         end(self, error);
     }
-}
-
-static void release_content(void *hint)
-{
-    mem_free(hint);
 }
 
 /* A chunk on this disk cannot be read. Find out which records are damaged: then they are repaired,
@@ -325,25 +318,17 @@ static bool find_damage(struct uploader *self)
 
 static void upload(struct uploader *self)
 {
-    struct buf content = {0};
-    int error = pack_take(self->pack, &content, &self->object);
+    int error = pack_take(self->pack, &self->content, &self->object);
     if ((error == ERR_CORRUPT || error == ERR_IO) && find_damage(self)) {
         self->stage = UPLOADING; /* so that the stream need not wait */
     }
     pack_destroy(&self->pack);
-    if (error == 0) {
-        self->content.owner =
-            payload_wrap(content.data, content.size, release_content, content.data);
-        error = self->content.owner == NULL ? ERR_NO_MEMORY : 0;
-    }
     if (error != 0) {
-        buf_release(&content);
         end(self, error);
         return;
     }
-    self->content.bytes = payload_span(self->content.owner);
     self->object.mark = self->mark;
-    self->object.random = entropy_u64();
+    self->object.random = proof_random(self->content.bytes.size);
     chunk_object_name(&self->object, self->name);
     self->stage = UPLOADING;
     error = store_put(self->store, self->name, &self->content, on_uploaded, self);
@@ -354,8 +339,8 @@ static void upload(struct uploader *self)
 
 /* --- turns --- */
 
-/* The catalogue's groups have changed, so a new head is needed. The time of the last entry is in its
- * name, so that needs a new entry: one with the same key. */
+/* The catalogue's groups have changed, so a new head is needed. Heads are also told apart by their
+ * last entry, so that needs a new entry: one with the same key. */
 static void add_entry(struct uploader *self, struct stream *stream)
 {
     struct shipped_upload upload = {.from = self->from,
@@ -464,8 +449,11 @@ bool uploader_turn(struct uploader *self)
     return is_committed;
 }
 
-void uploader_hurry(struct uploader *self)
+void uploader_hurry(struct uploader *self, const struct stream *stream)
 {
+    if (stream->log_group == self->log_group && stream->applied_index != self->index) {
+        self->is_head_old = true;
+    }
     self->pause_until_ms = 0;
 }
 

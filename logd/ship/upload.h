@@ -18,7 +18,7 @@ void uploader_destroy(struct uploader **self); /* waits for its thread; accepts 
 /* Go on with the upload, or begin the next one. Call it at the end of each turn. Returns whether an
  * entry about an upload was committed. */
 bool uploader_turn(struct uploader *self);
-/* Do not wait any longer after a failure. */
-void uploader_hurry(struct uploader *self);
+/* The stream's state of this moment is wanted. Do not wait any longer after a failure. */
+void uploader_hurry(struct uploader *self, const struct stream *stream);
 
 #endif

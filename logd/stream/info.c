@@ -14,7 +14,7 @@
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
-enum { INFO_CORRUPT_MAX = 100 };
+enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
 
 static void info_put_corrupt(struct buf *meta, const struct stream *stream)
 {
@@ -24,6 +24,27 @@ static void info_put_corrupt(struct buf *meta, const struct stream *stream)
                          ranges_find_from(stream->corrupt, from, &range);
          i++) {
         range_append(meta, 13, range.first, range.last);
+        from = range.last + 1;
+    }
+}
+
+static void info_put_shipping(struct buf *meta, const struct stream *stream)
+{
+    const struct ship_state *ship = &stream->ship;
+    struct range range;
+    uint64_t from = stream->first_offset;
+    /* Nobody waits for the state of a stream that is being restored. It may take days. */
+    pb_append_varint(meta, STREAM_INFO__SHIPPING,
+                     (ship->wants_head && !stream->is_restoring) || ship->is_checking);
+    if (ship->is_checking || ship->check_failed) {
+        pb_append_varint(meta, STREAM_INFO__CHECKING, ship->is_checking);
+        pb_append_varint(meta, STREAM_INFO__CHECK_FAILED, ship->check_failed);
+    }
+    for (unsigned i = 0; ship->missing != NULL && i < INFO_MISSING_MAX &&
+                         ranges_find_from(ship->missing, from, &range);
+         i++) {
+        range_append(meta, STREAM_INFO__MISSING, range.first > from ? range.first : from,
+                     range.last);
         from = range.last + 1;
     }
 }
@@ -73,8 +94,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     if (stream->shipped.end != 0) {
         pb_append_varint(meta, STREAM_INFO__SHIPPED, stream->shipped.end);
     }
-    /* Nobody waits for the state of a stream that is being restored. It may take days. */
-    pb_append_varint(meta, STREAM_INFO__SHIPPING, stream->ship.wants_head && !stream->is_restoring);
+    info_put_shipping(meta, stream);
     pb_append_varint(meta, STREAM_INFO__BYTES, trim_live_bytes(stream));
     pb_append_fixed64(meta, STREAM_INFO__LAST_TS_US, stream->last_ts_us);
     pb_append_varint(meta, STREAM_INFO__GROUPS, groups_count(stream->groups));

@@ -37,8 +37,8 @@ void trim_extents(struct stream *stream);
 bool trim_ahead(struct stream *stream, uint64_t first_offset);
 /* Delete the chunks that have only removed records. */
 void trim_chunks(struct stream *stream);
-/* The stream's records below this offset are in the object store, and not needed here. `ud` is the
- * logd (chunks_evict). */
+/* The stream's records below this offset were uploaded, and are not needed here. `ud` is the logd
+ * (chunks_find_stored). */
 uint64_t trim_stored_below(void *ud, const struct uuid *id);
 /* The size of the stream's records: in the journal as stored there, in chunks before
  * compression. */

@@ -182,6 +182,37 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
     }
 }
 
+/* A report names only a few streams. Replicas that miss the same records share a reason. */
+static void add_store_lost(struct decision *self, struct span problem)
+{
+    uint64_t log_group = pb_find_varint(problem, DAEMON_PROBLEM__LOG_GROUP);
+    const struct catalog_stream *stream;
+    size_t at = 0;
+    do {
+        stream = catalog_next_stream(self->input->catalog, &at);
+    } while (stream != NULL && stream->log_group != log_group);
+    if (stream != NULL) {
+        reasons_add(self->reasons, about(REASON_STORE_LOST, 0),
+                    "the object store has lost %" PRIu64 " records of stream %s, first the offsets "
+                    "%" PRIu64 " to %" PRIu64,
+                    pb_find_varint(problem, DAEMON_PROBLEM__NUMBER), stream->key,
+                    pb_find_varint(problem, DAEMON_PROBLEM__FIRST),
+                    pb_find_varint(problem, DAEMON_PROBLEM__LAST));
+    }
+}
+
+static void check_store_lost(struct decision *self, const struct daemon_report *daemon)
+{
+    struct pb_field field;
+    for (struct span rest = daemon->whole; pb_next(&rest, &field) == 1;) {
+        if (field.number == DAEMON_REPORT__PROBLEMS && field.type == PB_BYTES &&
+            pb_find_varint(field.bytes, DAEMON_PROBLEM__KIND) ==
+                RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
+            add_store_lost(self, field.bytes);
+        }
+    }
+}
+
 static void add_cut(struct decision *self, uint32_t from, uint32_t to)
 {
     reasons_add(self->reasons, about(REASON_LINK_CUT, from),
@@ -225,6 +256,7 @@ static void check_daemon(struct decision *self, uint32_t node, const struct daem
                     TEXT(daemon->detail));
     }
     check_problems(self, node, daemon);
+    check_store_lost(self, daemon);
     for (struct span rest = daemon->whole; daemon_report_next_unreachable(&rest, &other, &name);) {
         if (is_running(self->reports, other, name)) {
             add_cut(self, node, other);

@@ -54,6 +54,10 @@ static const struct {
     [REASON_RECORDS_DAMAGED] = {"records_damaged", false,
                                 "find them: adminctl stream verify --all; then restore the stream "
                                 "from a backup, or purge these records"},
+    [REASON_STORE_LOST] = {"store_lost", false,
+                           "upload what a disk still has, and list the rest: adminctl store check; "
+                           "put those objects back from a copy of the store, or purge these "
+                           "records. Make sure that no rule of the bucket deletes objects"},
     [REASON_STORE_DOWN] = {"store_down", false,
                            "check the store, its address and its keys: adminctl store check"},
     [REASON_STORE_BEHIND] = {"store_behind", false,

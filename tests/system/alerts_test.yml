@@ -154,6 +154,29 @@ tests:
             exp_annotations:
               summary: "Stored records of a:8471 are damaged"
 
+  - name: lost objects are reported, also if they were uploaded again
+    interval: 1m
+    input_series:
+      - series: 'railgun_ship_missing_records{instance="a:8471"}'
+        values: '0 100x10'
+      - series: 'railgun_ship_missing_records{instance="b:8471"}'
+        values: '0 100 0x9'
+      - series: 'railgun_ship_reuploads_total{instance="b:8471"}'
+        values: '0 0 1x9'
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: RailgunStoreLostRecords
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:8471"}
+            exp_annotations:
+              summary: "The object store has lost records of a:8471"
+      - eval_time: 8m
+        alertname: RailgunStoreLosesObjects
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "b:8471"}
+            exp_annotations:
+              summary: "b:8471 had to upload lost objects again"
+
   - name: a group is behind if its lag rises or stays, not if it works
     interval: 1m
     input_series:

@@ -69,7 +69,7 @@ void depot_drop(struct depot *depot, size_t i)
 static int take_put(struct depot *depot, const char *name, struct span content)
 {
     depot->puts++;
-    if (depot->fail_put != 0 && --depot->fail_put == 0) {
+    if (depot->refuses_puts || (depot->fail_put != 0 && --depot->fail_put == 0)) {
         return ERR_TIER_UNAVAILABLE;
     }
     depot_put(depot, name, content);
@@ -93,7 +93,8 @@ static int take_get(struct depot *depot, const char *name, struct span meta, str
     if (depot->fail_get != 0 && --depot->fail_get == 0) {
         return ERR_TIER_UNAVAILABLE;
     }
-    if (i == depot->count || strcmp(depot->objects[i].name, name) != 0) {
+    if (i == depot->count || strcmp(depot->objects[i].name, name) != 0 ||
+        depot->objects[i].is_only_listed) {
         return ERR_NOT_FOUND;
     }
     struct span content = buf_span(&depot->objects[i].content);
@@ -123,6 +124,7 @@ static void take_list(struct depot *depot, struct span meta, struct buf *out)
             }
             size_t object = pb_begin(out, TIER_LIST_OK__OBJECTS);
             pb_append_bytes(out, TIER_OBJECT__NAME, span_of(found));
+            pb_append_varint(out, TIER_OBJECT__SIZE, depot->objects[i].content.size);
             pb_end(out, object);
         }
     }

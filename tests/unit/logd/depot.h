@@ -7,6 +7,7 @@
 struct depot_object {
     char *name;
     struct buf content;
+    bool is_only_listed; /* it is gone, but lists are out of date */
 };
 
 struct depot {
@@ -24,6 +25,7 @@ struct depot {
     unsigned fail_get;
     unsigned fail_any; /* request of any kind */
     bool is_down;      /* all requests fail */
+    bool refuses_puts; /* it is full */
     bool keeps_quiet;  /* about deletes: they get no answer */
 };
 

@@ -68,12 +68,14 @@ TEST_WITH(shipping, records_stay_on_the_disk_until_they_are_in_the_store)
     while (chunks_end(logd->chunks, &stream->id) < 4000) {
         loop_turn(shipping->node.loop);
     }
-    chunks_evict(logd->chunks, 1, trim_stored_below, logd);
+    struct chunk_part *parts = NULL;
+    ck_assert_uint_eq(
+        chunks_find_stored(logd->chunks, trim_stored_below, logd, "", UINT64_MAX, &parts), 0);
     ck_assert(!shipping_is_away(shipping, 1));
 }
 
 /* Somebody has set another store, or a rule of the bucket has deleted objects. */
-TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_has_lost_older_ones)
+TEST_WITH(shipping, records_are_uploaded_again_if_the_store_has_lost_all)
 {
     struct node *node = &shipping->node;
     struct depot empty = {0};
@@ -90,12 +92,7 @@ TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_has_lost_older_ones)
     node_start(node);
     depot_open(&empty, node);
     uint64_t end = shipping_publish(shipping, 10000);
-    stream = node_stream(node, NODE_STREAM);
-    while (stream->shipped.end < end - 4000 || stream->ship.check_after_ms == 0) {
-        loop_turn(node->loop);
-        ck_assert(!shipping_is_away(shipping, 1));
-    }
-    ck_assert(!shipping_is_away(shipping, next - 4000));
+    shipping_wait(shipping, end - 4000);
     node_check_records(node, NODE_STREAM, 1, end, 0);
     depot_close(&empty);
     depot_end(&empty);
@@ -103,7 +100,7 @@ TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_has_lost_older_ones)
 }
 
 /* The objects were copied to another store, but some were uploaded to the old one meanwhile. */
-TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_lacks_some_in_the_middle)
+TEST_WITH(shipping, records_are_uploaded_again_if_the_store_lacks_some_in_the_middle)
 {
     struct node *node = &shipping->node;
     struct depot *depot = &shipping->depot;
@@ -117,11 +114,7 @@ TEST_WITH(shipping, records_stay_on_the_disk_if_the_store_lacks_some_in_the_midd
     depot_drop(depot, depot->count - 2);
     node->options.local_bytes = 1;
     shipping_restart(shipping);
-    stream = node_stream(node, NODE_STREAM);
-    while (stream->ship.check_after_ms == 0) {
-        loop_turn(node->loop);
-    }
-    ck_assert(!shipping_is_away(shipping, 1));
+    shipping_wait(shipping, next - 4000);
     node_check_records(node, NODE_STREAM, 1, next, 0);
 }
 
@@ -202,13 +195,14 @@ static bool wants_nothing(void *ud)
 TEST_WITH(shipping, records_that_nobody_needs_any_more_are_not_fetched_again)
 {
     struct logd *logd = shipping->node.logd;
+    const uint64_t *tries =
+        metrics_counter(logd->options.metrics, "railgun_ship_fetch_errors_total");
     (void) shipping_fill(shipping);
     shipping->depot.is_down = true;
-    unsigned lists = shipping->depot.lists;
     wants_add(logd, node_stream(&shipping->node, NODE_STREAM), 1);
     wants_add(logd, node_stream(&shipping->node, NODE_STREAM), 2);
     node_run_until(&shipping->node, wants_nothing, shipping);
-    ck_assert_uint_eq(shipping->depot.lists, lists + 2);
+    ck_assert_uint_eq(*tries, 2);
 }
 
 /* Clients ask for the next pages before they have the first one. */

@@ -77,19 +77,15 @@ TEST(an_object_has_each_record_once_however_the_chunks_overlap)
     add(chunks, 1, RECORDS);
     for (unsigned i = 0; i < 20; i++) {
         uint64_t from = 1 + prng_below(&prng, 10);
-        struct pack *pack CLOSED_BY(pack_destroy) = pack_new(chunks, &options, from);
-        struct buf content CLOSED_BY(buf_release) = {0};
+        struct pack *pack CLOSED_BY(pack_destroy) = pack_new(chunks, &STREAM, &options, from);
+        struct slice content CLOSED_BY(slice_release) = {0};
         struct chunk_object object;
-        const struct chunk_place *place;
-        for (uint64_t at = from; (place = chunks_find(chunks, &STREAM, at)) != NULL;) {
-            pack_add(pack, place);
-            at = place->last + 1;
-        }
+        pack_fill(pack, UINT64_MAX, UINT64_MAX);
         ck_assert_int_eq(pack_start(pack, ignore, NULL), 0);
         ck_assert_int_eq(pack_take(pack, &content, &object), 0);
         ck_assert_uint_eq(object.first, from);
         ck_assert_uint_eq(object.last, RECORDS - 1);
-        check(buf_span(&content), from, RECORDS);
+        check(content.bytes, from, RECORDS);
         uint64_t first = 10 + prng_below(&prng, RECORDS - 20);
         add(chunks, first, first + 1 + prng_below(&prng, RECORDS - first));
     }

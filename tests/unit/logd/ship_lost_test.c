@@ -1,0 +1,422 @@
+/* The object store loses objects: the last copy of a record is never deleted, what a disk has is
+ * uploaded again, and the rest is reported. */
+#include <string.h>
+
+#include "common/chunk/object.h"
+#include "common/chunk/writer.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/chunk/chunks.h"
+#include "logd/cluster/fill.h"
+#include "logd/ship/ship.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/cluster_lib.h"
+#include "tests/unit/logd/shipping.h"
+
+enum { NEWEST = 1, ALL = 2 }; /* Describe.check */
+
+static struct stream *stream_of(struct shipping *self)
+{
+    return node_stream(&self->node, NODE_STREAM);
+}
+
+/* The number of the first object with this record. */
+static size_t find_object(const struct depot *depot, uint64_t offset, struct chunk_object *ret)
+{
+    for (size_t i = 0; i < depot->count; i++) {
+        if (chunk_object_parse(span_of(depot->objects[i].name), ret) == 0 && ret->first <= offset &&
+            offset <= ret->last) {
+            return i;
+        }
+    }
+    ck_abort_msg("no object has the record");
+    return 0;
+}
+
+static bool has_object(const struct depot *depot, const struct chunk_object *object)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    size_t i = 0;
+    chunk_object_name(object, name);
+    while (i < depot->count && strcmp(depot->objects[i].name, name) != 0) {
+        i++;
+    }
+    return i < depot->count;
+}
+
+static void ask_check(struct stream *stream, unsigned check)
+{
+    struct buf request CLOSED_BY(buf_release) = {0};
+    pb_append_varint(&request, LOG_STREAM_INFO__CHECK, check);
+    shipper_take_request(stream->logd->shipper, stream, buf_span(&request));
+}
+
+static bool is_quiet(void *ud)
+{
+    const struct stream *stream = ud;
+    return !stream->ship.is_checking && !stream->ship.wants_head;
+}
+
+static void check_store(struct shipping *self, unsigned check)
+{
+    ask_check(stream_of(self), check);
+    node_run_until(&self->node, is_quiet, stream_of(self));
+}
+
+/* Publish and upload records, and evict none. Returns the offset of the first one. */
+static uint64_t upload(struct shipping *self, uint64_t records)
+{
+    uint64_t first = stream_of(self)->next_offset;
+    self->node.logd->options.local_bytes = 1 << 30;
+    (void) shipping_publish(self, records);
+    shipper_ship(self->node.logd->shipper, stream_of(self));
+    node_run_until(&self->node, is_quiet, stream_of(self));
+    return first;
+}
+
+/* Evict the records from `first` to `last`, then read them from the store. */
+static void evict_and_read(struct shipping *self, uint64_t first, uint64_t last)
+{
+    self->node.logd->options.local_bytes = 1;
+    while (!shipping_is_away(self, first) || !shipping_is_away(self, last)) {
+        loop_turn(self->node.loop);
+    }
+    for (uint64_t offset = first; offset <= last; offset += 100) { /* fail, and do not wait */
+        struct chunk_object object;
+        (void) find_object(&self->depot, offset, &object);
+    }
+    cold_drop(self->node.logd->cold, NODE_STREAM);
+    node_check_records(&self->node, NODE_STREAM, first, last + 1, 0);
+}
+
+enum fault { REMOVED, CUT, EMPTY, FLIPPED, REPLACED, OTHER_MARK, ONLY_LISTED };
+
+static void harm(struct depot *depot, size_t i, enum fault fault)
+{
+    struct buf *content = &depot->objects[i].content;
+    struct buf copy CLOSED_BY(buf_release) = {0};
+    struct chunk_object object;
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    switch (fault) {
+    case REMOVED:
+        depot_drop(depot, i);
+        break;
+    case CUT:
+    case EMPTY:
+        content->size = fault == CUT ? content->size - 1 : 0;
+        break;
+    case FLIPPED:
+        content->data[content->size - 20] ^= 1;
+        break;
+    case REPLACED:
+        buf_reset(content);
+        buf_append(content, buf_span(&depot->objects[i - 1].content));
+        break;
+    case OTHER_MARK:
+        ck_assert_int_eq(chunk_object_parse(span_of(depot->objects[i].name), &object), 0);
+        object.mark ^= 2;
+        chunk_object_name(&object, name);
+        buf_append(&copy, buf_span(content));
+        depot_drop(depot, i);
+        depot_put(depot, name, buf_span(&copy));
+        break;
+    case ONLY_LISTED:
+    default:
+        depot->objects[i].is_only_listed = true;
+        break;
+    }
+}
+
+/* Each time, the store was seen to have the older records. */
+TEST_WITH(shipping, a_lost_object_is_uploaded_again_before_its_records_are_evicted)
+{
+    (void) upload(shipping, 300);
+    for (enum fault fault = 0; fault <= ONLY_LISTED; fault++) {
+        struct chunk_object object;
+        struct chunk_object again;
+        uint64_t first = upload(shipping, 100);
+        uint64_t next = upload(shipping, 100); /* the newest record is never evicted */
+        harm(&shipping->depot, find_object(&shipping->depot, first, &object), fault);
+        shipping->node.logd->options.local_bytes = 1;
+        while (!shipping_is_away(shipping, first)) {
+            loop_turn(shipping->node.loop);
+        }
+        size_t last = shipping->depot.count - 1;
+        bool is_replaced = false;
+        for (size_t i = 0; i <= last; i++) {
+            is_replaced =
+                is_replaced ||
+                (chunk_object_parse(span_of(shipping->depot.objects[i].name), &again) == 0 &&
+                 again.first == object.first && again.random != object.random);
+        }
+        ck_assert_msg(is_replaced, "fault %d", fault);
+        evict_and_read(shipping, first, next - 1);
+        ck_assert(fault == ONLY_LISTED || !has_object(&shipping->depot, &object));
+        ck_assert_ptr_null(stream_of(shipping)->ship.missing);
+    }
+}
+
+TEST_WITH(shipping, nothing_is_evicted_while_the_store_does_not_answer)
+{
+    (void) upload(shipping, 300);
+    uint64_t next = upload(shipping, 300);
+    shipping->depot.is_down = true;
+    shipping->node.logd->options.local_bytes = 1;
+    for (unsigned lists = shipping->depot.lists + 3; shipping->depot.lists < lists;) {
+        loop_turn(shipping->node.loop);
+        ck_assert(!shipping_is_away(shipping, 1));
+    }
+    shipping->depot.is_down = false;
+    evict_and_read(shipping, 1, next - 1);
+}
+
+TEST_WITH(shipping, a_file_stays_until_its_lost_object_can_be_uploaded_and_others_do_not_wait)
+{
+    struct chunk_object object;
+    (void) upload(shipping, 300);
+    uint64_t second = upload(shipping, 300);
+    uint64_t third = upload(shipping, 300);
+    harm(&shipping->depot, find_object(&shipping->depot, 1, &object), REMOVED);
+    shipping->depot.refuses_puts = true;
+    evict_and_read(shipping, second, third - 1);
+    ck_assert(!shipping_is_away(shipping, 1));
+    ck_assert_uint_eq(ranges_total(stream_of(shipping)->ship.missing), second - 1);
+    shipping->depot.refuses_puts = false;
+    evict_and_read(shipping, 1, second - 1);
+}
+
+/* The usual check reads only the newest objects. */
+TEST_WITH(shipping, a_check_finds_old_objects_that_were_cut_and_a_full_one_finds_all_damage)
+{
+    struct depot *depot = &shipping->depot;
+    struct chunk_object cut;
+    struct chunk_object flipped;
+    for (unsigned i = 0; i < 20; i++) {
+        (void) upload(shipping, 100);
+    }
+    unsigned gets = depot->gets;
+    unsigned lists = depot->lists;
+    unsigned puts = depot->puts;
+    check_store(shipping, NEWEST);
+    ck_assert_uint_eq(depot->gets, gets + 16 + 1); /* and the head */
+    ck_assert_uint_eq(depot->lists, lists + 1);
+    ck_assert_uint_eq(depot->puts, puts);
+    harm(depot, find_object(depot, 1, &cut), CUT);
+    harm(depot, find_object(depot, 101, &flipped), FLIPPED);
+    check_store(shipping, NEWEST);
+    ck_assert_uint_eq(depot->puts, puts + 1);
+    check_store(shipping, ALL);
+    ck_assert_uint_eq(depot->puts, puts + 2);
+    evict_and_read(shipping, 1, 200);
+    ck_assert(!has_object(depot, &cut) && !has_object(depot, &flipped));
+}
+
+TEST_WITH(shipping, a_lost_head_is_uploaded_again)
+{
+    static const enum fault faults[] = {REMOVED, CUT, FLIPPED};
+    struct depot *depot = &shipping->depot;
+    (void) upload(shipping, 100);
+    for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
+        size_t newest = 0;
+        while (depot->objects[newest + 1].name[0] == 'h') {
+            newest++;
+        }
+        ck_assert_str_eq(depot->objects[newest].name, stream_of(shipping)->ship.head);
+        harm(depot, newest, faults[i]);
+        unsigned puts = depot->puts;
+        check_store(shipping, NEWEST);
+        ck_assert_uint_eq(depot->puts, puts + 1);
+    }
+}
+
+TEST_WITH(shipping, records_that_nobody_has_are_reported_until_their_object_is_back)
+{
+    struct depot *depot = &shipping->depot;
+    struct chunk_object object;
+    struct range missing;
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    struct buf copy CLOSED_BY(buf_release) = {0};
+    (void) upload(shipping, 300);
+    uint64_t first = upload(shipping, 300);
+    uint64_t next = upload(shipping, 300);
+    evict_and_read(shipping, 1, next - 1);
+    size_t i = find_object(depot, first, &object);
+    buf_append(&copy, buf_span(&depot->objects[i].content));
+    depot_drop(depot, i);
+    check_store(shipping, NEWEST);
+    ck_assert(ranges_lowest(stream_of(shipping)->ship.missing, &missing));
+    ck_assert(missing.first == first && missing.last == next - 1);
+    chunk_object_name(&object, name);
+    depot_put(depot, name, buf_span(&copy));
+    while (stream_of(shipping)->ship.missing != NULL) { /* nobody asks */
+        loop_turn(shipping->node.loop);
+    }
+}
+
+/* One object has the records of two files, and the first file was evicted. */
+TEST_WITH(shipping, a_damaged_object_stays_if_it_has_the_last_copy_of_some_records)
+{
+    struct depot *depot = &shipping->depot;
+    struct stream *stream = stream_of(shipping);
+    struct chunk_object object;
+    uint64_t second = 0;
+    shipping->node.logd->options.local_bytes = 1 << 30;
+    depot->refuses_puts = true;
+    for (unsigned i = 0; i < 2; i++) {
+        second = stream->next_offset;
+        uint64_t next = shipping_publish(shipping, 300);
+        shipper_ship(stream->logd->shipper, stream);
+        while (chunks_end(stream->logd->chunks, &stream->id) < next) {
+            loop_turn(shipping->node.loop);
+        }
+    }
+    depot->refuses_puts = false;
+    node_run_until(&shipping->node, is_quiet, stream);
+    stream->logd->options.local_bytes = chunks_disk_bytes(stream->logd->chunks) - 1;
+    while (!shipping_is_away(shipping, 1)) {
+        loop_turn(shipping->node.loop);
+    }
+    harm(depot, find_object(depot, second, &object), FLIPPED);
+    ck_assert_uint_eq(object.first, 1);
+    uint64_t next = upload(shipping, 300);
+    check_store(shipping, NEWEST);
+    ck_assert_ptr_null(stream->ship.missing);
+    evict_and_read(shipping, 1, next - 1);
+    ck_assert(has_object(depot, &object));
+}
+
+/* A replica that was behind gets the heads of what another one has evicted. */
+TEST_WITH(shipping, the_head_of_another_replica_does_not_replace_records_on_this_disk)
+{
+    struct stream *stream = stream_of(shipping);
+    struct buf head CLOSED_BY(buf_release) = {0};
+    struct fill fill = {.stream = stream->id};
+    struct chunk_object theirs = {.first = 50, .last = 500, .raw_bytes = 450000};
+    (void) upload(shipping, 100);
+    ck_assert_int_eq(chunk_guess_head(&theirs, &stream->id, UINT64_MAX, &head), 0);
+    ck_assert_int_eq(fill_take_heads(&fill, stream, 101, buf_span(&head)), 0);
+    ck_assert(!shipping_is_away(shipping, 50) && !shipping_is_away(shipping, 100));
+    ck_assert(shipping_is_away(shipping, 101) && shipping_is_away(shipping, 500));
+}
+
+static bool is_putting(void *ud)
+{
+    const struct shipping *self = ud;
+    return self->depot.puts != 0;
+}
+
+TEST_WITH(shipping, a_head_that_is_on_its_way_does_not_count_for_a_later_request)
+{
+    struct stream *stream = stream_of(shipping);
+    (void) upload(shipping, 100);
+    shipping->depot.puts = 0;
+    shipper_want_head(stream->logd->shipper, stream);
+    node_run_until(&shipping->node, is_putting, shipping);
+    stream->applied_index++; /* as by an acknowledgement */
+    shipper_ship(stream->logd->shipper, stream);
+    stream->applied_index--;
+    node_run_until(&shipping->node, is_quiet, stream);
+    ck_assert_uint_eq(shipping->depot.puts, 2);
+}
+
+/* --- several replicas --- */
+
+struct scene { /* three nodes; one at a time reaches the object store */
+    struct trio trio;
+    struct depot depot;
+    unsigned leader;
+    uint64_t first; /* of the second of three objects */
+    uint64_t next;
+};
+
+static struct stream *scene_stream(struct scene *self, unsigned node)
+{
+    return node_stream(&self->trio.nodes[node].node, TRIO_STREAM);
+}
+
+/* All replicas have the same three files. */
+static void scene_begin(struct scene *self)
+{
+    struct trio *trio = &self->trio;
+    trio_init(trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        struct logd_options *options = &trio->nodes[i].node.options;
+        node_seal_early(options);
+        options->store_keys = span_make(SHIPPING_KEY, CHUNK_KEY_BYTES);
+        options->ship_look_ms = 20;
+        options->local_bytes = 1 << 30;
+    }
+    trio_open(trio);
+    self->leader = trio_leader(trio);
+    depot_open(&self->depot, &trio->nodes[self->leader].node);
+    for (uint64_t next = 1; next < 300; next += 100) {
+        ck_assert_uint_eq(trio_publish(trio, next, 100), next);
+        trio_agree(trio);
+        for (unsigned i = 0; i < TRIO; i++) {
+            struct stream *stream = scene_stream(self, i);
+            shipper_ship(stream->logd->shipper, stream);
+            while (chunks_end(stream->logd->chunks, &stream->id) < next + 100) {
+                trio_turn(trio);
+            }
+        }
+        trio_run_until(trio, is_quiet, scene_stream(self, self->leader));
+    }
+    trio_agree(trio);
+    self->first = 101;
+    self->next = 201;
+}
+
+static void scene_end(struct scene *self)
+{
+    depot_close(&self->depot);
+    trio_end(&self->trio);
+    depot_end(&self->depot);
+}
+
+static void scene_evict(struct scene *self, unsigned node, uint64_t offset)
+{
+    struct stream *stream = scene_stream(self, node);
+    const struct chunks *chunks = stream->logd->chunks;
+    depot_close(&self->depot);
+    depot_open(&self->depot, &self->trio.nodes[node].node);
+    /* only the oldest files, if `offset` is in the first one */
+    stream->logd->options.local_bytes = offset == 1 ? chunks_disk_bytes(chunks) - 1 : 1;
+    while (!chunks_is_evicted(chunks, &stream->id, offset)) {
+        trio_turn(&self->trio);
+    }
+    stream->logd->options.local_bytes = 1 << 30;
+}
+
+TEST_WITHIN(a_follower_uploads_a_lost_object_before_it_evicts_the_last_copy, 60)
+{
+    struct scene scene = {0};
+    struct chunk_object object;
+    scene_begin(&scene);
+    scene_evict(&scene, scene.leader, scene.first);
+    harm(&scene.depot, find_object(&scene.depot, scene.first, &object), REMOVED);
+    scene_evict(&scene, (scene.leader + 1) % TRIO, scene.first);
+    (void) find_object(&scene.depot, scene.first, &object);
+    ck_assert_uint_eq(object.last, scene.next - 1);
+    scene_end(&scene);
+}
+
+/* The records before them are lost for good. */
+TEST_WITHIN(a_leader_gets_lost_records_from_a_follower_and_uploads_them, 60)
+{
+    struct scene scene = {0};
+    struct chunk_object object;
+    struct range missing;
+    scene_begin(&scene);
+    scene_evict(&scene, (scene.leader + 1) % TRIO, 1);
+    scene_evict(&scene, (scene.leader + 2) % TRIO, scene.first);
+    scene_evict(&scene, scene.leader, scene.first);
+    harm(&scene.depot, find_object(&scene.depot, 1, &object), REMOVED);
+    harm(&scene.depot, find_object(&scene.depot, scene.first, &object), REMOVED);
+    struct stream *stream = scene_stream(&scene, scene.leader);
+    ask_check(stream, NEWEST);
+    trio_run_until(&scene.trio, is_quiet, stream);
+    (void) find_object(&scene.depot, scene.first, &object);
+    ck_assert(ranges_highest(stream->ship.missing, &missing));
+    ck_assert(missing.first == 1 && missing.last == scene.first - 1);
+    scene_end(&scene);
+}
