@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/access/roles.h"
+#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -59,6 +61,39 @@ static int connect_socket(struct ctl *ctl, const char *path)
     int result = ctl_connect(ctl);
     ctl->server = NULL; /* `server` is only valid in this function */
     return result;
+}
+
+void access_connect_owner(struct ctl *ctl)
+{
+    Railgun__AccessOk *answer = NULL;
+    Railgun__Access request = RAILGUN__ACCESS__INIT;
+    bool was_quiet = ctl->is_quiet;
+    request.has_op = 1;
+    request.op = RAILGUN__ACCESS__OP__WHOAMI;
+    ctl->is_quiet = true;
+    if (ctl->server == NULL &&
+        ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
+        answer->user != NULL && (user_verbs(answer->user) & ACCESS_OPERATE) == 0 &&
+        answer->local_socket != NULL && access(answer->local_socket, R_OK | W_OK) == 0) {
+        (void) connect_socket(ctl, answer->local_socket); /* the next request says what is wrong */
+    }
+    ctl->is_quiet = was_quiet;
+    SCAN_FREE(&answer);
+}
+
+bool access_is_denied(struct ctl *ctl, const char *verb, const char *resource)
+{
+    Railgun__AccessOk *answer = NULL;
+    Railgun__Access request = RAILGUN__ACCESS__INIT;
+    request.has_op = 1;
+    request.op = RAILGUN__ACCESS__OP__CAN;
+    access_set_text(&request.verb, verb);
+    access_set_text(&request.resource, resource);
+    bool is_denied = rg_server_address(ctl->client)[0] != '\0' &&
+                     ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
+                     !answer->allowed;
+    SCAN_FREE(&answer);
+    return is_denied;
 }
 
 static void put_closed(const Railgun__AccessOk *answer, struct buf *out)

@@ -18,6 +18,12 @@ struct access_node {
  * role root. Returns 0, or an exit code after printing the error. `ret_node` may be NULL. */
 int access_connect_root(struct ctl *ctl, struct access_node *ret_node);
 
+/* For commands that start and stop a node: if programs on its machine lack the role operator, use
+ * its Unix socket. Prints nothing. */
+void access_connect_owner(struct ctl *ctl);
+/* Does the node say that this is not allowed? False if it cannot be asked. Connect first. */
+bool access_is_denied(struct ctl *ctl, const char *verb, const char *resource);
+
 /* Make a change. Call access_connect_root first. Returns 0, or an exit code after printing the
  * error. */
 int access_change(struct ctl *ctl, const Railgun__Access *request, const char *what);

@@ -1,6 +1,7 @@
 /* es: publishes ephemeral messages and subscribes to them. Exchanges are in exchange.c. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -8,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
+#include "adminctl/access.h"
 #include "adminctl/exchange.h"
 #include "adminctl/format.h"
 #include "adminctl/lines.h"
@@ -15,7 +17,7 @@
 #include "adminctl/pace.h"
 #include "adminctl/verbs.h"
 
-enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 100 };
+enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 100, ASK_EVERY_MS = 1000 };
 
 /* --- pub --- */
 
@@ -30,15 +32,31 @@ struct pub {
     const char *detail; /* why standard input cannot be read */
     uint64_t matched;   /* matching subscriptions and groups: the sum over all messages */
     uint64_t unmatched; /* messages without a subscriber */
+    uint64_t asked_ms;  /* when the node last said that the topic is allowed */
     struct pace pace;
 };
+
+/* A message without a receipt is dropped in silence if it is denied, and rights can change. */
+static bool is_denied(struct pub *self)
+{
+    char resource[320];
+    /* the empty topic has no pattern of its own */
+    (void) snprintf(resource, sizeof(resource), "topic:%s",
+                    self->message.topic[0] != '\0' ? self->message.topic : "#");
+    self->asked_ms = timesource_monotonic_ms(timesource_system());
+    return access_is_denied(self->ctl, "pub", resource);
+}
 
 static int publish(struct pub *self, struct rg_bytes payload)
 {
     uint32_t matched = 0;
     self->message.payload = payload;
-    /* Wait for the result of the first message: the exchange may not exist. */
-    bool is_check = self->exchange != NULL && self->published == 0;
+    /* Wait for the result of the first message if the exchange may not exist, and for one that is
+     * expected to be denied. */
+    bool is_due = self->published == 0 ||
+                  timesource_monotonic_ms(timesource_system()) >= self->asked_ms + ASK_EVERY_MS;
+    bool is_check = (self->exchange != NULL && self->published == 0) ||
+                    (!self->receipt && is_due && is_denied(self));
     int result =
         self->receipt || is_check
             ? rg_es_publish_counted(self->ctl->client, self->exchange, &self->message, 1, &matched)
@@ -152,6 +170,11 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
     int flushed = rg_es_flush(ctl->client, (uint32_t) ctl->timeout_ms);
     self.line = error < 0 ? self.line : 0;
     error = error < 0 ? error : flushed;
+    if (error == 0 && !receipt && self.published > 1 && self.message.topic[0] != '\0' &&
+        is_denied(&self)) {
+        error = ERR_DENIED;
+        self.detail = "the permission has ended meanwhile";
+    }
     result = pub_show(&self, pace_stop(&self.pace));
     const char *detail = self.detail != NULL ? self.detail : rg_last_error(ctl->client);
     if (error < 0 && self.line != 0) {

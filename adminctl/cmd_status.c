@@ -7,6 +7,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/access.h"
 #include "adminctl/ask.h"
 #include "adminctl/ctl.h"
 #include "adminctl/health.h"
@@ -79,6 +80,7 @@ static int compare_names(const void *a, const void *b)
 bool ctl_node_is_up(struct ctl *ctl)
 {
     Railgun__DescribeOk *answer = NULL;
+    access_connect_owner(ctl);
     ctl->is_quiet = true;
     bool is_up = ask_describe(ctl, NULL, NULL, NULL, &answer) == 0;
     ctl->is_quiet = false;

@@ -7,6 +7,7 @@
 #include "common/access/roles.h"
 #include "common/access/rules.h"
 #include "common/access/token.h"
+#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
@@ -115,6 +116,21 @@ static char *roles_take(const char *text, char *roles[ROLES_MAX], Railgun__Acces
     return copy;
 }
 
+static void warn_of_rules(const Railgun__Access *request)
+{
+    Railgun__User user = RAILGUN__USER__INIT;
+    struct rules *rules = rules_new(request->rules, request->n_rules);
+    user.roles = request->roles;
+    user.n_roles = request->n_roles;
+    for (size_t i = 0; i < request->n_rules && request->n_rules <= RULES_MAX; i++) {
+        const char *warning = rules_warning(rules, user_verbs(&user), i);
+        if (warning != NULL) {
+            ctl_note("warning: rule '%s': %s", request->rules[i], warning);
+        }
+    }
+    rules_destroy(&rules);
+}
+
 /* Change the user `name` to these roles and rules, or add it. */
 static int change_roles(struct ctl *ctl, const char *name, const char *roles_text,
                         const struct option_texts *rules, bool is_new, uint64_t ttl_ms)
@@ -147,6 +163,9 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
         result = add_and_print(ctl, &request, ttl_ms, what);
     } else {
         result = access_change_and_say(ctl, &request, what, "changed");
+    }
+    if (result == 0) {
+        warn_of_rules(&request);
     }
     mem_free(copy);
     return result;

@@ -40,6 +40,7 @@
 #include "frontd/conn/listener.h"
 #include "frontd/responses/responses.h"
 #include "frontd/rgp/frames.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
@@ -63,7 +64,7 @@ enum {
 void frontd_request_end(void *self, struct request *request)
 {
     struct frontd *frontd = self;
-    auth_log_outcome(frontd->auth, request);
+    audit_outcome(frontd->audit, request);
     if (request->session != NULL) {
         session_request_end(request->session, request);
     }
@@ -356,6 +357,7 @@ static void frontd_build(struct frontd *self)
     self->catalog = catalog_new();
     self->freshness = freshness_new(&(struct freshness_options){
         .loop = self->loop, .bus = self->bus, .on_change = freshness_changed, .ud = self});
+    self->audit = audit_log_new(self);
     self->auth = auth_new(self);
     self->away = away_new(self);
     self->removal = removal_new(self);
@@ -455,6 +457,7 @@ static void frontd_stop(void *ud)
     watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);
     auth_destroy(&self->auth);
+    audit_log_destroy(&self->audit);
     away_destroy(&self->away);
     removal_destroy(&self->removal);
     shares_destroy(&self->shares);

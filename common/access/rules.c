@@ -121,15 +121,28 @@ static bool cut(struct span *rest, char end, struct span *ret_part)
     return true;
 }
 
+/* In the order of enum access_verb. */
+static const char *const verb_names[] = {"pub", "sub", "consume", "ensure", "manage"};
+enum { VERB_COUNT = sizeof(verb_names) / sizeof(verb_names[0]) };
+
 static uint32_t verb_find(struct span name)
 {
-    static const char *const names[] = {"pub", "sub", "consume", "ensure", "manage"};
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (span_is(name, names[i])) {
-            return UINT32_C(1) << i; /* `names` has the order of enum access_verb */
+    for (size_t i = 0; i < VERB_COUNT; i++) {
+        if (span_is(name, verb_names[i])) {
+            return UINT32_C(1) << i;
         }
     }
     return 0;
+}
+
+const char *rules_verb_name(enum access_verb verb)
+{
+    for (size_t i = 0; i < VERB_COUNT; i++) {
+        if (verb == UINT32_C(1) << i) {
+            return verb_names[i];
+        }
+    }
+    return "describe";
 }
 
 /* Read "stream:PATTERN[@GROUP]" or "topic:PATTERN". */
@@ -190,6 +203,9 @@ static const char *rule_read(struct span text, struct rule *ret_rule)
         rule.name = pattern_read(name);
         rule.group = pattern_read(group);
         rule.has_group = group.size != 0;
+        if (rule.is_deny && rule.kind == RULES_STREAM && (rule.verbs & ACCESS_SUB) != 0) {
+            rule.verbs |= ACCESS_CONSUME; /* a consumer gets the same records */
+        }
         *ret_rule = rule;
     }
     return problem;
@@ -301,6 +317,7 @@ uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span strea
     if (self == NULL) {
         return verbs;
     }
+    verbs &= (UINT32_C(1) << VERB_COUNT) - 1; /* the others are not about streams */
     if (self->is_unreadable || topic_check_matcher(stream) != NULL) {
         return 0;
     }
@@ -315,4 +332,92 @@ uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span strea
         denied |= rule->is_deny ? rule->verbs : 0;
     }
     return verbs & ~denied;
+}
+
+/* --- rules that do not do what they seem to --- */
+
+/* Does the deny rule refuse all that the allow rule allows with this verb? */
+static bool rule_overrides(const struct rule *deny, const struct rule *allow, uint32_t verb)
+{
+    return deny->is_deny && (deny->verbs & verb) != 0 && deny->kind == allow->kind &&
+           pattern_covers(&deny->name, &allow->name) &&
+           (!deny->has_group || (allow->has_group && pattern_covers(&deny->group, &allow->group)));
+}
+
+static bool is_overridden(const struct rules *self, const struct rule *allow)
+{
+    uint32_t left = allow->verbs;
+    for (size_t i = 0; i < self->count; i++) {
+        for (uint32_t verb = 1; verb < UINT32_C(1) << VERB_COUNT; verb <<= 1) {
+            left &= rule_overrides(&self->items[i], allow, verb) ? ~verb : UINT32_MAX;
+        }
+    }
+    return left == 0;
+}
+
+/* May the user read some of the streams that this deny rule names? */
+static bool is_still_read(const struct rules *self, uint32_t verbs, const struct rule *deny)
+{
+    bool is_read = (verbs & ACCESS_SUB) != 0;
+    for (size_t i = 0; i < self->count; i++) {
+        const struct rule *other = &self->items[i];
+        if (!other->has_group && rule_overrides(other, deny, ACCESS_SUB)) {
+            return false;
+        }
+        is_read = is_read || (!other->is_deny && (other->verbs & ACCESS_SUB) != 0 &&
+                              other->kind == RULES_STREAM && !other->has_group &&
+                              pattern_meets(&other->name, &deny->name));
+    }
+    return is_read;
+}
+
+static bool allows_nothing(const struct rules *self, uint32_t verbs)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        verbs |= self->items[i].is_deny ? 0 : self->items[i].verbs;
+    }
+    return verbs == 0;
+}
+
+static const char *deny_warning(const struct rules *self, uint32_t verbs, const struct rule *rule)
+{
+    if ((verbs & ACCESS_OPERATE) != 0) {
+        return (verbs & ACCESS_ROOT) != 0
+                   ? "a user with the role root can change its own rules"
+                   : "it does not limit what the role operator does with nodes and replicas";
+    }
+    if (allows_nothing(self, verbs)) {
+        return "the user may do nothing at all: give it a role, or a rule that allows something";
+    }
+    if ((rule->verbs & ACCESS_CONSUME) != 0 && !rule->has_group &&
+        is_still_read(self, verbs, rule)) {
+        return "the user can still read these records without a group: `deny sub` stops both";
+    }
+    return NULL;
+}
+
+const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index)
+{
+    const struct rule *rule = &self->items[index];
+    if (rule->kind == RULES_TOPIC && (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
+        return "only pub and sub apply to topics; a subscriber in a group needs sub";
+    }
+    if (rule->has_group && (rule->verbs & ACCESS_PUB) != 0) {
+        return "pub does not apply to a group: leave out the part from @ on";
+    }
+    if (rule->has_group && (rule->verbs & ACCESS_SUB) != 0 &&
+        (rule->is_deny ? is_still_read(self, verbs, rule) : (rule->verbs & ACCESS_CONSUME) == 0)) {
+        return rule->is_deny ? "the user can still read these records without a group"
+                             : "with a group, sub allows only its events: a member needs consume";
+    }
+    if (rule->is_deny) {
+        return deny_warning(self, verbs, rule);
+    }
+    if (is_overridden(self, rule)) {
+        return "it allows nothing, because a deny rule covers it and always wins; `deny sub` also "
+               "denies consume";
+    }
+    return (rule->verbs & verbs) != 0 ? "it limits nothing, because a role allows the same for all "
+                                        "streams and topics: leave out the role"
+                                      : NULL;
 }

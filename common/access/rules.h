@@ -5,7 +5,8 @@
  *
  * A pattern is a matcher (common/base/topic.h). A request may itself be about a pattern, such as a
  * subscription. A deny rule that covers any part of a request refuses it. Otherwise it is allowed
- * if a role allows it, or if a single allow rule covers all of it. No I/O. */
+ * if a role allows it, or if a single allow rule covers all of it. Denying `sub` for a stream
+ * denies `consume`, too. No I/O. */
 #ifndef COMMON_ACCESS_RULES_H
 #define COMMON_ACCESS_RULES_H
 
@@ -47,5 +48,11 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
                  const char **ret_reason);
 /* All verbs that are allowed for this stream, or for at least one of its groups. */
 uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream);
+
+/* Why rule number `index` may not do what its author means, for people; NULL: it looks right. All
+ * rules must be valid. */
+const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index);
+/* "pub"; "describe" for ACCESS_FREE. */
+const char *rules_verb_name(enum access_verb verb);
 
 #endif

@@ -99,6 +99,7 @@ struct frontd {
     struct buf nodes;       /* CatalogChanges with only the nodes; empty: no other nodes */
     struct wheel_timer catalog_timer; /* fires when the first catalogue is late */
     struct wheel_timer hourly_timer;  /* repeats the warning about insecure_listen */
+    struct audit_log *audit;
     struct auth *auth;
     struct away *away;
     struct removal *removal;

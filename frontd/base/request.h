@@ -40,7 +40,7 @@ struct request {
     void *ud;                    /* the same */
     struct gathering *gathering; /* set if the answer is a part of a larger one (gathering.h) */
     struct buf keep;             /* bytes that are needed for the answer */
-    struct audit *audit;         /* set if the request is logged with its outcome (auth.h) */
+    struct audit *audit;         /* set if the request is logged with its outcome (audit.h) */
     int error;                   /* why it was refused; 0: it was not */
     request_done_fn *done;       /* called with the outcome; NULL: a one-way event */
     /* for held requests: called when the catalogue has reached revision `number` */

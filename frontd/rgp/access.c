@@ -2,14 +2,13 @@
  * changes. The client is answered when they are in effect (effect.h). */
 #include "frontd/rgp/handle.h"
 
-#include <stdio.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -21,6 +20,7 @@
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/catalog/peers.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/removal.h"
 #include "frontd/session/quotas.h"
@@ -228,11 +228,40 @@ static void access_done(struct request *request, enum bus_outcome outcome,
     effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_ACCESS_OK, ACCESS_OK__REVISION);
 }
 
+/* For the audit log: "ADD_USER shop in games: write; deny pub stream:a". */
+static void describe_change(const Railgun__Access *change, struct buf *out)
+{
+    const ProtobufCEnumValue *op =
+        protobuf_c_enum_descriptor_get_value(&railgun__access__op__descriptor, (int) change->op);
+    const Railgun__Quota *quota =
+        change->op == RAILGUN__ACCESS__OP__SET_QUOTA ? change->quota : NULL;
+    const char *about = quota != NULL ? quota->namespace_ : change->user;
+    buf_printf(out, "%s %s", op != NULL ? op->name : "?", about != NULL ? about : "?");
+    if (quota != NULL) {
+        buf_printf(out,
+                   ": streams %" PRIu64 ", groups %" PRIu64 ", bytes %" PRIu64
+                   ", connections %" PRIu64 ", publish_rate %" PRIu64,
+                   quota->streams, quota->groups, quota->bytes, quota->connections,
+                   quota->publish_rate);
+    }
+    if (change->namespace_ != NULL) {
+        buf_printf(out, " in %s", change->namespace_);
+    }
+    if (change->token != NULL && change->token->token_id != NULL) {
+        /* only its name, even if somebody has given the whole token instead */
+        buf_printf(out, ", token %.*s", TOKEN_ID_SIZE, change->token->token_id);
+    }
+    for (size_t i = 0; i < change->n_roles + change->n_rules; i++) {
+        buf_printf(out, "%s %s", i == 0 ? ":" : ";",
+                   i < change->n_roles ? change->roles[i] : change->rules[i - change->n_roles]);
+    }
+}
+
 static int access_change(struct session *self, const struct frame_view *view,
                          const Railgun__Access *change)
 {
     struct request *request = NULL;
-    char detail[320];
+    struct buf detail = {0};
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
@@ -240,14 +269,9 @@ static int access_change(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    const ProtobufCEnumValue *op =
-        protobuf_c_enum_descriptor_get_value(&railgun__access__op__descriptor, (int) change->op);
-    const char *about = change->op == RAILGUN__ACCESS__OP__SET_QUOTA && change->quota != NULL
-                            ? change->quota->namespace_
-                            : change->user;
-    (void) snprintf(detail, sizeof(detail), "%s %s", op != NULL ? op->name : "?",
-                    about != NULL && name_check(span_of(about)) == NULL ? about : "?");
-    auth_log_change(self, request, "change of users", detail);
+    describe_change(change, &detail);
+    audit_change(self, request, "change of users", NULL, buf_text(&detail));
+    buf_release(&detail);
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, view->body);
     return 0;
 }

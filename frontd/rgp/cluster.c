@@ -2,6 +2,8 @@
  * answer to a status request says so. */
 #include "frontd/rgp/handle.h"
 
+#include <stdio.h>
+
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/daemon/waiting.h"
@@ -14,6 +16,7 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/leaders.h"
 
@@ -178,14 +181,20 @@ static bool is_for_operators(uint64_t op)
            op == RAILGUN__CLUSTER__OP__CHECK_STORE;
 }
 
-static void log_change(const struct session *self, struct request *request, uint64_t op)
+static void log_change(const struct session *self, struct request *request, uint64_t op,
+                       struct span body)
 {
     const ProtobufCEnumValue *value =
         protobuf_c_enum_descriptor_get_value(&railgun__cluster__op__descriptor, (int) op);
     if (value != NULL && op != RAILGUN__CLUSTER__OP__STATUS && op != RAILGUN__CLUSTER__OP__TOKENS &&
         op != RAILGUN__CLUSTER__OP__AUTHORITIES && op != RAILGUN__CLUSTER__OP__STORE &&
+        op != RAILGUN__CLUSTER__OP__STORE_LIST && op != RAILGUN__CLUSTER__OP__STORE_READ &&
         op != RAILGUN__CLUSTER__OP__CHECK_STORE) {
-        auth_log_change(self, request, "change of the cluster", value->name);
+        char detail[96];
+        uint64_t node = pb_find_varint(body, CLUSTER__NODE);
+        (void) snprintf(detail, sizeof(detail), node != 0 ? "%s node %u" : "%s", value->name,
+                        (unsigned) node);
+        audit_change(self, request, "change of the cluster", NULL, detail);
     }
 }
 
@@ -199,9 +208,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     }
     if (op == RAILGUN__CLUSTER__OP__RECOVER && !self->is_owner &&
         (self->who.user != NULL || !limits_address_is_loopback(&self->address))) {
-        return session_refuse(self, view, ERR_DENIED,
-                              "a token is not enough: run it on the machine of a node, as the "
-                              "node's user or with sudo");
+        return auth_deny(self, view, NULL,
+                         "a token is not enough: run it on the machine of a node, as the "
+                         "node's user or with sudo");
     }
     if (repair_is_for_logd(view->body)) {
         return repair_ask_logd(self, view);
@@ -218,7 +227,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
         return 0;
     }
     if (!repair_only_asks(view->body)) {
-        log_change(self, request, op);
+        log_change(self, request, op, view->body);
     }
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, view->body);
     return 0;

@@ -16,7 +16,8 @@
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/to_raftd.h"
-#include "frontd/session/auth.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/spec_rights.h"
 
 enum { CONSUMER_NAME_SIZE_MAX = 255 };
 
@@ -92,6 +93,12 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
 {
     struct frontd *frontd = request->frontd;
     struct channel *channel = channels_find(frontd->channels, request->consumer);
+    request->error = outcome == BUS_OK        ? reply->status
+                     : outcome == BUS_UNKNOWN ? ERR_TIMEOUT
+                                              : ERR_NO_QUORUM;
+    if (request->error == 0) {
+        audit_ensured(request, reply->meta);
+    }
     if (channel == NULL) {
         return;
     }
@@ -138,6 +145,10 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
     request->frontd = frontd;
     request->consumer = channel->consumer;
     request->done = consume_ensured;
+    audit_change(channel->session, request, "change",
+                 &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, span_of(consume->stream),
+                                      span_of(consume->group)},
+                 "a consumer's new group");
     to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
     buf_release(&ensure_bytes);
     buf_release(&meta);
@@ -154,7 +165,7 @@ static int consume_open(struct session *self, const struct frame_view *view,
     if (problem != NULL) {
         return session_refuse(self, view, error, problem);
     }
-    if (!auth_allows_dlq(self, view, consume->spec)) {
+    if (!spec_rights_allow_dlq(self, view, consume->stream, consume->group, consume->spec)) {
         return 0;
     }
     int result = session_find_stream(

@@ -248,11 +248,10 @@ int handle_describe(struct session *self, const struct frame_view *view, struct 
     }
     bool is_stream =
         describe->kind == RAILGUN__KIND__KIND_STREAM || describe->kind == RAILGUN__KIND__KIND_GROUP;
-    if ((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) {
+    if (((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) ||
+        (is_stream &&
+         !auth_allows_look(self, view, span_of(describe->name != NULL ? describe->name : "")))) {
         result = 0; /* answered */
-    } else if (is_stream &&
-               !auth_sees(self, span_of(describe->name != NULL ? describe->name : ""))) {
-        result = session_refuse(self, view, ERR_DENIED, "no rule is about this stream");
     } else if (is_stream) {
         result = describe_ask(self, view, describe);
     } else if (describe->kind == RAILGUN__KIND__KIND_NODE) {

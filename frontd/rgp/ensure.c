@@ -11,12 +11,33 @@
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/spec_rights.h"
 
 static void ensure_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
+    if (outcome == BUS_OK && reply->status == 0) {
+        audit_ensured(request, reply->meta);
+    }
     effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_ENSURE_OK, ENSURE_OK__REVISION);
+}
+
+/* The client has allowed the loss of data without the right to, and raftd was not told. raftd
+ * answers DIFFERS if data would be lost. */
+static void ensure_without_loss_done(struct request *request, enum bus_outcome outcome,
+                                     const struct bus_message *reply)
+{
+    if (outcome != BUS_OK || reply->status != ERR_DIFFERS) {
+        ensure_done(request, outcome, reply);
+        return;
+    }
+    request->error = ERR_DENIED;
+    if (request->session != NULL) {
+        session_send_error(request->session, request->channel, request->corr, ERR_DENIED,
+                           "a change that may remove records needs manage, or the role admin");
+    }
 }
 
 static void delete_done(struct request *request, enum bus_outcome outcome,
@@ -81,31 +102,53 @@ static int change_ask(struct session *self, const struct frame_view *view, reque
     return 0;
 }
 
-int handle_ensure(struct session *self, const struct frame_view *view, struct payload *owner)
+static int ensure_ask(struct session *self, const struct frame_view *view,
+                      const Railgun__Ensure *ensure)
 {
-    Railgun__Ensure *ensure = NULL;
     char text[128];
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__ensure, &ensure);
-    if (result != 0) {
-        return result;
-    }
     const char *problem = names_problem(ensure->has_kind, ensure->kind, ensure->name, ensure->group,
                                         text, sizeof(text));
-    bool is_allowed = auth_allows_dlq(self, view, ensure->group_spec) &&
-                      (!ensure->has_origin || auth_allows(self, view, ACCESS_ROOT));
-    bool sets_fence = problem == NULL && ensure->kind == RAILGUN__KIND__KIND_STREAM &&
-                      ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
-                      ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
-    const struct catalog_stream *guarded = sets_fence ? stream_named(self, ensure->name) : NULL;
-    SCAN_FREE(&ensure);
-    if (!is_allowed) {
-        return 0;
-    }
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    return change_ask(self, view, ensure_done, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
+    struct rules_wish manage = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
+    if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
+        manage.group = span_of(ensure->group);
+    }
+    bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage);
+    if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
+        !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
+        (!may_manage && !spec_rights_allow_change(self, view, ensure))) {
+        return 0;
+    }
+    bool sets_fence = ensure->kind == RAILGUN__KIND__KIND_STREAM &&
+                      ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
+                      ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
+    const struct catalog_stream *guarded = sets_fence ? stream_named(self, ensure->name) : NULL;
+    if (may_manage || !ensure->allow_data_loss) {
+        return change_ask(self, view, ensure_done, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
+    }
+    struct buf body = {0};
+    struct frame_view harmless = *view;
+    buf_append(&body, view->body);
+    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 0); /* the last value of a field counts */
+    harmless.body = buf_span(&body);
+    int result = change_ask(self, &harmless, ensure_without_loss_done,
+                            RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
+    buf_release(&body);
+    return result;
+}
+
+int handle_ensure(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    Railgun__Ensure *ensure = NULL;
+    (void) owner;
+    int result = SCAN_UNPACK(view->body, railgun__ensure, &ensure);
+    if (result == 0) {
+        result = ensure_ask(self, view, ensure);
+    }
+    SCAN_FREE(&ensure);
+    return result;
 }
 
 int handle_delete(struct session *self, const struct frame_view *view, struct payload *owner)

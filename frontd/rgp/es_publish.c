@@ -111,7 +111,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_bad(self, ERR_BAD_REQUEST, "reply_to: set by the server only");
         return 0;
     }
-    if (!auth_may_topic(self->session, ACCESS_PUB, message->topic)) {
+    if (!auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
         publish_bad(self, ERR_DENIED, "no rule allows this topic");
         return 0;
     }

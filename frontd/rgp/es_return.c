@@ -10,6 +10,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/routes/exchange.h"
+#include "frontd/session/auth.h"
 #include "frontd/switch/inlet.h"
 #include "frontd/switch/messages.h"
 #include "frontd/responses/responses.h"
@@ -52,6 +53,10 @@ static int return_one(struct session *session, struct exchange *exchange, struct
         .owner = owner,
         .origin = ROUTE_LOCAL,
     };
+    /* A client cannot have received what it may not subscribe to. */
+    if (!auth_allows_topic(session, ACCESS_SUB, message->topic)) {
+        return 0;
+    }
     if (group.size != 0) {
         enum routes_result found = routes_find(frontd->routes, exchange, message->topic, &route);
         if (found == ROUTES_WAIT || (found == ROUTES_FOUND && !switch_has_room(frontd, route))) {

@@ -121,12 +121,12 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
             (void) snprintf(problem->text, sizeof(problem->text), "matcher %zu: %s", i, reason);
             return false;
         }
-        if (!auth_may_topic(self, ACCESS_SUB, matcher)) {
+        if (!auth_allows_topic(self, ACCESS_SUB, matcher)) {
             return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
         }
         matchers_add(out, matcher);
     }
-    if (subscribe->n_matchers == 0 && !auth_may_topic(self, ACCESS_SUB, span_of("#"))) {
+    if (subscribe->n_matchers == 0 && !auth_allows_topic(self, ACCESS_SUB, span_of("#"))) {
         return problem_set(problem, ERR_DENIED, "no rule allows all topics: name some");
     }
     if (subscribe->n_matchers == 0) {

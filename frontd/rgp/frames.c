@@ -3,7 +3,6 @@
 #include "frontd/rgp/frames.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -16,6 +15,7 @@
 #include "frontd/responses/responses.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/routers/routers.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
@@ -26,19 +26,23 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
-/* May a user with rules send this? Returns 0 if so, 1 if the frame was refused and answered, or
- * ERR_PROTOCOL. */
-static int frame_check_rules(struct session *self, const struct frame_view *view,
-                             const struct frame_kind *kind)
+/* Read what a frame is about. Returns 0; 1 if that is no stream and no topic; or ERR_PROTOCOL. */
+static int frame_wish(const struct frame_view *view, const struct frame_kind *kind,
+                      struct rules_wish *ret_wish)
 {
     struct rules_wish wish = {.verb = kind->verb, .kind = RULES_STREAM};
-    uint64_t what = RAILGUN__KIND__KIND_STREAM;
+    uint64_t what = RAILGUN__KIND__KIND_GROUP;
     int result = 0;
     switch (kind->about) {
-    case ABOUT_TOPICS:
-        return 0;
     case ABOUT_NOTHING:
-        return !auth_allows(self, view, kind->verb);
+        return 1;
+    case ABOUT_TOPICS: /* one of them */
+        wish.kind = RULES_TOPIC;
+        wish.name =
+            view->field == BODY(ES_SUBSCRIBE)
+                ? pb_find_bytes(view->body, ES_SUBSCRIBE__MATCHERS)
+                : pb_find_bytes(pb_find_bytes(view->body, ES_PUBLISH__MESSAGES), ES_MESSAGE__TOPIC);
+        break;
     case ABOUT_STREAM:
         result = PB_READ(view->body, PB_TO(1, &wish.name));
         break;
@@ -46,48 +50,95 @@ static int frame_check_rules(struct session *self, const struct frame_view *view
         result = PB_READ(view->body, PB_TO(1, &wish.name), PB_TO(2, &wish.group));
         break;
     case ABOUT_KIND:
+        what = RAILGUN__KIND__KIND_STREAM;
         result = PB_READ(view->body, PB_TO(1, &what), PB_TO(2, &wish.name), PB_TO(3, &wish.group));
         break;
     }
-    if (result != 0) {
-        return result;
-    }
     /* Compare only the low 32 bits, because the handlers read the field `kind` as a 32-bit
-     * number. */
-    if ((uint32_t) what == RAILGUN__KIND__KIND_EXCHANGE) {
-        return !auth_allows(self, view, kind->verb); /* there are no rules for exchanges */
+     * number. A request about a whole stream must not pass as one about a group that it names. */
+    if ((uint32_t) what != RAILGUN__KIND__KIND_GROUP) {
+        wish.group = (struct span){0};
     }
-    if (wish.name.size == 0) {
-        wish.name = span_of("#"); /* all streams */
+    if (wish.name.size == 0 && (wish.kind == RULES_STREAM || view->field == BODY(ES_SUBSCRIBE))) {
+        wish.name = span_of("#"); /* all */
     }
-    return !auth_allows_wish(self, view, &wish);
+    *ret_wish = wish;
+    return result != 0 ? result : (uint32_t) what == RAILGUN__KIND__KIND_EXCHANGE;
 }
 
-/* Handle a frame that deletes, purges or controls something, and log who does this to what:
- * "delete orders", "group_control orders@billing". */
-static int frame_manage(struct session *self, const struct frame_view *view,
+static_assert(ES_PUBLISH__MESSAGES == REQUEST__MESSAGE, "frame_wish reads both");
+
+/* May a client that has rules, or lacks the role, send this? Returns 0 if so, 1 if the frame was
+ * refused and answered, or ERR_PROTOCOL. */
+static int frame_check(struct session *self, const struct frame_view *view,
+                       const struct frame_kind *kind)
+{
+    struct rules_wish wish;
+    if (kind->about == ABOUT_TOPICS && self->who.rules != NULL) {
+        return 0;
+    }
+    int result = frame_wish(view, kind, &wish);
+    if (result == 0) {
+        return !auth_allows_wish(self, view, &wish);
+    }
+    return result < 0 ? result : !auth_allows(self, view, kind->verb);
+}
+
+/* Is a frame with the verb `ensure` or `manage` logged? Not if it only asks. The records of a restore
+ * lie between two Ensures, which are logged. */
+static bool frame_is_logged(const struct frame_view *view)
+{
+    switch (view->field) {
+    case BODY(DEAD_LETTERS):
+        return pb_find_varint(view->body, DEAD_LETTERS__OP) != RAILGUN__DEAD_LETTERS__OP__LIST;
+    case BODY(DEDUP):
+        return pb_find_varint(view->body, DEDUP__FORGET) != 0;
+    case BODY(ENSURE):
+        return pb_find_varint(view->body, ENSURE__MODE) != RAILGUN__ENSURE__MODE__MODE_CHECK;
+    case BODY(LOCK):
+        return pb_find_bytes(view->body, LOCK__PATHS).data != NULL;
+    default:
+        return view->field != BODY(RESTORE);
+    }
+}
+
+/* For the audit log: "delete orders", "group_control orders@billing SEEK". */
+static void frame_describe(const struct frame_view *view, const struct rules_wish *wish,
+                           struct buf *out)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field);
+    const ProtobufCFieldDescriptor *op =
+        protobuf_c_message_descriptor_get_field_by_name(field->descriptor, "op");
+    const ProtobufCEnumValue *value =
+        op != NULL ? protobuf_c_enum_descriptor_get_value(op->descriptor,
+                                                          (int) pb_find_varint(view->body, op->id))
+                   : NULL;
+    buf_printf(out, "%s ", field->name);
+    buf_append(out, wish->name);
+    buf_append_text(out, wish->group.size != 0 ? "@" : "");
+    buf_append(out, wish->group);
+    if (value != NULL) {
+        buf_printf(out, " %s", value->name);
+    }
+}
+
+/* Handle a frame that changes a stream, group or exchange, and log who does this to what. */
+static int frame_change(struct session *self, const struct frame_view *view,
                         const struct frame_kind *kind, struct payload *owner)
 {
-    char detail[2 * NAME_SIZE_MAX + 64] = "";
-    uint32_t at = kind->about == ABOUT_KIND ? 2 : 1; /* the field with the stream's name */
-    struct span name = pb_find_bytes(view->body, at);
-    struct span group = pb_find_bytes(view->body, at + 1);
-    const char *what =
-        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field)->name;
-    if (name_check(name) != NULL) {
-        (void) snprintf(detail, sizeof(detail), "%s ?", what);
-    } else if (kind->about == ABOUT_STREAM || name_check(group) != NULL) {
-        (void) snprintf(detail, sizeof(detail), "%s %.*s", what, (int) name.size, name.data);
-    } else {
-        (void) snprintf(detail, sizeof(detail), "%s %.*s@%.*s", what, (int) name.size, name.data,
-                        (int) group.size, group.data);
-    }
+    struct rules_wish wish = {0};
+    struct buf detail = {0};
     uint64_t open = self->request_count;
     int result = kind->handle(self, view, owner);
     /* a frame that waits, or was refused at once, has opened no request */
-    if (self->request_count > open) {
-        auth_log_change(self, LIST_ENTRY(self->requests.previous, struct request, of_session),
-                        "change", detail);
+    if (self->request_count > open && frame_is_logged(view)) {
+        bool is_stream = frame_wish(view, kind, &wish) == 0;
+        frame_describe(view, &wish, &detail);
+        audit_change(self, LIST_ENTRY(self->requests.previous, struct request, of_session),
+                     is_stream ? "change" : "change of an exchange", is_stream ? &wish : NULL,
+                     buf_text(&detail));
+        buf_release(&detail);
     }
     return result;
 }
@@ -125,9 +176,9 @@ static int session_frame(void *ud, struct span frame, struct payload *owner)
     if (is_refused_after_removal(self, &view, kind)) {
         return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
-    if (kind->verb != ACCESS_FREE) {
-        result = self->who.rules != NULL ? frame_check_rules(self, &view, kind)
-                                         : !auth_allows(self, &view, kind->verb);
+    if (kind->verb != ACCESS_FREE &&
+        (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0)) {
+        result = frame_check(self, &view, kind);
     }
     if (result != 0) {
         return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
@@ -139,8 +190,8 @@ static int session_frame(void *ud, struct span frame, struct payload *owner)
     if (result != 0) {
         return result < 0 ? result : 0;
     }
-    if (kind->verb == ACCESS_MANAGE) {
-        return frame_manage(self, &view, kind, owner);
+    if (kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE) {
+        return frame_change(self, &view, kind, owner);
     }
     result = kind->handle(self, &view, owner);
     if (result == 0 && is_limited) {

@@ -305,6 +305,10 @@ static int list_answer(struct session *self, const struct frame_view *view,
     }
     struct span only = span_of(list->stream != NULL ? list->stream : "");
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
+        !auth_allows_look(self, view, only)) {
+        return 0;
+    }
+    if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
         catalog_find_stream(frontd->catalog, namespace_of(self, list), only) == NULL) {
         bool is_deleted =
             catalog_find_deleted(frontd->catalog, namespace_of(self, list), only) != NULL;

@@ -63,9 +63,8 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);
-    if (result == 0 && stored_is_full(frontd->stored, self->namespace_)) {
-        return session_refuse(self, view, publish.is_again ? ERR_TIMEOUT : ERR_QUOTA,
-                              "the namespace stores as many bytes as its quota allows");
+    if (result == 0) {
+        result = stored_admit(self, view, stream, publish.is_again);
     }
     if (result == 0 && publish.needs_dedup && !catalog_stream_has_dedup(stream)) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "the stream has no deduplication");

@@ -51,7 +51,7 @@ static int request_check(struct session *session, const struct es_request *reque
         *ret_problem = no_reply_to;
         return ERR_BAD_REQUEST;
     }
-    if (result == 0 && !auth_may_topic(session, ACCESS_PUB, message.topic)) {
+    if (result == 0 && !auth_allows_topic(session, ACCESS_PUB, message.topic)) {
         *ret_problem = "no rule allows this topic";
         return ERR_DENIED;
     }

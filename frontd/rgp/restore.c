@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 
@@ -28,11 +29,15 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
     if (error != 0) {
         return ERR_PROTOCOL;
     }
+    /* the objects in the store may belong to any namespace */
+    if (pb_find_bytes(view->body, RESTORE__STORED).data != NULL &&
+        !auth_allows(self, view, ACCESS_OPERATE)) {
+        return 0;
+    }
     int result = session_find_stream(self, view, name, pin, ERR_NOT_FOUND, &stream);
     bool is_root = (self->who.verbs & ACCESS_ROOT) != 0; /* may restore a lost cluster */
-    if (result == 0 && !is_root && stored_is_full(self->frontd->stored, self->namespace_)) {
-        return session_refuse(self, view, ERR_QUOTA,
-                              "the namespace stores as many bytes as its quota allows");
+    if (result == 0 && !is_root) {
+        result = stored_admit(self, view, stream, false);
     }
     if (result == 0) {
         buf_append(&meta, view->body);

@@ -2,7 +2,6 @@
  * credential expires. */
 #include "frontd/session/auth.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -13,17 +12,15 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
-#include "common/run/log.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/away.h"
 
 enum {
     KEEP_AT_ONCE_BYTES = 64 << 10,
     KEEP_AFTER_MS = 1000,
-    LOG_LINES_PER_SECOND = 10,
-    AUDIT_SIZE = 2 * NAME_SIZE_MAX + 512,
 };
 static const uint64_t LOOK_MS_MAX = UINT64_C(3600) * 1000;
 static const char OUTDATED[] = "users have changed, and this node has not got the change: use "
@@ -35,72 +32,12 @@ struct auth {
     uint64_t next_us;      /* when the next credential expires; UINT64_MAX: never */
     struct wheel_timer timer;
     struct wheel_timer keep_timer; /* runs while the users are not in their file */
-    struct log_limit refusals;
-    struct log_limit changes;
-    char detail[256];
+    char detail[2 * NAME_SIZE_MAX + 64];
 };
 
 static uint64_t now_us(void)
 {
     return timesource_real_us(timesource_system());
-}
-
-/* --- audit log --- */
-
-/* A change that is logged with its outcome, even if its client has gone by then. */
-struct audit {
-    const char *event;
-    char text[AUDIT_SIZE];
-};
-
-static void audit_write(char text[AUDIT_SIZE], const struct session *session, const char *detail)
-{
-    (void) snprintf(text, AUDIT_SIZE, "audit=1 user=%s address=%s detail=\"%s\"",
-                    session->who.user != NULL ? session->who.user : "-", session->address_text,
-                    detail);
-}
-
-static void audit_log(struct auth *self, struct log_limit *limit, const char *event,
-                      const char *text)
-{
-    uint64_t suppressed = 0;
-    if (log_limit_pass(limit, loop_now_ms(self->frontd->loop), LOG_LINES_PER_SECOND, &suppressed)) {
-        log_info(event, "%s suppressed=%" PRIu64, text, suppressed);
-    }
-}
-
-static void log_refusal(struct session *session, const char *event, const char *detail)
-{
-    struct auth *self = session->frontd->auth;
-    char text[AUDIT_SIZE];
-    audit_write(text, session, detail);
-    audit_log(self, &self->refusals, event, text);
-}
-
-void auth_log_change(const struct session *session, struct request *request, const char *event,
-                     const char *detail)
-{
-    request->audit = MEM_NEW(struct audit);
-    request->audit->event = event;
-    audit_write(request->audit->text, session, detail);
-}
-
-void auth_log_outcome(struct auth *self, struct request *request)
-{
-    struct audit *audit = request->audit;
-    if (audit == NULL) {
-        return;
-    }
-    if (request->error == 0) {
-        audit_log(self, &self->changes, audit->event, audit->text);
-    } else {
-        char text[AUDIT_SIZE + 64];
-        (void) snprintf(text, sizeof(text), "%s error=%s", audit->text, err_name(request->error));
-        audit_log(self, &self->refusals,
-                  request->error == ERR_TIMEOUT ? "change with unknown outcome" : "change refused",
-                  text);
-    }
-    MEM_FREE(request->audit);
 }
 
 /* --- expiry --- */
@@ -267,7 +204,7 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
     int result = hello->auth != NULL ? greet_user(session, hello, &why)
                                      : greet_local(session, hello->namespace_, ret_detail);
     if (result == ERR_AUTH_FAILED) {
-        log_refusal(session, "login refused", why);
+        audit_refusal(session, "login refused", NULL, why);
     } else if (result == ERR_GOING_AWAY) {
         *ret_detail = OUTDATED;
     }
@@ -279,22 +216,37 @@ int auth_renew(struct session *session, const Railgun__Auth *credential)
     const Railgun__UserToken *token = NULL;
     const Railgun__User *user = credential_user(session->frontd, credential, &token);
     if (user == NULL || session->who.user == NULL || strcmp(user->name, session->who.user) != 0) {
-        log_refusal(session, "login refused", "another token");
+        audit_refusal(session, "login refused", NULL, "another token");
         return ERR_AUTH_FAILED;
     }
     identity_take(session, user, token);
     return 0;
 }
 
+/* --- permissions --- */
+
+bool auth_deny(struct session *session, const struct frame_view *view,
+               const struct rules_wish *wish, const char *reason)
+{
+    audit_denial(session, wish, reason);
+    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
+    return false;
+}
+
 bool auth_allows(struct session *session, const struct frame_view *view, enum access_verb verb)
 {
-    char detail[64];
+    char reason[64];
+    char detail[128];
     if ((session->who.verbs & verb) != 0) {
         return true;
     }
-    (void) snprintf(detail, sizeof(detail), "this needs the role %s", role_with(verb));
-    log_refusal(session, "request denied", detail);
-    (void) session_refuse(session, view, ERR_DENIED, detail);
+    (void) snprintf(reason, sizeof(reason), "this needs the role %s", role_with(verb));
+    (void) snprintf(
+        detail, sizeof(detail), "%s: %s",
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field)->name,
+        reason);
+    audit_denial(session, NULL, detail);
+    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
     return false;
 }
 
@@ -303,43 +255,53 @@ bool auth_may(const struct session *session, const struct rules_wish *wish)
     return rules_allow(session->who.rules, session->who.verbs, wish, NULL);
 }
 
+/* Why the client may not do this; NULL: it may. Valid until the next call. */
+static const char *wish_problem(const struct session *session, const struct rules_wish *wish)
+{
+    struct auth *self = session->frontd->auth;
+    const char *reason = NULL;
+    if (rules_allow(session->who.rules, session->who.verbs, wish, &reason)) {
+        return NULL;
+    }
+    if (session->who.rules != NULL) {
+        return reason != NULL ? reason : "no rule allows it";
+    }
+    (void) snprintf(self->detail, sizeof(self->detail), "this needs the role %s",
+                    role_with(wish->verb));
+    return self->detail;
+}
+
 bool auth_allows_wish(struct session *session, const struct frame_view *view,
                       const struct rules_wish *wish)
 {
-    const char *reason = NULL;
-    if (session->who.rules == NULL) {
-        return auth_allows(session, view, wish->verb);
-    }
-    if (rules_allow(session->who.rules, session->who.verbs, wish, &reason)) {
+    const char *problem = wish_problem(session, wish);
+    return problem == NULL || auth_deny(session, view, wish, problem);
+}
+
+bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher)
+{
+    if (session->who.rules == NULL && (session->who.verbs & verb) != 0) {
         return true;
     }
-    reason = reason != NULL ? reason : "no rule allows it";
-    log_refusal(session, "request denied", reason);
-    (void) session_refuse(session, view, ERR_DENIED, reason);
-    return false;
-}
-
-bool auth_allows_dlq(struct session *session, const struct frame_view *view,
-                     const Railgun__GroupSpec *spec)
-{
-    const Railgun__DlqSpec *dlq = spec != NULL ? spec->dlq : NULL;
-    return dlq == NULL || dlq->stream == NULL || dlq->stream[0] == '\0' ||
-           auth_allows_wish(session, view,
-                            &(struct rules_wish){.verb = ACCESS_ENSURE,
-                                                 .kind = RULES_STREAM,
-                                                 .name = span_of(dlq->stream)});
-}
-
-bool auth_may_topic(const struct session *session, enum access_verb verb, struct span matcher)
-{
-    return session->who.rules == NULL ||
-           auth_may(session, &(struct rules_wish){verb, RULES_TOPIC, matcher, {0}});
+    struct rules_wish wish = {verb, RULES_TOPIC, matcher, {0}};
+    const char *problem = wish_problem(session, &wish);
+    if (problem != NULL) {
+        audit_denial(session, &wish, problem);
+    }
+    return problem == NULL;
 }
 
 bool auth_sees(const struct session *session, struct span stream)
 {
     return session->who.rules == NULL ||
            rules_verbs(session->who.rules, session->who.verbs, stream) != 0;
+}
+
+bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)
+{
+    return auth_sees(session, stream) ||
+           auth_deny(session, view, &(struct rules_wish){ACCESS_FREE, RULES_STREAM, stream, {0}},
+                     "no rule is about this stream");
 }
 
 /* --- changes --- */
@@ -364,7 +326,7 @@ static void auth_visit(void *ud, struct conn *conn)
     const Railgun__User *user = users_find_token(catalog_users(self->frontd->catalog),
                                                  span_of(who->token_id), now_us(), &token);
     if (user == NULL || strcmp(user->name, who->user) != 0) {
-        log_refusal(session, "connection ended", "its token was revoked");
+        audit_refusal(session, "connection ended", NULL, "its token was revoked");
         conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
         return;
     }

@@ -30,29 +30,23 @@ bool auth_allows(struct session *session, const struct frame_view *view, enum ac
 /* Like auth_allows, but the rules of the user must allow it, too. */
 bool auth_allows_wish(struct session *session, const struct frame_view *view,
                       const struct rules_wish *wish);
-/* May the client let the group write its dead letters into the stream that `spec` names? That
- * stream is created if it does not exist. `spec` may be NULL. */
-bool auth_allows_dlq(struct session *session, const struct frame_view *view,
-                     const Railgun__GroupSpec *spec);
-/* Like auth_allows_wish, but the client gets no answer. */
+/* Refuse the frame with DENIED, and log that. Returns false. */
+bool auth_deny(struct session *session, const struct frame_view *view,
+               const struct rules_wish *wish, const char *reason);
+/* Like auth_allows_wish, but the client gets no answer, and nothing is logged. */
 bool auth_may(const struct session *session, const struct rules_wish *wish);
-/* May the client do this with all topics that the matcher matches? */
-bool auth_may_topic(const struct session *session, enum access_verb verb, struct span matcher);
+/* May the client do this with all topics that the matcher matches? If not, that is logged, but the
+ * caller must answer. */
+bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher);
 /* May the client do anything with this stream? If not, the stream is not shown to it. */
 bool auth_sees(const struct session *session, struct span stream);
+/* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */
+bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream);
 
 /* The catalogue has changed: end the connections whose token was revoked, or whose user lost a
  * role or has other rules. */
 void auth_catalog_changed(struct auth *self);
 /* While the users are known to have changed, but not how, no token is valid here. */
 void auth_freshness_changed(struct auth *self);
-
-/* Log who asked for a change as soon as its outcome is known, at most ten times a second. Refusals
- * are logged, too, with a limit of their own. Otherwise many refusals could keep a change out of
- * the log. */
-void auth_log_change(const struct session *session, struct request *request, const char *event,
-                     const char *detail);
-/* The request has ended: log it, if it was a change. */
-void auth_log_outcome(struct auth *self, struct request *request);
 
 #endif

@@ -1,8 +1,9 @@
-/* stored: see the header. Owns a copy of the limits, because the catalogue may change while the
- * logds are asked. */
+/* stored: see the header. Owns the last size of each stream whose namespace has a quota, and their
+ * sums. Must never take a stream for empty because it has no leader, or its logd is away. */
 #include "frontd/stream/stored.h"
 
 #include "common/access/users.h"
+#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
@@ -12,177 +13,333 @@
 #include "frontd/base/upstream.h"
 #include "frontd/stream/to_logd.h"
 
-enum { LOOK_MS = 10000, TIMEOUT_MS = 5000 };
+enum {
+    LOOK_MS = 10000,
+    SOON_MS = 20, /* between looks while a publish waits, or quotas change */
+    STREAMS_PER_MS = 50,
+    UNKNOWN_MS = 1000, /* between looks while a namespace is not counted */
+    WAIT_MS = 3000,    /* how long publishes wait for the size of a stream */
+    TIMEOUT_MS = 5000,
+};
 
-struct used {
+/* A namespace. */
+struct total {
+    char *namespace_;
     uint64_t streams;
     uint64_t groups;
     uint64_t bytes;
+    uint64_t unknown;        /* streams whose leader has never answered */
+    bool is_counted;         /* `unknown` has been 0. Streams that came later began empty */
+    uint64_t first_known_ms; /* when the first leader answered; 0: none has */
 };
 
-struct store {
-    char *namespace_;
-    uint64_t bytes_max; /* 0: no limit */
-    struct used used;   /* the last complete sum */
-    struct used sum;    /* what the logds have answered so far */
+/* A stream. */
+struct size {
+    uint64_t log_group;
+    struct total *total;
+    uint64_t bytes;
+    uint64_t told_ms;   /* when its leader last answered; 0: never */
+    uint64_t wanted_ms; /* when a publish first waited for this size; 0: never */
+    uint64_t look;      /* the last look that found it in the catalogue */
 };
 
 struct stored {
     struct frontd *frontd;
-    struct store *stores;
-    size_t count;
-    struct hash *by_namespace;
-    uint64_t serial; /* the limits are those of the table with this serial */
-    unsigned open;   /* requests without an answer, plus 1 until all are sent */
-    bool is_partial; /* a logd did not answer */
+    struct hash *totals;  /* by namespace */
+    struct hash64 *sizes; /* by log group */
+    struct hash64 *asked; /* the logds that have not answered yet, by node */
+    uint64_t serial;      /* users_quota_serial at the last look */
+    uint64_t look;        /* the number of looks */
+    uint64_t looked_ms;
+    size_t walked;    /* streams in the last look */
+    uint64_t due_ms;  /* of the timer, if it runs */
+    bool has_waiting; /* a publish has waited since the last look */
     struct wheel_timer timer;
 };
 
-static void stored_forget(struct stored *self)
+static uint64_t now_ms(const struct stored *self)
 {
-    for (size_t i = 0; i < self->count; i++) {
-        mem_free(self->stores[i].namespace_);
-    }
-    MEM_FREE(self->stores);
-    self->count = 0;
-    hash_destroy(&self->by_namespace);
+    return loop_now_ms(self->frontd->loop);
 }
 
-static const struct store *store_find(const struct stored *self, struct span namespace_)
+static const struct users *users_of(const struct stored *self)
 {
-    return self->count != 0 ? hash_get(self->by_namespace, namespace_) : NULL;
+    return catalog_users(self->frontd->catalog);
 }
 
-bool stored_is_full(const struct stored *self, struct span namespace_)
+/* Look again this long after the last look, or earlier. */
+static void look_within(struct stored *self, uint64_t pause_ms)
 {
-    const struct store *store = store_find(self, namespace_);
-    return store != NULL && store->bytes_max != 0 && store->used.bytes >= store->bytes_max;
-}
-
-void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used)
-{
-    const struct store *store = store_find(self, namespace_);
-    if (store != NULL) {
-        ret_used->has_streams = ret_used->has_groups = ret_used->has_bytes = 1;
-        ret_used->streams = store->used.streams;
-        ret_used->groups = store->used.groups;
-        ret_used->bytes = store->used.bytes;
+    uint64_t due_ms = self->looked_ms + pause_ms;
+    if (!wheel_timer_is_running(&self->timer) || due_ms < self->due_ms) {
+        self->due_ms = due_ms;
+        loop_timer_start(self->frontd->loop, &self->timer,
+                         due_ms > now_ms(self) ? due_ms - now_ms(self) : 0);
     }
 }
 
-/* Take the limits of the catalogue, and keep what was added up. */
-static void stored_learn(struct stored *self)
+/* A look takes longer with more streams, and so does the pause before it. */
+static void look_soon(struct stored *self)
 {
-    const struct users *users = catalog_users(self->frontd->catalog);
-    struct store *stores = MEM_NEW_ARRAY(users_quota_count(users) + 1, struct store);
-    struct hash *by_namespace = hash_new();
-    size_t count = users_quota_count(users);
-    for (size_t i = 0; i < count; i++) {
-        const Railgun__Quota *quota = users_quota_at(users, i);
-        const struct store *known = store_find(self, span_of(quota->namespace_));
-        struct store *store = &stores[i];
-        store->namespace_ = mem_strdup(quota->namespace_);
-        store->bytes_max = quota->bytes;
-        store->used = known != NULL ? known->used : (struct used){0};
-        /* replaces nothing, because each namespace has only one quota */
-        (void) hash_put(by_namespace, span_of(store->namespace_), store);
-    }
-    stored_forget(self);
-    self->stores = stores;
-    self->count = count;
-    self->by_namespace = by_namespace;
-    self->serial = catalog_users_serial(self->frontd->catalog);
+    look_within(self, SOON_MS + self->walked / STREAMS_PER_MS);
 }
 
-static void part_over(struct stored *self)
+/* --- sizes and sums --- */
+
+static struct size *size_of(struct stored *self, const struct catalog_stream *stream)
 {
-    if (--self->open != 0) {
-        return;
+    struct size *size = hash64_get(self->sizes, stream->log_group);
+    if (size != NULL) {
+        return size;
     }
-    for (size_t i = 0; i < self->count && !self->is_partial; i++) {
-        self->stores[i].used = self->stores[i].sum;
+    struct total *total = hash_get(self->totals, stream->namespace_);
+    if (total == NULL) {
+        total = MEM_NEW(struct total);
+        total->namespace_ = mem_text(stream->namespace_.data, stream->namespace_.size);
+        (void) hash_put(self->totals, span_of(total->namespace_), total); /* the key is new */
     }
-    bool has_changed = self->serial != catalog_users_serial(self->frontd->catalog);
-    if (has_changed || self->count != 0) {
-        loop_timer_start(self->frontd->loop, &self->timer, has_changed ? 0 : LOOK_MS);
+    size = MEM_NEW(struct size);
+    size->log_group = stream->log_group;
+    size->total = total;
+    total->streams++;
+    total->unknown++;
+    (void) hash64_put(self->sizes, stream->log_group, size); /* the key is new */
+    return size;
+}
+
+static void size_remove(struct stored *self, struct size *size)
+{
+    struct total *total = size->total;
+    total->bytes -= size->bytes;
+    total->unknown -= size->told_ms == 0;
+    if (--total->streams == 0) {
+        (void) hash_remove(self->totals, span_of(total->namespace_)); /* returns the total */
+        mem_free(total->namespace_);
+        mem_free(total);
+    }
+    (void) hash64_remove(self->sizes, size->log_group); /* returns the size */
+    mem_free(size);
+}
+
+/* Take a logd's ListItem. A follower may be behind: it counts only while the leader is silent, and
+ * only if it has more. */
+static void size_learn(const struct stored *self, struct size *size, struct span item)
+{
+    struct total *total = size->total;
+    uint64_t bytes = pb_find_varint(item, LIST_ITEM__BYTES);
+    bool is_leader = pb_find_varint(item, LIST_ITEM__NEXT_OFFSET) != 0;
+    bool is_silent = size->told_ms == 0 || now_ms(self) > size->told_ms + LOOK_MS + TIMEOUT_MS;
+    if (is_leader || (is_silent && bytes > size->bytes)) {
+        total->bytes += bytes - size->bytes;
+        size->bytes = bytes;
+    }
+    if (is_leader) {
+        total->unknown -= size->told_ms == 0;
+        total->is_counted = total->is_counted || total->unknown == 0;
+        size->told_ms = now_ms(self);
+        total->first_known_ms = total->first_known_ms != 0 ? total->first_known_ms : size->told_ms;
     }
 }
 
-static void part_done(struct request *request, enum bus_outcome outcome,
+/* --- asking --- */
+
+/* The question is in `keep`. The answer has an item for each of its items. */
+static void on_answer(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
     struct stored *self = request->frontd->stored;
-    struct pb_field field;
-    if (outcome == BUS_OK && reply->status == 0) {
-        struct span items = reply->meta;
-        for (size_t i = 0; i < self->count && pb_next(&items, &field) == 1; i++) {
-            self->stores[i].sum.streams += pb_find_varint(field.bytes, QUOTA__STREAMS);
-            self->stores[i].sum.groups += pb_find_varint(field.bytes, QUOTA__GROUPS);
-            self->stores[i].sum.bytes += pb_find_varint(field.bytes, QUOTA__BYTES);
+    struct span questions = buf_span(&request->keep);
+    struct span answers = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct pb_field question;
+    struct pb_field answer;
+    (void) hash64_remove(self->asked, request->consumer); /* only the key matters */
+    while (pb_next(&questions, &question) == 1 && pb_next(&answers, &answer) == 1) {
+        struct size *size =
+            hash64_get(self->sizes, pb_find_varint(question.bytes, LOG_COUNT__LOG_GROUP));
+        if (size != NULL && answer.type == PB_BYTES) {
+            size_learn(self, size, answer.bytes);
         }
-    } else {
-        self->is_partial = true;
     }
-    part_over(self);
+    if (self->has_waiting) {
+        frontd_retry(self->frontd);
+    }
 }
 
-static void stored_look(struct stored *self)
+static void ask_all(struct stored *self, struct span question)
 {
     struct frontd *frontd = self->frontd;
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = question};
     struct upstream *logd = NULL;
-    struct buf meta = {0};
-    if (self->serial != catalog_users_serial(frontd->catalog)) {
-        stored_learn(self);
-    }
-    for (size_t i = 0; i < self->count; i++) {
-        self->stores[i].sum = (struct used){0};
-        pb_append_bytes(&meta, LOG_COUNTS__NAMESPACES, span_of(self->stores[i].namespace_));
-    }
-    self->open = 1;
-    self->is_partial = false;
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = buf_span(&meta)};
-    for (size_t at = 0; self->count != 0 && (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
-        if (upstream_link(logd) == NULL) {
-            continue; /* without a link, nothing can be published there either */
+    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
+        uint64_t key = (uint64_t) upstream_node(logd) + 1;
+        if (upstream_link(logd) != NULL && hash64_put(self->asked, key, self) == NULL) {
+            struct request *request = request_take(frontd->requests);
+            request->frontd = frontd;
+            request->done = on_answer;
+            request->consumer = key;
+            buf_append(&request->keep, question);
+            upstream_ask(logd, request, &out, TIMEOUT_MS);
         }
-        struct request *request = request_take(frontd->requests);
-        request->frontd = frontd;
-        request->done = part_done;
-        self->open++;
-        upstream_ask(logd, request, &out, TIMEOUT_MS);
     }
-    buf_release(&meta);
-    part_over(self);
 }
 
-static void stored_fire(struct wheel_timer *timer, void *ud)
+static void look_at(struct stored *self, const struct catalog_stream *stream, struct buf *question)
 {
+    if (users_quota(users_of(self), stream->namespace_) == NULL) {
+        return;
+    }
+    struct size *size = size_of(self, stream);
+    size->look = self->look;
+    size->total->groups += stream->group_count;
+    size_t item = pb_begin(question, LOG_COUNTS__ITEMS);
+    pb_append_varint(question, LOG_COUNT__LOG_GROUP, stream->log_group);
+    pb_append_varint(question, LOG_COUNT__ANY_REPLICA, 1);
+    pb_end(question, item);
+}
+
+static void look(struct stored *self)
+{
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream;
+    struct buf question = {0};
+    struct total *total;
+    struct size *size;
+    bool is_counted = true;
+    self->serial = users_quota_serial(users_of(self));
+    self->looked_ms = now_ms(self);
+    self->look++;
+    self->walked = catalog_stream_count(catalog);
+    for (size_t at = 0; (total = hash_next(self->totals, &at)) != NULL;) {
+        total->groups = 0;
+    }
+    for (size_t at = 0; (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        look_at(self, stream, &question);
+    }
+    for (size_t at = 0; (stream = catalog_next_deleted(catalog, &at)) != NULL;) {
+        look_at(self, stream, &question);
+    }
+    for (size_t at = 0; (size = hash64_next(self->sizes, &at)) != NULL;) {
+        if (size->look != self->look) {
+            size_remove(self, size);
+        } else {
+            is_counted = is_counted && size->total->is_counted;
+        }
+    }
+    if (question.size != 0) {
+        ask_all(self, buf_span(&question));
+    }
+    buf_release(&question);
+    if (users_quota_count(users_of(self)) != 0) {
+        look_within(self, is_counted ? LOOK_MS : UNKNOWN_MS);
+    }
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct stored *self = ud;
     (void) timer;
-    stored_look(ud);
+    look(self);
+    if (self->has_waiting) {
+        self->has_waiting = false;
+        frontd_retry(self->frontd);
+    }
 }
 
 void stored_catalog_changed(struct stored *self)
 {
-    if (self->open == 0 && self->serial != catalog_users_serial(self->frontd->catalog)) {
-        wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
-        stored_look(self);
+    if (self->serial != users_quota_serial(users_of(self))) {
+        look_soon(self);
     }
+}
+
+/* --- use --- */
+
+static int wait_for_look(struct stored *self)
+{
+    self->has_waiting = true;
+    look_soon(self);
+    return ERR_AGAIN;
+}
+
+/* The namespace is not counted yet. Streams that stay unavailable must not stop the others for
+ * long. Returns 0, ERR_AGAIN, or ERR_NO_QUORUM if this stream itself is unavailable. */
+static int wait_for_count(struct stored *self, const struct catalog_stream *stream)
+{
+    if (hash_get(self->totals, stream->namespace_) == NULL) {
+        return wait_for_look(self); /* it enters all streams of the namespace */
+    }
+    struct size *size = size_of(self, stream);
+    size->wanted_ms = size->wanted_ms != 0 ? size->wanted_ms : now_ms(self);
+    bool is_known = size->told_ms != 0;
+    if (now_ms(self) >= (is_known ? size->total->first_known_ms : size->wanted_ms) + WAIT_MS) {
+        return is_known ? 0 : ERR_NO_QUORUM;
+    }
+    return wait_for_look(self);
+}
+
+int stored_admit(struct session *session, const struct frame_view *view,
+                 const struct catalog_stream *stream, bool may_be_done)
+{
+    struct stored *self = session->frontd->stored;
+    const Railgun__Quota *quota = users_quota(users_of(self), stream->namespace_);
+    if (quota == NULL || quota->bytes == 0) {
+        /* the quotas are in the last part of the first catalogue */
+        const struct frontd *frontd = self->frontd;
+        bool is_early = !frontd->is_ready &&
+                        now_ms(self) < frontd->started_ms + frontd->settings->catalog_wait_ms;
+        return is_early ? ERR_AGAIN : 0;
+    }
+    const struct total *total = hash_get(self->totals, stream->namespace_);
+    int result = 0;
+    if (total != NULL && total->bytes >= quota->bytes) {
+        result = ERR_QUOTA;
+    } else if (total == NULL || !total->is_counted) {
+        result = wait_for_count(self, stream);
+    }
+    if (result == 0 || result == ERR_AGAIN) {
+        return result;
+    }
+    (void) session_refuse(session, view, may_be_done ? ERR_TIMEOUT : result, /* returns 0 */
+                          result == ERR_QUOTA
+                              ? "the namespace stores as many bytes as its quota allows"
+                              : "no node leads the stream, so its size is not known for the quota");
+    return 1;
+}
+
+void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used)
+{
+    const struct total none = {0};
+    const struct total *total = hash_get(self->totals, namespace_);
+    total = total != NULL ? total : &none;
+    ret_used->has_streams = ret_used->has_groups = ret_used->has_bytes = 1;
+    ret_used->streams = total->streams;
+    ret_used->groups = total->groups;
+    ret_used->bytes = total->bytes;
 }
 
 struct stored *stored_new(struct frontd *frontd)
 {
     struct stored *self = MEM_NEW(struct stored);
     self->frontd = frontd;
-    wheel_timer_init(&self->timer, stored_fire, self);
+    self->totals = hash_new();
+    self->sizes = hash64_new();
+    self->asked = hash64_new();
+    wheel_timer_init(&self->timer, on_timer, self);
     return self;
 }
 
 void stored_destroy(struct stored **self)
 {
+    struct size *size;
     if (*self == NULL) {
         return;
     }
     wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    stored_forget(*self);
+    for (size_t at = 0; (size = hash64_next((*self)->sizes, &at)) != NULL;) {
+        size_remove(*self, size);
+    }
+    hash_destroy(&(*self)->totals);
+    hash64_destroy(&(*self)->sizes);
+    hash64_destroy(&(*self)->asked);
     MEM_FREE(*self);
 }

@@ -1,6 +1,6 @@
-/* stored: how much data there is in each namespace that has a quota. Asks all logds every ten
- * seconds, and when a quota has changed, so a fast client can store somewhat more than its quota
- * allows. */
+/* stored: how much data there is in each namespace that has a quota. Asks all logds for the size of
+ * each stream every ten seconds, and when a quota has changed, so a fast client can store somewhat
+ * more than its quota allows. A stream that nobody answers for keeps its last size. */
 #ifndef FRONTD_STREAM_STORED_H
 #define FRONTD_STREAM_STORED_H
 
@@ -9,7 +9,8 @@
 #include "common/base/span.h"
 #include "common/wire/client.pb-c.h"
 
-struct frontd;
+#include "frontd/session/session.h"
+
 struct stored;
 
 struct stored *stored_new(struct frontd *frontd);
@@ -17,8 +18,11 @@ void stored_destroy(struct stored **self);
 
 /* The catalogue has changed. */
 void stored_catalog_changed(struct stored *self);
-/* Has the namespace used up its quota of bytes? Then it cannot publish. */
-bool stored_is_full(const struct stored *self, struct span namespace_);
+/* Does the quota of bytes let the frame add records to this stream? Returns 0; ERR_AGAIN while the
+ * namespace is counted for the first time; or 1 if the frame was refused and answered. With
+ * `may_be_done`, a refusal is TIMEOUT. */
+int stored_admit(struct session *session, const struct frame_view *view,
+                 const struct catalog_stream *stream, bool may_be_done);
 /* Fill in the streams, groups and bytes of a namespace that has a quota. */
 void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used);
 

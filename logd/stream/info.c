@@ -116,11 +116,20 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
 }
 
-static void info_put_count(struct buf *item, struct logd *logd, uint64_t log_group,
-                           uint64_t group_id)
+/* `question` is a LogCount. */
+static void info_put_count(struct buf *item, struct logd *logd, struct span question)
 {
-    const struct stream *stream = streams_find(logd, log_group);
-    if (stream == NULL || !stream_leads(stream) || stream_is_gone(stream)) {
+    const struct stream *stream =
+        streams_find(logd, pb_find_varint(question, LOG_COUNT__LOG_GROUP));
+    uint64_t group_id = pb_find_varint(question, LOG_COUNT__GROUP_ID);
+    bool is_any = pb_find_varint(question, LOG_COUNT__ANY_REPLICA) != 0;
+    if (stream == NULL || (is_any ? stream->deleted : stream_is_gone(stream))) {
+        return;
+    }
+    if (!stream_leads(stream)) {
+        if (is_any) {
+            pb_append_varint(item, LIST_ITEM__BYTES, trim_live_bytes(stream));
+        }
         return;
     }
     pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
@@ -132,8 +141,8 @@ static void info_put_count(struct buf *item, struct logd *logd, uint64_t log_gro
     }
 }
 
-/* Write what `count` namespaces use. One pass over the streams is enough for all of them. Streams
- * that can still be undeleted count, too. */
+/* Write what `count` namespaces use, for frontds of older releases. One pass over the streams is
+ * enough for all of them. Streams that can still be undeleted count, too. */
 static void info_put_used(struct buf *meta, const struct logd *logd, const struct span *namespaces,
                           size_t count)
 {
@@ -178,8 +187,7 @@ void info_answer_counts(struct logd *logd, struct bus_message *message)
             buf_append(&namespaces, span_make(&field.bytes, sizeof(field.bytes)));
         } else if (field.type == PB_BYTES && field.number == LOG_COUNTS__ITEMS) {
             size_t item = pb_begin(meta, LIST_OK__ITEMS);
-            info_put_count(meta, logd, pb_find_varint(field.bytes, LOG_COUNT__LOG_GROUP),
-                           pb_find_varint(field.bytes, LOG_COUNT__GROUP_ID));
+            info_put_count(meta, logd, field.bytes);
             pb_end(meta, item);
         }
     }

@@ -481,8 +481,9 @@ static void logd_counts(struct front *front, const struct bus_message *message)
     struct buf meta CLOSED_BY(buf_release) = {0};
     struct pb_field field;
     for (struct span rest = message->meta; pb_next(&rest, &field) == 1;) {
-        size_t item = pb_begin(&meta, LOG_USED__NAMESPACES);
-        pb_append_varint(&meta, QUOTA__BYTES, front->stored_bytes);
+        size_t item = pb_begin(&meta, LIST_OK__ITEMS);
+        pb_append_varint(&meta, LIST_ITEM__NEXT_OFFSET, 1);
+        pb_append_varint(&meta, LIST_ITEM__BYTES, front->stored_bytes);
         pb_end(&meta, item);
     }
     logd_reply(front, message->ticket, buf_span(&meta), NULL);

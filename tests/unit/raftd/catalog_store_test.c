@@ -5,8 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/store/bdb.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "raftd/catalog/store.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
@@ -212,4 +215,62 @@ TEST(a_database_without_all_of_its_tables_is_rebuilt)
     uint64_t revision = 1;
     (void) loaded_digest(dir, &revision);
     ck_assert_uint_eq(revision, 0);
+}
+
+/* Add, change or delete one of a few users, each of about 300 bytes. */
+static void command_user(struct prng *prng, struct buf *out)
+{
+    static const Railgun__Access__Op ops[] = {
+        RAILGUN__ACCESS__OP__ADD_USER, RAILGUN__ACCESS__OP__SET_ROLES,
+        RAILGUN__ACCESS__OP__SET_ROLES, RAILGUN__ACCESS__OP__DELETE_USER};
+    char text[300];
+    buf_reset(out);
+    size_t access = pb_begin(out, CATALOG_COMMAND__ACCESS);
+    pb_append_varint(out, ACCESS__OP, ops[prng_below(prng, 4)]);
+    (void) snprintf(text, sizeof(text), "user-%u", (unsigned) prng_below(prng, 8));
+    pb_append_bytes(out, ACCESS__USER, span_of(text));
+    pb_append_bytes(out, ACCESS__NAMESPACE, span_of("default"));
+    (void) snprintf(text, sizeof(text), "allow pub stream:%0250u", (unsigned) prng_below(prng, 99));
+    pb_append_bytes(out, ACCESS__RULES, span_of(text));
+    pb_end(out, access);
+}
+
+TEST_WITHIN(users_are_loaded_as_they_were_saved_before_and_after_the_level_is_raised, 60)
+{
+    const char *dir = folder_db();
+    struct catalog_store *store = open_ok(dir);
+    struct catalog *catalog = catalog_new(on_change, &store);
+    struct buf command CLOSED_BY(buf_release) = {0};
+    struct prng prng;
+    prng_init(&prng, 5);
+    command_bootstrap(&command, 7);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+    for (unsigned n = 1; n <= 2000; n++) {
+        command_user(&prng, &command);
+        if (n == 420) {
+            buf_reset(&command);
+            size_t mode = pb_begin(&command, CATALOG_COMMAND__MODE);
+            pb_append_varint(&command, CATALOG_MODE_CHANGE__LEVEL, CLUSTER_LEVEL_NEWEST);
+            pb_end(&command, mode);
+        }
+        (void) apply(catalog, &command); /* some commands are refused, as expected */
+        if (n % 20 == 0) {
+            ck_assert_int_eq(catalog_store_commit(store, catalog), 0);
+        }
+        if (n % 200 == 0) {
+            struct catalog *loaded = catalog_new(on_change, &store);
+            catalog_store_close(&store);
+            store = open_ok(dir);
+            ck_assert_int_eq(catalog_store_load(store, loaded), 0);
+            struct span found = users_bytes(catalog_users(loaded));
+            struct span wanted = users_bytes(catalog_users(catalog));
+            ck_assert_msg(span_equal(found, wanted), "command %u: %zu bytes instead of %zu", n,
+                          found.size, wanted.size);
+            catalog_destroy(&catalog);
+            catalog = loaded;
+        }
+    }
+    ck_assert_uint_eq(catalog_level(catalog), CLUSTER_LEVEL_NEWEST);
+    catalog_destroy(&catalog);
+    catalog_store_close(&store);
 }

@@ -153,3 +153,52 @@ TEST_WITHIN(a_subscription_is_allowed_only_if_all_its_topics_are, 120)
     }
     ck_assert_msg(refused * 8 < covered, "%u of %u are refused without need", refused, covered);
 }
+
+TEST(denying_sub_for_a_stream_denies_consume_too)
+{
+    char text[] = "deny sub stream:pay";
+    char *texts[] = {text};
+    struct rules *rules CLOSED_BY(rules_destroy) = rules_new(texts, 1);
+    struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("pay"), span_of("g")};
+    ck_assert(!rules_allow(rules, ACCESS_SUB | ACCESS_CONSUME, &wish, NULL));
+    ck_assert_uint_eq(rules_verbs(rules, ACCESS_SUB | ACCESS_CONSUME, wish.name), 0);
+    wish.name = span_of("orders");
+    ck_assert(rules_allow(rules, ACCESS_SUB | ACCESS_CONSUME, &wish, NULL));
+}
+
+TEST(rules_that_do_not_do_what_they_seem_to_get_a_warning)
+{
+    static const uint32_t consume = ACCESS_SUB | ACCESS_CONSUME;
+    struct {
+        uint32_t verbs;
+        char rule[40];
+        char other[40];
+        const char *warning; /* a part of it, about `rule`; NULL: none */
+    } cases[] = {
+        {0, "allow consume topic:a", "", "only pub and sub"},
+        {0, "allow pub stream:a@g", "", "does not apply to a group"},
+        {0, "allow sub stream:a@g", "", "only its events"},
+        {consume, "deny sub stream:a@g", "", "can still read"},
+        {consume, "deny consume stream:a", "", "can still read"},
+        {0, "deny consume stream:a", "allow sub,consume stream:#", "can still read"},
+        {0, "allow consume stream:a@g", "deny sub stream:#", "allows nothing"},
+        {ACCESS_PUB, "allow pub stream:a", "", "limits nothing"},
+        {0, "deny pub stream:a", "", "nothing at all"},
+        {ACCESS_ROOT - 1, "deny manage stream:a", "", "role operator"},
+        {consume, "deny sub stream:a", "", NULL},
+        {consume, "deny consume stream:a@g", "", NULL},
+        {0, "allow pub stream:a.#", "deny pub stream:a.b", NULL},
+        {0, "allow consume stream:a@g", "", NULL},
+        {ACCESS_PUB, "allow ensure stream:a", "deny manage stream:#", NULL},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char *texts[] = {cases[i].rule, cases[i].other};
+        struct rules *rules = rules_new(texts, cases[i].other[0] != '\0' ? 2 : 1);
+        const char *warning = rules_warning(rules, cases[i].verbs, 0);
+        bool is_right = cases[i].warning == NULL
+                            ? warning == NULL
+                            : warning != NULL && strstr(warning, cases[i].warning) != NULL;
+        ck_assert_msg(is_right, "%s: %s", cases[i].rule, warning != NULL ? warning : "no warning");
+        rules_destroy(&rules);
+    }
+}

@@ -201,3 +201,44 @@ TEST(a_table_is_read_again_as_it_was_written_even_if_it_is_full)
     ck_assert_int_eq(users_set(copy, (struct span){0}), 0);
     ck_assert_uint_eq(users_count(copy), 0);
 }
+
+TEST(the_checksum_depends_on_the_users_and_not_on_their_order)
+{
+    struct users *one CLOSED_BY(users_destroy) = users_new();
+    struct users *other CLOSED_BY(users_destroy) = users_new();
+    ck_assert_int_eq(ADD(one, "shop", "write", "aaaaaaaa"), 0);
+    ck_assert_int_eq(ADD(one, "till", "write", "bbbbbbbb"), 0);
+    ck_assert_int_eq(ADD(other, "till", "write", "bbbbbbbb"), 0);
+    ck_assert_int_eq(ADD(other, "shop", "write", "aaaaaaaa"), 0);
+    ck_assert_uint_eq(users_checksum(one), users_checksum(other));
+    ck_assert_int_eq(REVOKE(one, "shop", "aaaaaaaa"), 0);
+    ck_assert_uint_ne(users_checksum(one), users_checksum(other));
+    ck_assert_uint_eq(users_size(one), users_bytes(one).size);
+}
+
+TEST(level_2_has_room_for_as_many_users_as_older_releases)
+{
+    struct users *users CLOSED_BY(users_destroy) = users_new();
+    struct buf out CLOSED_BY(buf_release) = {0};
+    Railgun__Access access = RAILGUN__ACCESS__INIT;
+    char name[16];
+    char role[] = "read";
+    char *roles[] = {role};
+    int result = 0;
+    access.has_op = 1;
+    access.op = RAILGUN__ACCESS__OP__ADD_USER;
+    access.user = name;
+    access.namespace_ = role;
+    access.roles = roles;
+    access.n_roles = 1;
+    for (unsigned i = 0; result == 0; i++) {
+        (void) snprintf(name, sizeof(name), "user-%u", i);
+        buf_reset(&out);
+        result = users_decide(users, &access, 1, true, &out, &detail);
+        result = result != 0 ? result : users_apply(users, buf_span(&out));
+    }
+    ck_assert_int_eq(result, ERR_QUOTA);
+    ck_assert_uint_eq(users_count(users), 1000);
+    ck_assert_ptr_nonnull(strstr(detail, "1,000 users"));
+    ck_assert_int_eq(users_decide(users, &access, 1, false, &out, &detail), 0);
+}

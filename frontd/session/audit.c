@@ -1,0 +1,241 @@
+/* audit: see the header. Owns the numbers of lines of this second. Must never write a text of a
+ * client without escaping it. */
+#include "frontd/session/audit.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/run/log.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum { WINDOW_MS = 1000, NAME_TEXT_SIZE = 272, DETAIL_TEXT_SIZE = 640 };
+enum line_kind { LINE_REFUSAL, LINE_CHANGE, LINE_KINDS };
+
+static const struct {
+    const char *name;
+    unsigned of_user;
+    unsigned of_all;
+} limits[LINE_KINDS] = {{"refusals", 10, 200}, {"changes", 1000, 5000}};
+
+static const char DENIED[] = "request denied";
+static const char NOBODY[] = "-";       /* a program without a token */
+static const char STRANGER[] = "-/new"; /* a client that is not let in; no user has this name */
+
+/* The lines of one user in this second. */
+struct writer {
+    char *name;
+    uint64_t lines[LINE_KINDS];
+    uint64_t suppressed[LINE_KINDS];
+};
+
+struct audit_log {
+    struct frontd *frontd;
+    struct hash *writers; /* by name */
+    uint64_t lines[LINE_KINDS];
+    struct wheel_timer timer; /* ends the second */
+};
+
+/* A change that waits for its outcome. */
+struct audit {
+    const char *event;
+    char *user;
+    struct buf text;
+};
+
+/* --- limits --- */
+
+/* Say what was left out. Users without any line in this second are counted together. */
+static void window_end(struct audit_log *self)
+{
+    struct writer *writer;
+    uint64_t others[LINE_KINDS] = {0};
+    for (size_t at = 0; (writer = hash_next(self->writers, &at)) != NULL;) {
+        for (unsigned kind = 0; kind < LINE_KINDS; kind++) {
+            if (writer->lines[kind] == 0) {
+                others[kind] += writer->suppressed[kind];
+            } else if (writer->suppressed[kind] != 0) {
+                log_info("lines left out", "audit=1 user=%s kind=%s suppressed=%" PRIu64,
+                         span_is(span_of(writer->name), STRANGER) ? NOBODY : writer->name,
+                         limits[kind].name, writer->suppressed[kind]);
+            }
+        }
+        (void) hash_remove(self->writers, span_of(writer->name)); /* returns the writer */
+        mem_free(writer->name);
+        mem_free(writer);
+    }
+    for (unsigned kind = 0; kind < LINE_KINDS; kind++) {
+        if (others[kind] != 0) {
+            log_info("lines left out", "audit=1 user=* kind=%s suppressed=%" PRIu64,
+                     limits[kind].name, others[kind]);
+        }
+        self->lines[kind] = 0;
+    }
+}
+
+static void window_fire(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    window_end(ud);
+}
+
+/* May a line be written? It is counted either way. */
+static bool has_room(struct audit_log *self, const char *user, enum line_kind kind)
+{
+    struct writer *writer = hash_get(self->writers, span_of(user));
+    if (writer == NULL) {
+        writer = MEM_NEW(struct writer);
+        writer->name = mem_strdup(user);
+        (void) hash_put(self->writers, span_of(writer->name), writer); /* the key is new */
+    }
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->frontd->loop, &self->timer, WINDOW_MS);
+    }
+    if (writer->lines[kind] >= limits[kind].of_user || self->lines[kind] >= limits[kind].of_all) {
+        writer->suppressed[kind]++;
+        return false;
+    }
+    writer->lines[kind]++;
+    self->lines[kind]++;
+    return true;
+}
+
+/* --- lines --- */
+
+static const char *user_of(const struct session *session)
+{
+    return session->who.user != NULL ? session->who.user : NOBODY;
+}
+
+static void put_text(struct buf *out, const char *key, struct span text, size_t capacity)
+{
+    char escaped[DETAIL_TEXT_SIZE];
+    buf_printf(out, " %s=\"%s\"", key, str_escape(text, escaped, capacity));
+}
+
+/* Names of users and namespaces were checked, and need no quotes. */
+static void put_line(struct buf *out, const struct session *session, const struct rules_wish *about,
+                     const char *detail)
+{
+    buf_printf(out, "audit=1 user=%s address=%s", user_of(session), session->address_text);
+    if (conn_state(session->conn) != CONN_CONNECTED) {
+        buf_printf(out, " namespace=%.*s", (int) session->namespace_.size,
+                   (const char *) session->namespace_.data);
+    }
+    if (about != NULL) {
+        buf_printf(out, " verb=%s", rules_verb_name(about->verb));
+        put_text(out, about->kind == RULES_TOPIC ? "topic" : "stream", about->name, NAME_TEXT_SIZE);
+    }
+    if (about != NULL && about->group.size != 0) {
+        put_text(out, "group", about->group, NAME_TEXT_SIZE);
+    }
+    put_text(out, "detail", span_of(detail), DETAIL_TEXT_SIZE);
+}
+
+void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,
+                   const char *detail)
+{
+    bool is_stranger = conn_state(session->conn) == CONN_CONNECTED;
+    struct buf text = {0};
+    if (has_room(session->frontd->audit, is_stranger ? STRANGER : user_of(session), LINE_REFUSAL)) {
+        put_line(&text, session, about, detail);
+        log_info(event, "%s", buf_text(&text));
+        buf_release(&text);
+    }
+}
+
+void audit_denial(const struct session *session, const struct rules_wish *about, const char *detail)
+{
+    audit_refusal(session, DENIED, about, detail);
+}
+
+void audit_change(const struct session *session, struct request *request, const char *event,
+                  const struct rules_wish *about, const char *detail)
+{
+    request->audit = MEM_NEW(struct audit);
+    request->audit->event = event;
+    request->audit->user = mem_strdup(user_of(session));
+    put_line(&request->audit->text, session, about, detail);
+}
+
+static void audit_drop(struct request *request)
+{
+    mem_free(request->audit->user);
+    buf_release(&request->audit->text);
+    MEM_FREE(request->audit);
+}
+
+void audit_ensured(struct request *request, struct span answer)
+{
+    uint64_t result = pb_find_varint(answer, ENSURE_OK__RESULT);
+    struct buf changes = {0};
+    struct pb_field field;
+    if (request->audit == NULL) {
+        return;
+    }
+    if (result != RAILGUN__ENSURE_OK__RESULT__CREATED &&
+        result != RAILGUN__ENSURE_OK__RESULT__UPDATED) {
+        audit_drop(request);
+        return;
+    }
+    while (pb_next(&answer, &field) == 1) {
+        if (field.number == ENSURE_OK__DIFF &&
+            !span_is(pb_find_bytes(field.bytes, DIFF__EFFECT), "locked")) {
+            struct span wanted = pb_find_bytes(field.bytes, DIFF__WANTED);
+            buf_append_text(&changes, changes.size != 0 ? ", " : "");
+            buf_append(&changes, pb_find_bytes(field.bytes, DIFF__PATH));
+            buf_append_text(&changes, ": ");
+            /* a long description must not push other changes out of the line */
+            buf_append(&changes, span_make(wanted.data, wanted.size < 24 ? wanted.size : 24));
+        }
+    }
+    buf_printf(&request->audit->text, " result=%s",
+               result == RAILGUN__ENSURE_OK__RESULT__CREATED ? "created" : "updated");
+    if (changes.size != 0) {
+        put_text(&request->audit->text, "changes", buf_span(&changes), DETAIL_TEXT_SIZE);
+    }
+    buf_release(&changes);
+}
+
+void audit_outcome(struct audit_log *self, struct request *request)
+{
+    struct audit *audit = request->audit;
+    if (audit == NULL) {
+        return;
+    }
+    bool may_be_done = request->error == 0 || request->error == ERR_TIMEOUT;
+    const char *event = request->error == 0             ? audit->event
+                        : request->error == ERR_TIMEOUT ? "change with unknown outcome"
+                        : request->error == ERR_DENIED  ? DENIED
+                                                        : "change refused";
+    if (request->error != 0) {
+        buf_printf(&audit->text, " error=%s", err_name(request->error));
+    }
+    if (has_room(self, audit->user, may_be_done ? LINE_CHANGE : LINE_REFUSAL)) {
+        log_info(event, "%s", buf_text(&audit->text));
+    }
+    audit_drop(request);
+}
+
+struct audit_log *audit_log_new(struct frontd *frontd)
+{
+    struct audit_log *self = MEM_NEW(struct audit_log);
+    self->frontd = frontd;
+    self->writers = hash_new();
+    wheel_timer_init(&self->timer, window_fire, self);
+    return self;
+}
+
+void audit_log_destroy(struct audit_log **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+    window_end(*self);
+    hash_destroy(&(*self)->writers);
+    MEM_FREE(*self);
+}

@@ -1,0 +1,30 @@
+/* audit: the log lines that say who did what, or tried to (docs/security.md, "Audit log"). Refusals
+ * and changes have separate limits for each user, so that no flood hides what others do. What is
+ * over a limit is counted. */
+#ifndef FRONTD_SESSION_AUDIT_H
+#define FRONTD_SESSION_AUDIT_H
+
+#include "common/access/rules.h"
+
+#include "frontd/session/session.h"
+
+struct audit_log;
+struct audit_log *audit_log_new(struct frontd *frontd);
+void audit_log_destroy(struct audit_log **self); /* accepts NULL */
+
+/* In all functions, `about` is the stream or topic; it may be NULL. Texts may come from clients. */
+void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,
+                   const char *detail);
+void audit_denial(const struct session *session, const struct rules_wish *about,
+                  const char *detail);
+
+/* Log a change as soon as its outcome is known, even if its client has gone by then. */
+void audit_change(const struct session *session, struct request *request, const char *event,
+                  const struct rules_wish *about, const char *detail);
+/* The request of audit_change was an Ensure with this EnsureOk. It is logged with its differences,
+ * or not at all if it has changed nothing. */
+void audit_ensured(struct request *request, struct span answer);
+/* The request has ended: log it, if it was a change. */
+void audit_outcome(struct audit_log *self, struct request *request);
+
+#endif

@@ -1,0 +1,137 @@
+/* spec_rights: see the header. Owns nothing. Must not refuse a request that would change nothing,
+ * because programs ensure the same at each start. */
+#include "frontd/session/spec_rights.h"
+
+#include "common/base/err.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/session/auth.h"
+
+static struct span text_of(const char *text)
+{
+    return span_of(text != NULL ? text : "");
+}
+
+static bool may(const struct session *session, enum access_verb verb, struct span stream,
+                struct span group)
+{
+    return auth_may(session, &(struct rules_wish){verb, RULES_STREAM, stream, group});
+}
+
+static const struct catalog_stream *stream_named(const struct session *session, struct span name)
+{
+    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
+}
+
+static const struct catalog_group *group_named(const struct session *session, struct span stream,
+                                               struct span name)
+{
+    const struct catalog_stream *found = stream_named(session, stream);
+    return found != NULL ? catalog_find_group(session->frontd->catalog, found, name) : NULL;
+}
+
+/* --- dead letters --- */
+
+/* Do new records push older ones out of this stream? */
+static bool has_size_limit(const struct catalog_stream *stream)
+{
+    return stream != NULL && (pb_find_varint(stream->spec, STREAM_SPEC__MAX_BYTES) != 0 ||
+                              pb_find_varint(stream->spec, STREAM_SPEC__MAX_RECORDS) != 0);
+}
+
+static bool is_dlq_of(const struct catalog_group *group, struct span name)
+{
+    return group != NULL &&
+           span_equal(pb_find_bytes(pb_find_bytes(group->spec, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM),
+                      name);
+}
+
+bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
+                           const char *stream, const char *group, const Railgun__GroupSpec *spec)
+{
+    const struct span none = {0};
+    struct span target = text_of(spec != NULL && spec->dlq != NULL ? spec->dlq->stream : NULL);
+    struct rules_wish wish = {ACCESS_ENSURE, RULES_STREAM, target, none};
+    if (target.size == 0) {
+        return true;
+    }
+    if (!auth_allows_wish(session, view, &wish)) {
+        return false;
+    }
+    if (session->who.rules == NULL ||
+        is_dlq_of(group_named(session, text_of(stream), text_of(group)), target)) {
+        return true;
+    }
+    wish.verb = ACCESS_PUB;
+    if (!rules_allow(session->who.rules, ACCESS_PUB, &wish, NULL)) {
+        return auth_deny(session, view, &wish, "a rule denies pub for the dead-letter stream");
+    }
+    if (has_size_limit(stream_named(session, target)) && !may(session, ACCESS_PUB, target, none) &&
+        !may(session, ACCESS_MANAGE, target, none)) {
+        return auth_deny(session, view, &wish,
+                         "dead letters would push records out of their stream: this needs pub or "
+                         "manage there");
+    }
+    wish = (struct rules_wish){ACCESS_CONSUME, RULES_STREAM, text_of(stream), text_of(group)};
+    uint32_t reading = ACCESS_SUB | ACCESS_CONSUME;
+    if ((rules_verbs(session->who.rules, session->who.verbs, target) & reading) != 0 &&
+        !auth_may(session, &wish) && !may(session, ACCESS_SUB, wish.name, none)) {
+        return auth_deny(session, view, &wish,
+                         "the user may read the dead-letter stream, but not the group's stream");
+    }
+    return true;
+}
+
+/* --- changes that need `manage` --- */
+
+static const char *stream_problem(const struct catalog_stream *stream,
+                                  const Railgun__StreamSpec *spec, uint64_t version)
+{
+    if (stream == NULL || spec == NULL || version < stream->version) {
+        return NULL;
+    }
+    if (spec->has_restoring && !spec->restoring &&
+        pb_find_varint(stream->spec, STREAM_SPEC__RESTORING) != 0) {
+        return "ending a restore needs manage";
+    }
+    return version > stream->version && spec->has_delete_grace_ms &&
+                   spec->delete_grace_ms <
+                       pb_find_varint(stream->spec, STREAM_SPEC__DELETE_GRACE_MS)
+               ? "a shorter delete_grace_ms needs manage"
+               : NULL;
+}
+
+static const char *group_problem(const struct catalog_group *group, const Railgun__GroupSpec *spec,
+                                 uint64_t version)
+{
+    if (group == NULL || spec == NULL || version <= group->version || spec->inactive_ttl_ms == 0) {
+        return NULL;
+    }
+    uint64_t ttl_ms = pb_find_varint(group->spec, GROUP_SPEC__INACTIVE_TTL_MS);
+    return ttl_ms == 0 || spec->inactive_ttl_ms < ttl_ms
+               ? "a shorter inactive_ttl_ms may delete the group: this needs manage"
+               : NULL;
+}
+
+bool spec_rights_allow_change(struct session *session, const struct frame_view *view,
+                              const Railgun__Ensure *ensure)
+{
+    struct rules_wish wish = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
+    uint64_t version = ensure->has_version ? ensure->version : 1;
+    const char *problem = NULL;
+    if (ensure->mode == RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY) {
+        return true;
+    }
+    if (!catalog_is_known(session->frontd->catalog)) {
+        return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
+    }
+    if (ensure->kind == RAILGUN__KIND__KIND_STREAM) {
+        problem = stream_problem(stream_named(session, wish.name), ensure->stream, version);
+    } else if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
+        wish.group = span_of(ensure->group);
+        problem =
+            group_problem(group_named(session, wish.name, wish.group), ensure->group_spec, version);
+    }
+    return problem == NULL || auth_deny(session, view, &wish, problem);
+}

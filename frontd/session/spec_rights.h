@@ -1,0 +1,23 @@
+/* spec_rights: the rights that the content of a specification needs, beyond the verb of its frame.
+ * Some settings remove records or positions, and dead letters copy records to another stream. */
+#ifndef FRONTD_SESSION_SPEC_RIGHTS_H
+#define FRONTD_SESSION_SPEC_RIGHTS_H
+
+#include <stdbool.h>
+
+#include "common/wire/client.pb-c.h"
+
+#include "frontd/session/session.h"
+
+/* May the client let this group write its dead letters into the stream that `spec` names? If not,
+ * the frame is refused with DENIED. All texts and `spec` may be NULL. */
+bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
+                           const char *stream, const char *group, const Railgun__GroupSpec *spec);
+
+/* For a client without the verb `manage`: may it send this Ensure, whose names are valid? If not,
+ * the frame is refused. Limits that remove records are not checked here: raftd refuses them without
+ * allow_data_loss. */
+bool spec_rights_allow_change(struct session *session, const struct frame_view *view,
+                              const Railgun__Ensure *ensure);
+
+#endif
