@@ -100,8 +100,32 @@ static int dlq_ls(struct ctl *ctl, int argc, char **argv)
 
 /* --- show --- */
 
-static int show_record(struct ctl *ctl, const char *dlq_stream, uint64_t dlq_offset)
+static bool has_header(const struct rg_record *record, const char *name, const char *value)
 {
+    struct rg_header header;
+    for (size_t cursor = 0; rg_record_header(record, &cursor, &header);) {
+        if (span_is(span_make(header.name.data, header.name.size), name)) {
+            return span_is(span_make(header.value.data, header.value.size), value);
+        }
+    }
+    return false;
+}
+
+/* After a repair, the dead-letter stream has used its offsets again. */
+static bool is_copy(const struct rg_record *record, const char *stream, const char *group,
+                    uint64_t offset)
+{
+    char number[24];
+    (void) snprintf(number, sizeof(number), "%" PRIu64, offset); /* it fits */
+    return has_header(record, "rg-dlq-stream", stream) &&
+           has_header(record, "rg-dlq-group", group) && has_header(record, "rg-dlq-offset", number);
+}
+
+static int show_record(struct ctl *ctl, const char *stream, const char *group,
+                       const struct rg_dead_letter *letter)
+{
+    const char *dlq_stream = letter->dlq_stream;
+    uint64_t dlq_offset = letter->dlq_offset;
     struct rg_start start = {.at = RG_START_OFFSET, .value = dlq_offset};
     struct rg_reader *reader = NULL;
     struct rg_record record;
@@ -114,6 +138,13 @@ static int show_record(struct ctl *ctl, const char *dlq_stream, uint64_t dlq_off
         rg_reader_close(&reader);
         return ctl_fail(ctl, result, rg_last_error(ctl->client),
                         "cannot read record %" PRIu64 " of stream '%s'", dlq_offset, dlq_stream);
+    }
+    if (!is_copy(&record, stream, group, letter->offset)) {
+        rg_reader_close(&reader);
+        return ctl_refuse(ERR_NOT_FOUND,
+                          "the copy of offset %" PRIu64 " is gone: '%s' was repaired since. "
+                          "The stream itself may still have the record",
+                          letter->offset, dlq_stream);
     }
     if (ctl->format == OUTPUT_JSON) {
         format_json(&text, &record);
@@ -162,7 +193,7 @@ static int dlq_show(struct ctl *ctl, int argc, char **argv)
         result = ctl_refuse(ERR_NOT_FOUND, "the stream with the copy of offset %" PRIu64 " is gone",
                             offset);
     } else {
-        result = show_record(ctl, letters.items[0].dlq_stream, letters.items[0].dlq_offset);
+        result = show_record(ctl, args.arguments[0], args.arguments[1], &letters.items[0]);
     }
     rg_dead_letters_free(&letters);
     return result;

@@ -58,6 +58,25 @@ static bool is_there(const Railgun__StreamInfo *info, const uint32_t nodes[NODES
     return found == NODES && !info->copying;
 }
 
+/* Returns an exit code. A move that was refused does not begin later by itself. */
+static int send_move(struct ctl *ctl, const Railgun__Cluster *request, const char *what)
+{
+    Railgun__ClusterOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
+                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    SCAN_FREE(&answer);
+    if (error != ERR_NO_QUORUM || refusal == NULL) {
+        return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+    }
+    int result = ctl_fail_with(error, refusal->detail,
+                               "mend what `adminctl cluster status` names, or choose other nodes. "
+                               "Then run the command again",
+                               "cannot %s", what);
+    SCAN_FREE(&refusal);
+    return result;
+}
+
 int stream_move(struct ctl *ctl, int argc, char **argv)
 {
     const char *to = NULL;
@@ -73,7 +92,6 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     uint32_t nodes[NODES];
     char what[320];
     Railgun__DescribeOk *described = NULL;
-    Railgun__ClusterOk *answer = NULL;
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
@@ -95,11 +113,10 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     request.n_nodes = NODES;
     request.nodes = nodes;
     SCAN_FREE(&described);
-    result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
+    result = send_move(ctl, &request, what);
     if (result != 0) {
         return result;
     }
-    SCAN_FREE(&answer);
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
     output_text(out, "stream", span_of(args.arguments[0]));

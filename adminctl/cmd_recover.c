@@ -14,9 +14,9 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
+#include "adminctl/aftermath.h"
 #include "adminctl/ask.h"
 #include "adminctl/cmd_repair.h"
-#include "adminctl/lost_tokens.h"
 #include "adminctl/options.h"
 
 enum {
@@ -87,8 +87,12 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
         ctl_note("node %" PRIu32 " has not confirmed it, and may still be on hold",
                  answer->unconfirmed[0]);
     }
+    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    if (op == RAILGUN__CLUSTER__OP__RESUME && !answer->unchanged) {
+        aftermath_tell_nodes(ctl);
+    }
     SCAN_FREE(&answer);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return result;
 }
 
 int cluster_upgrade(struct ctl *ctl, int argc, char **argv)
@@ -117,12 +121,11 @@ int cluster_resume(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl cluster resume [--force]",
         "End the hold that `adminctl cluster recover` has begun: accept all clients, move "
-        "replicas, "
-        "remove deleted streams and change the object store again.\nFirst run `adminctl stream "
-        "repair --all`, and check users, tokens, fences and deleted streams.\n"
+        "replicas, remove deleted streams and change the object store again.\n"
+        "First run `adminctl stream repair --all`, and check users, tokens, fences and deleted "
+        "streams.\n"
         "Exit code 4: a stream needs a repair. With --force, it may lose old replicas that a "
-        "repair "
-        "could have used."};
+        "repair could have used."};
     struct options_result args;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
@@ -249,7 +252,7 @@ static void tell_next_steps(struct ctl *ctl, const Railgun__Cluster *request)
         ctl_note("keep the lost nodes switched off, or empty their folders: together they could "
                  "continue as a second cluster");
     }
-    lost_tokens_tell(ctl);
+    aftermath_compare_store(ctl);
     ctl_note("the cluster is on hold. Run `adminctl stream repair --all`; check users, tokens, "
              "fences and deleted streams; then run `adminctl cluster resume`");
 }

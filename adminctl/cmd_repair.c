@@ -158,7 +158,7 @@ static void print_repair(struct output *out, const struct repair *repair)
         output_text(out, "source", span_of(repair->source));
         output_number(out, "records", repair->next_offset - repair->first_offset);
         output_number(out, "first_offset", repair->first_offset);
-        output_number(out, "lost_from", repair->next_offset);
+        output_number(out, "lost_from", repair->lost_from);
         output_text(out, "replicas",
                     repair->replicas.size != 0 ? buf_span(&repair->replicas) : span_of("none"));
     }
@@ -192,9 +192,10 @@ static int print_all(const struct repairing *self)
     }
     if (counts[REPAIR_PLANNED] != 0) {
         ctl_note("nothing was changed. %sTo repair, add --accept-loss",
-                 loses_records ? "A repair loses all records from the offset `lost_from` on, for "
-                                 "good, also if a missing disk returns. "
-                               : "");
+                 loses_records
+                     ? "From the offset `lost_from` on, a repair loses all records that it "
+                       "does not keep, for good, also if a missing disk returns. "
+                     : "");
         return result != CTL_OK ? result : CTL_CONFLICT;
     }
     if (counts[REPAIR_NOT_NEEDED] == self->count) {

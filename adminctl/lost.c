@@ -278,7 +278,7 @@ static int read_head(struct span masters, struct recents *recents, struct span o
 {
     struct buf state = {0};
     int error = stream_head_read(masters, object, &state);
-    if (error == 0) {
+    if (error == 0 && recents != NULL) {
         recents_take_state(recents, masters, object, &state);
     }
     error = error == 0 ? read_state(buf_span(&state), stream) : error;

@@ -73,7 +73,7 @@ void lost_stream_release(struct lost_stream *self);
 
 /* Read the newest state that is whole. `masters`: the master keys (common/chunk/key.h). *ret_error
  * is 0, ERR_CORRUPT, ERR_DENIED: it needs another master key, or ERR_TIER_UNAVAILABLE. With an
- * error, the name of the object and the reason are appended to `problem`. */
+ * error, the name of the object and the reason are appended to `problem`. `recents` may be NULL. */
 int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recents,
                     const struct lost_folder *folder, struct lost_stream *ret_stream,
                     int *ret_error, struct buf *problem);

@@ -13,6 +13,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
+#include "adminctl/histories.h"
 
 enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
@@ -162,13 +163,68 @@ static void describe(struct repair *self, const struct survivors *survivors,
         if (survivors_is_replica(survivors->nodes[i].report)) {
             describe_replica(&self->replicas, &survivors->nodes[i]);
         }
-        if (survivors_conflict(choice->report, survivors->nodes[i].report)) {
-            ctl_note("the replicas of stream '%s' in namespace '%s' on nodes %" PRIu32
-                     " and %" PRIu32 " have different histories. Node %" PRIu32
-                     " may have other records also before `lost_from`; a repair loses them",
-                     self->name, self->namespace_, choice->node, survivors->nodes[i].node,
-                     survivors->nodes[i].node);
+    }
+}
+
+struct probe {
+    struct census *census;
+    uint64_t log_group;
+};
+
+static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
+{
+    const struct probe *probe = ud;
+    Railgun__Repair request = RAILGUN__REPAIR__INIT;
+    Railgun__RepairOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    request.step = RAILGUN__REPAIR__STEP__REPORT;
+    request.node = node;
+    request.log_group = probe->log_group;
+    request.has_offset = 1;
+    request.offset = offset;
+    bool has_report =
+        census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
+    uint64_t ts_us = has_report ? answer->replicas[0]->ts_us : 0;
+    SCAN_FREE(&answer);
+    SCAN_FREE(&refusal);
+    return ts_us;
+}
+
+/* The lowest offset at which this node may have a record that the repair does not keep. */
+static uint64_t find_lost(const struct repair *self, struct census *census,
+                          const struct survivor *node, const struct survivor *kept)
+{
+    const Railgun__ReplicaReport *report = node->report;
+    if (!survivors_is_replica(report) || node == kept) {
+        return UINT64_MAX;
+    }
+    if (kept != NULL) {
+        return histories_part(kept, node, ask_time,
+                              &(struct probe){census, self->stream->log_group});
+    }
+    uint64_t first =
+        report->first_offset > self->first_offset ? report->first_offset : self->first_offset;
+    return first < report->next_offset ? first : UINT64_MAX;
+}
+
+/* Lost records may have the same offsets as those that are kept. */
+static void describe_loss(struct repair *self, struct census *census,
+                          const struct survivors *survivors, const struct survivors_choice *choice,
+                          const Railgun__StoreVerdict *store)
+{
+    bool is_given_up = choice->report == NULL ||
+                       (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
+    self->lost_from = self->next_offset;
+    for (size_t i = 0; i < survivors->count; i++) {
+        const struct survivor *node = &survivors->nodes[i];
+        uint64_t lost = find_lost(self, census, node, is_given_up ? NULL : choice->survivor);
+        if (lost < self->next_offset) {
+            ctl_note("stream '%s' in namespace '%s': from offset %" PRIu64 " on, node %" PRIu32
+                     " has other records than those that a repair keeps, or they cannot be "
+                     "compared. A repair loses them",
+                     self->name, self->namespace_, lost, node->node);
         }
+        self->lost_from = lost < self->lost_from ? lost : self->lost_from;
     }
 }
 
@@ -433,6 +489,7 @@ static void begin_with(struct repair *self, struct census *census,
     }
     uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
+    describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;
     } else if (self->next_offset < next_before) {

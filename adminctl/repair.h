@@ -39,6 +39,7 @@ struct repair {
     const char *source; /* of its newest records: "replica", "store" or "nothing" */
     uint64_t first_offset;
     uint64_t next_offset;
+    uint64_t lost_from;  /* below next_offset if a replica may have other records from there on */
     struct buf replicas; /* what each node has, for people */
 };
 

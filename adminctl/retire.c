@@ -39,6 +39,14 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
                 span_of(answer->has_undelete_until_us
                             ? output_time_us(answer->undelete_until_us, human)
                             : ""));
+    if (answer->n_unconfirmed != 0) {
+        struct buf nodes = {0};
+        for (size_t i = 0; i < answer->n_unconfirmed; i++) {
+            buf_printf(&nodes, "%s%u", i != 0 ? "," : "", (unsigned) answer->unconfirmed[i]);
+        }
+        output_text(out, "unconfirmed_nodes", buf_span(&nodes));
+        buf_release(&nodes);
+    }
     if (is_shredded) {
         output_boolean(out, "shredded", true);
     }

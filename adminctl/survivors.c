@@ -35,16 +35,6 @@ static int compare_logs(const Railgun__ReplicaReport *a, const Railgun__ReplicaR
     return (a->last_index > b->last_index) - (a->last_index < b->last_index);
 }
 
-/* Terms never fall within a log, so the beginning of a log cannot end in a higher term. */
-bool survivors_conflict(const Railgun__ReplicaReport *a, const Railgun__ReplicaReport *b)
-{
-    if (!is_usable(a) || !is_usable(b) || a->last_term == 0 || b->last_term == 0) {
-        return false;
-    }
-    return (a->last_term > b->last_term && a->last_index <= b->last_index) ||
-           (b->last_term > a->last_term && b->last_index <= a->last_index);
-}
-
 static const struct survivor *find_node(const struct survivors *self, uint32_t node)
 {
     for (size_t i = 0; i < self->count; i++) {

@@ -52,9 +52,6 @@ struct survivors_choice survivors_choose(const struct survivors *self, uint32_t 
 /* The node with the newest log among the replicas that take part in their group; NULL: none. */
 const struct survivor *survivors_newest(const struct survivors *self);
 
-/* Do these logs surely have different entries at the same index? Accepts NULL. */
-bool survivors_conflict(const Railgun__ReplicaReport *a, const Railgun__ReplicaReport *b);
-
 /* How many records of this replica cannot be read? */
 uint64_t survivors_corrupt(const Railgun__ReplicaReport *report);
 

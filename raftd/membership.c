@@ -18,6 +18,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/cluster/enter.h"
 #include "raftd/cluster/finder.h"
 #include "raftd/cluster/hosts.h"
 #include "raftd/cluster/leader.h"
@@ -81,6 +82,7 @@ static void identity_locate(struct membership *self)
 static int identity_save(const struct membership *self)
 {
     int error = nodes_write_identity(self->options.data_dir, &self->identity);
+    enter_remind(self->options.reminder_dir);
     return error != 0 ? error : nodes_write_identity(self->options.run_dir, &self->identity);
 }
 

@@ -19,6 +19,7 @@ struct membership_options {
     struct loop *loop;
     const char *data_dir;
     const char *run_dir;
+    const char *reminder_dir; /* cluster.reminder_dir */
     uint16_t cluster_port;
     const char *advertise; /* address for other nodes; "": determined automatically */
     const char *seeds;     /* cluster.seeds */

@@ -609,6 +609,7 @@ static int raftd_open_membership(struct raftd *self)
         .loop = daemon_loop(self->context),
         .data_dir = self->conf->daemon.data_dir,
         .run_dir = self->conf->daemon.run_dir,
+        .reminder_dir = self->conf->cluster_reminder_dir,
         .cluster_port = (uint16_t) self->conf->cluster_port,
         .advertise = self->conf->cluster_advertise,
         .seeds = self->conf->cluster_seeds,
@@ -771,7 +772,7 @@ static int raftd_enter(struct raftd *self)
         if (conf->cluster_seeds[0] != '\0') {
             return forming_open(&options, &self->forming);
         }
-        error = enter_check_new(options.data_dir, conf->daemon.run_dir);
+        error = enter_check_new(options.data_dir, conf->daemon.run_dir, conf->cluster_reminder_dir);
     }
     return error != 0 ? error : raftd_begin(self);
 }

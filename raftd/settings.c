@@ -52,6 +52,10 @@ static const struct conf_key raftd_keys[] = {
     KEY("cluster.secret_file", CONF_STRING, cluster_secret_file, "", 0, 4000, false,
         "A file with at least 32 random characters, the same on all nodes. Who has it can join "
         "the cluster."),
+    KEY("cluster.reminder_dir", CONF_STRING, cluster_reminder_dir, "", 0, 4000, false,
+        "A folder outside the disk of data_dir, in which a node notes that it is in a cluster. "
+        "With "
+        "an empty data_dir, it then founds no new one. The systemd unit sets it."),
 };
 
 const struct conf_table raftd_table = {

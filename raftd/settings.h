@@ -20,6 +20,7 @@ struct raftd_conf {
     char *cluster_peers;
     uint64_t cluster_expect;
     char *cluster_secret_file;
+    char *cluster_reminder_dir;
 };
 
 extern const struct conf_table raftd_table;

@@ -1,17 +1,51 @@
-/* core_followers: what a leader concludes from how its followers behave over time. Only for
- * reports and decisions of the owner: Raft does not depend on it. */
+/* core_followers: what a leader concludes from how its followers behave over time. For Raft, the
+ * most that follows is that messages are lost. */
 #include "common/replica/private.h"
 
-enum { LOOK_US = 250000, STALL_US = 5000000 };
+enum {
+    LOOK_US = 250000,
+    STALL_US = 5000000,
+    BLOCKED_US = 15000000,
+    REST_TIMEOUTS = 5,        /* election timeouts: it steps down, and the others elect a leader */
+    REST_EVERY_US = 300000000 /* so a large entry gets across slow links in the end */
+};
+
+/* Followers may answer heartbeats and yet get no entries, for example if a link loses large
+ * packets. They would follow this leader for ever, and elect it again because its log is longer. So
+ * it falls silent for a while. Full disks are no reason: no other leader would do better. */
+static void make_way_if_blocked(struct core *self)
+{
+    const struct replica *replica = self->replica;
+    const struct replica_set *set = replica->set;
+    struct core_lag *lag = &self->commit_lag;
+    struct raft_members members;
+    if (raft_state_of(self->raft) != RAFT_LEADER || replica->commit_index >= replica->last_index ||
+        hash64_count(set->full_nodes) != 0) {
+        lag->since = 0;
+    } else if (lag->since == 0 || lag->match != replica->commit_index) {
+        *lag = (struct core_lag){self->id, replica->commit_index, set->now};
+    } else if (set->now >= lag->since + BLOCKED_US &&
+               (self->rests_until == 0 || set->now >= self->rests_until + REST_EVERY_US)) {
+        raft_members_read(self->raft, &members);
+        if (raft_members_voters(&members) > 2) { /* else the others are no majority */
+            self->rests_until =
+                set->now + REST_TIMEOUTS * (raft_time) set->config.election_timeout_us_max;
+        }
+    }
+}
 
 void core_watch_followers(struct core *self)
 {
     raft_time now = self->replica->set->now;
     struct raft_progress progress;
-    if (self->leads == 0 || self->raft == NULL || now < self->watched_at + LOOK_US) {
+    if (self->raft == NULL || now < self->watched_at + LOOK_US) {
         return;
     }
     self->watched_at = now;
+    make_way_if_blocked(self);
+    if (self->leads == 0) {
+        return;
+    }
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX && raft_progress_read(self->raft, i, &progress);
          i++) {
         struct core_lag *lag = &self->lags[i];

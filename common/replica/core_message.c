@@ -14,7 +14,7 @@ void core_send(struct core *self, const struct raft_message *message)
 {
     struct replica_set *set = self->replica->set;
     struct buf *out = &set->out;
-    if (self->is_paused || core_holds_back(self, message)) {
+    if (core_is_silent(self) || core_holds_back(self, message)) {
         return;
     }
     buf_reset(out);
@@ -158,7 +158,7 @@ int replica_set_receive(struct replica_set *self, raft_time now, struct span mes
     if (core == NULL || self->poisoned || !raft_id_equal(header.to, core->id)) {
         return ERR_NOT_FOUND;
     }
-    if (core->is_paused || core->is_stopped) {
+    if (core_is_silent(core) || core->is_stopped) {
         return 0;
     }
     if (core->raft == NULL || core->write_left != 0) {

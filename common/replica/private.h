@@ -117,6 +117,8 @@ struct core { /* the Raft core of a member, and its other data */
     raft_index led_from;  /* the commit index when it began to lead */
     raft_time watched_at; /* core_followers.c: when `lags` was updated */
     struct core_lag lags[RAFT_MEMBERS_MAX];
+    struct core_lag commit_lag; /* the same for its commit index */
+    raft_time rests_until;      /* until then, all messages from and to it are lost */
 };
 
 struct core_message { /* a received message */
@@ -188,8 +190,13 @@ bool core_copy_done(struct core *self, const struct journal_done *done);
 void core_copy_drop(struct core *self);
 
 /* core_followers.c */
-/* Note which followers make progress. Cheap enough for each turn. */
+/* Note which followers make progress, and make way for them if none does. Cheap enough for each
+ * turn. */
 void core_watch_followers(struct core *self);
+static inline bool core_is_silent(const struct core *self)
+{
+    return self->is_paused || self->replica->set->now < self->rests_until;
+}
 /* Has it lacked entries for some seconds and stored none of them, or none of this leader yet? It
  * may still answer heartbeats. */
 bool core_follower_is_stalled(const struct core *self, const struct raft_progress *progress);

@@ -359,7 +359,11 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
     }
     put_report(out, self->logd, request->log_group);
     if (stream != NULL && stream->replica != NULL && request->offset != 0) {
-        pb_append_varint(out, REPLICA_REPORT__TS_US, stored_own_time_us(stream, request->offset));
+        uint64_t ts_us = stored_own_time_us(stream, request->offset);
+        /* the last record may be only in the object store */
+        bool is_last = request->offset + 1 == stream->next_offset;
+        pb_append_varint(out, REPLICA_REPORT__TS_US,
+                         ts_us == 0 && is_last ? stream->last_ts_us : ts_us);
     } else if (stream != NULL) {
         put_groups(out, stream);
         put_corrupt(out, stream->corrupt);

@@ -1,14 +1,16 @@
 /* enter: see the header. */
 #include "raftd/cluster/enter.h"
 
-#include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/daemon/admission.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
+
+static const char REMINDER_FILE[] = "in-a-cluster";
 
 static const char *remedy_for(int error)
 {
@@ -42,18 +44,58 @@ static int check_owner(const char *data_dir, const struct uuid *cluster)
     return ERR_WRONG_CLUSTER;
 }
 
-int enter_check_new(const char *data_dir, const char *run_dir)
+void enter_remind(const char *reminder_dir)
 {
-    struct cluster_identity identity;
-    if (nodes_read_identity(run_dir, &identity) != 0) {
-        return 0;
+    if (reminder_dir[0] == '\0') {
+        return;
     }
-    log_error("the data directory is empty, but this node was in a cluster",
-              "dir=\"%s\" node=%" PRIu32 " remedy=\"mount its disk. If the data are lost: adminctl "
-              "node remove %" PRIu32 " on another node, then join with a new folder. To found a "
-              "new cluster instead, delete %s/node-key\"",
-              data_dir, identity.self.node, identity.self.node, run_dir);
-    return ERR_WRONG_CLUSTER;
+    int dir_fd = fs_open_dir(reminder_dir);
+    int error = dir_fd < 0 ? dir_fd : 0;
+    if (error == 0 && !fs_has_file(dir_fd, REMINDER_FILE)) {
+        error = fs_write_file(NULL, dir_fd, REMINDER_FILE,
+                              span_of("While this file exists, raftd founds no new cluster.\n"));
+    }
+    if (dir_fd >= 0) {
+        (void) close(dir_fd); /* a failed close loses nothing: the directory was only opened */
+    }
+    if (error != 0) {
+        log_warn("cluster.reminder_dir cannot be written",
+                 "dir=\"%s\" error=%s remedy=\"create it, for this user\"", reminder_dir,
+                 err_name(error));
+    }
+}
+
+/* If this file exists, add its path to the list. */
+static void add_sign(struct buf *signs, const char *dir, const char *name, const char *shown)
+{
+    struct buf path = {0};
+    buf_printf(&path, "%s/%s", dir, name);
+    if (dir[0] != '\0' && access(buf_text(&path), F_OK) == 0) {
+        buf_printf(signs, "%s%s/%s", signs->size != 0 ? " and " : "", dir, shown);
+    }
+    buf_release(&path);
+}
+
+int enter_check_new(const char *data_dir, const char *run_dir, const char *reminder_dir)
+{
+    struct buf signs = {0};
+    struct buf parent = {0};
+    const char *slash = strrchr(data_dir, '/');
+    buf_append(&parent, span_make(data_dir, slash != NULL ? (size_t) (slash - data_dir) : 0));
+    add_sign(&signs, run_dir, "node-key", "node-key");
+    add_sign(&signs, reminder_dir, REMINDER_FILE, REMINDER_FILE);
+    add_sign(&signs, buf_text(&parent), "logd/starts-seen", "logd");
+    int error = signs.size != 0 ? ERR_WRONG_CLUSTER : 0;
+    if (error != 0) {
+        log_error("the data directory is empty, but this node was in a cluster",
+                  "dir=\"%s\" remedy=\"mount its disk. If the data are lost: adminctl node remove "
+                  "on another node, then join with an empty folder. To found a new cluster "
+                  "instead, move away %s\"",
+                  data_dir, buf_text(&signs));
+    }
+    buf_release(&parent);
+    buf_release(&signs);
+    return error;
 }
 
 int enter_cluster(const struct enter_options *options)

@@ -15,8 +15,11 @@ struct enter_options {
  * Returns 0, or an error after logging the reason. */
 int enter_cluster(const struct enter_options *options);
 
+/* Note in this folder that the node is in a cluster; "": nowhere. Logs a failure. */
+void enter_remind(const char *reminder_dir);
 /* Call this before a node with an empty data directory founds a cluster. Returns ERR_WRONG_CLUSTER,
- * after logging the reason, if the run directory shows that the node was in one. */
-int enter_check_new(const char *data_dir, const char *run_dir);
+ * after logging the reason, if the node was in one. The run directory shows that until a reboot; so
+ * do the reminder, and logd's data if they are beside raftd's. */
+int enter_check_new(const char *data_dir, const char *run_dir, const char *reminder_dir);
 
 #endif

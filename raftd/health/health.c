@@ -14,6 +14,10 @@
 
 enum { CATALOG = 0, VOTERS = 3 };
 
+static const char BLOCKED_REMEDY[] =
+    "wait if a node is catching up; otherwise check the disks of the nodes, and their links, also "
+    "whether they lose large packets (MTU)";
+
 struct decision {
     const struct health_input *input;
     const struct reports *reports;
@@ -117,6 +121,14 @@ static void add_no_catalog_leader(struct decision *self)
                 reports->own, voters_up(reports), reports->voters.count);
 }
 
+/* Do too few voters store what the leader sends? That is normal only for a moment. */
+static bool is_blocked(struct decision *self, uint64_t group, const struct replica_voters *voters)
+{
+    return 2 * (unsigned) __builtin_popcount(voters->caught_up) <= voters->count &&
+           voters->count != 0 && !voters->is_changing &&
+           lacks_leader(self, group) == HEALTH_NO_QUORUM;
+}
+
 static void check_catalog(struct decision *self)
 {
     const struct reports *reports = self->reports;
@@ -124,6 +136,11 @@ static void check_catalog(struct decision *self)
     if (!health_has_catalog_leader(reports)) {
         add_no_catalog_leader(self);
         return;
+    }
+    if (is_blocked(self, CATALOG, voters)) {
+        reasons_add(self->reasons,
+                    (struct reason){REASON_NO_CATALOG_LEADER, HEALTH_NO_QUORUM, 0, BLOCKED_REMEDY},
+                    "the catalogue cannot be changed: too few voters store what its leader sends");
     }
     for (unsigned i = 0; i < voters->count; i++) {
         if ((voters->caught_up >> i & 1) == 0 && is_up(reports, voters->nodes[i])) {
@@ -374,7 +391,8 @@ static bool has_full_disk(const struct reports *reports, uint32_t node)
            daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0;
 }
 
-static void check_space(struct decision *self, const struct catalog_stream *stream,
+/* Returns false if the stream refuses publishes. */
+static bool check_space(struct decision *self, const struct catalog_stream *stream,
                         const struct replica_voters *voters)
 {
     unsigned full = 0;
@@ -389,7 +407,9 @@ static void check_space(struct decision *self, const struct catalog_stream *stre
         reasons_add_stream(self->reasons, reason,
                            "refusing publishes, because too many of the replicas' disks are full",
                            stream->key);
+        return false;
     }
+    return true;
 }
 
 /* Append the nodes in the order of their numbers, so that streams on the same nodes share a
@@ -437,7 +457,15 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
     struct buf text = {0};
     reports_stream(self->reports, stream, &state);
     if (state.leader != 0) {
-        check_space(self, stream, &state.voters);
+        if (check_space(self, stream, &state.voters) &&
+            is_blocked(self, stream->log_group, &state.voters)) {
+            reasons_add_stream(
+                self->reasons,
+                (struct reason){REASON_NO_STREAM_LEADER, HEALTH_NO_QUORUM, 0, BLOCKED_REMEDY},
+                "refusing publishes, because too few replicas store what their leader sends",
+                stream->key);
+            self->leaderless++;
+        }
         check_replicas(self, stream, &state.voters);
         return;
     }

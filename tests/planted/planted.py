@@ -4,7 +4,7 @@
     planted.py                       check that every bug can still be planted
     planted.py LIST BUILD_DIR COUNT  plant COUNT bugs, chosen by the commit; 0: all
 
-LIST is raft, logd or history: LIST.txt has the bugs. Below the name of a bug are its changes: a
+LIST is a key of FIND: LIST.txt has the bugs. Below the name of a bug are its changes: a
 file, the text to find ("- "), which the file must have exactly once, and the text that replaces it
 ("+ "). The text to find may have other line breaks than the file. Lines with "#" are comments. The
 changes are made in copies of the files.
@@ -138,7 +138,12 @@ def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     return failed[1] if failed else ""
 
 
-FIND = {"raft": find_in_raft, "logd": find_in_logd, "history": find_in_history}
+FIND = {
+    "raft": find_in_raft,
+    "logd": find_in_logd,
+    "history": find_in_history,
+    "cluster": find_in_history,
+}
 
 
 def main(which: str, build_dir: Path, count: int) -> int:

@@ -176,6 +176,24 @@ TEST_WITHIN(a_node_whose_key_cannot_be_read_does_not_start, 120)
     cluster_close(&cluster);
 }
 
+TEST_WITHIN(a_node_with_an_empty_disk_founds_no_cluster_after_a_reboot, 120)
+{
+    static const char up[] = "RAILGUN_RAFTD_CLUSTER_REMINDER_DIR=$D/cache $A up --detach";
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, 2);
+    cluster_start(&cluster);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "[ -e $D/data/logd/starts-seen ]") == 0, LONG));
+    cluster_down(&cluster, 0);
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "mkdir $D/cache && %s", up), 0);
+    cluster_down(&cluster, 0);
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "rm -r $D/run/* $D/data/raftd"), 0);
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), FAILED);
+    ck_assert_msg(complained(&cluster, "was in a cluster"), "%s", buf_text(&cluster.said.err));
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "rm -r $D/data; %s", up), FAILED);
+    ck_assert_msg(complained(&cluster, "cache/in-a-cluster"), "%s", buf_text(&cluster.said.err));
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "rm $D/cache/in-a-cluster; %s", up), 0);
+}
+
 TEST_WITHIN(a_node_starts_without_the_founder_and_says_that_there_is_no_quorum, 120)
 {
     struct cluster cluster;

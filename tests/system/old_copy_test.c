@@ -144,6 +144,12 @@ TEST_WITHIN(a_late_witness_stops_the_streams_of_an_old_copy_that_has_passed, 300
                        LONG));
     ck_assert(refuses_publishes(&cluster, 0, "s"));
     ck_assert_int_ne(CLUSTER_CTL(&cluster, 0, "cluster", "status"), 0);
+    /* Both histories have a record 11. */
+    ck_assert_msg(WAIT_FOR(cluster_shell(&cluster, 0,
+                                         "$A -o json stream repair s --from 1 | "
+                                         "grep 'records.: 20,.*lost_from.: 11,'") == 0,
+                           LONG),
+                  "%s", buf_text(&cluster.said.err));
     cluster_close(&cluster);
 }
 

@@ -81,6 +81,7 @@ TEST_WITHIN(one_survivor_recovers_the_catalogue_and_grows_to_three_nodes_again, 
     SHELL(self, 2, "test \"$($A -o json cluster token ls)\" = '[]'");
     ck_assert(WAIT_FOR(as_ann(self, 2, "auth whoami") != 0 && said(self, "on hold"), LONG));
     SHELL(self, 2, "$A stream repair --all --accept-loss && $A cluster resume");
+    ck_assert(said(self, "Add nodes"));
     ck_assert_int_eq(as_ann(self, 2, "auth whoami"), 0);
     SHELL(self, 2, "test $($A read orders | wc -l) = 100");
     SHELL(self, 2, "$A stream ensure later && $A pub later x");
@@ -149,6 +150,8 @@ TEST_WITHIN(what_the_recovered_catalogue_lacks_stays_in_logd_and_in_the_store, 2
     ck_assert_int_eq(cluster_up(self, 2, NULL), 0);
     SHELL(self, 2, "$A stream ensure late && seq 50 | $A pub late");
     ck_assert(WAIT_FOR(has_three_replicas(self, 2, "late"), LONG));
+    SHELL(self, 0, "$A stream ensure far --replicas 1 && $A pub far x");
+    SHELL(self, 0, "$A store take-over --yes && $A store ship --wait");
     for (int i = 0; i < 3; i++) {
         cluster_crash(self, i);
     }
@@ -158,6 +161,8 @@ TEST_WITHIN(what_the_recovered_catalogue_lacks_stays_in_logd_and_in_the_store, 2
     ck_assert(WAIT_FOR(CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2") == 0, LONG));
     SHELL(self, 2, "$A store key 2>$D/note | cmp - $D/key && grep 'no leader' $D/note");
     SHELL(self, 2, "$A cluster recover --lost 1,2 --accept-loss && $A stream ensure other");
+    ck_assert(said(self, "only the object store has these streams (1): "));
+    ck_assert(said(self, "far. After"));
     SHELL(self, 2, "$A pub other x && $A store status | grep 'on hold'");
     SHELL(self, 2, "$A stream repair --all --accept-loss && test $($A read late | wc -l) = 50");
     SHELL(self, 2, "%s | cmp - $D/objects", list);

@@ -87,6 +87,23 @@ TEST_WITHIN(a_stream_of_a_lone_node_waits_for_its_disk_until_it_is_repaired, 120
     cluster_close(&cluster);
 }
 
+TEST_WITHIN(no_other_record_is_shown_for_a_dead_letter_whose_copy_was_lost, 180)
+{
+    struct cluster cluster;
+    begin(&cluster, 3);
+    OK(&cluster, 0,
+       "$A stream ensure dead --replicas 1 --dedup optional; $A stream ensure s; $A group ensure s "
+       "g --dlq dead;"
+       "$A pub s first; $A consume s -g g -n 1 --reject");
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A dlq show s g 1") == 0, LONG));
+    wait_for_three(&cluster, "s");
+    unmount(&cluster, 0);
+    OK(&cluster, 0, "$A stream repair dead --accept-loss; $A pub dead other");
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A dlq show s g 1") != UNAVAILABLE, LONG));
+    SAID(&cluster, err, "the copy of offset 1 is gone");
+    cluster_close(&cluster);
+}
+
 /* --- disks that return --- */
 
 TEST_WITHIN(two_disks_that_were_not_mounted_lose_nothing, 120)

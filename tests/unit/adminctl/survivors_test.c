@@ -182,17 +182,3 @@ TEST(a_stream_that_a_node_has_deleted_for_good_is_not_repaired)
     scene.stream.deleted_us = 1;
     expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
 }
-
-TEST(a_log_that_only_lags_has_no_other_history)
-{
-    struct scene scene;
-    scene_init(&scene);
-    put(&scene, 1, STATE(STOPPED), 2, 50);
-    put(&scene, 2, STATE(STOPPED), 3, 45);
-    put(&scene, 3, STATE(STOPPED), 2, 40);
-    ck_assert(survivors_conflict(&scene.reports[0], &scene.reports[1]));
-    ck_assert(survivors_conflict(&scene.reports[1], &scene.reports[0]));
-    ck_assert(!survivors_conflict(&scene.reports[1], &scene.reports[2]));
-    ck_assert(!survivors_conflict(&scene.reports[0], &scene.reports[2]));
-    ck_assert(!survivors_conflict(NULL, &scene.reports[0]));
-}

@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/new_generation.h"
 #include "raftd/health/health.h"
 #include "raftd/health/spare.h"
 #include "tests/unit/raftd/catalog_lib.h"
@@ -244,6 +245,49 @@ TEST_WITH(world, a_leader_whose_followers_are_down_does_not_count)
     ck_assert(!says(world, "node remove"));
 }
 
+TEST_WITH(world, a_leader_whose_followers_store_nothing_means_no_quorum_after_a_while)
+{
+    world->caught_up = 2;
+    ck_assert_str_eq(health(world), "degraded replica_behind:1 replica_behind:3");
+    world->now_ms += HEALTH_ELECTION_MS;
+    ck_assert_str_eq(health(world),
+                     "no quorum no_stream_leader:0 replica_behind:1 replica_behind:3");
+    ck_assert(says(world, "too few replicas store") && says(world, "MTU"));
+    world->caught_up = 3;
+    ck_assert_str_eq(health(world), "degraded replica_behind:3");
+}
+
+TEST_WITH(world, each_problem_that_a_daemon_reports_is_a_reason_with_a_remedy)
+{
+    static const struct {
+        unsigned daemon;
+        Railgun__DaemonProblem__Kind problem;
+        const char *health;
+        const char *words;
+    } cases[] = {
+        {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, "degraded disk_slow:4", "disk of node 4"},
+        {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, "degraded clock_wrong:4", "is 90 s away"},
+        {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, "degraded records_damaged:4", "90 damaged"},
+        {RAFTD, RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING, "degraded recovery_open:4", "recover"},
+        {RAFTD, RAILGUN__DAEMON_PROBLEM__KIND__STORE, "degraded store_down:4", "store check"},
+        {RAFTD, RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT, "degraded disk_conflict:4", "a history"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct buf *more = &world->nodes[4].more[cases[i].daemon];
+        daemon_report_problem(more, cases[i].problem, 90);
+        ck_assert_str_eq(health(world), cases[i].health);
+        ck_assert_msg(says(world, cases[i].words), "%s", buf_text(&world->words));
+        buf_reset(more);
+    }
+}
+
+TEST_WITH(world, a_recovered_cluster_is_degraded_while_it_is_on_hold)
+{
+    catalog_begin_generation(world->catalog, &(struct catalog_loss){.generation = 7});
+    ck_assert_str_eq(health(world), "degraded on_hold:0");
+    ck_assert(says(world, "adminctl cluster resume"));
+}
+
 TEST_WITH(world, streams_are_named_if_most_of_their_disks_are_full)
 {
     daemon_report_problem(&world->nodes[1].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
@@ -251,6 +295,10 @@ TEST_WITH(world, streams_are_named_if_most_of_their_disks_are_full)
     daemon_report_problem(&world->nodes[3].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
     ck_assert_str_eq(health(world), "degraded disk_full:1 disk_full:3 disk_full:0");
     ck_assert(says(world, "1 stream refusing publishes"));
+    world->caught_up = 2;
+    (void) health(world); /* the time counts from here */
+    world->now_ms += HEALTH_ELECTION_MS;
+    ck_assert_ptr_null(strstr(health(world), "no quorum"));
 }
 
 TEST_WITH(world, the_remedy_for_an_old_copy_begins_with_what_loses_nothing)

@@ -290,8 +290,9 @@ static void deliver(struct nodes *self)
     unsigned count = self->message_count;
     for (unsigned i = 0; i < count; i++) {
         struct node *to = &self->node[self->message[i].to];
-        bool is_dropped = self->drops_large[to->number] &&
-                          payload_span(self->message[i].bytes).size > RAFT_HEADER_BYTES;
+        bool is_dropped =
+            (self->drops_large[to->number] || self->sends_small[self->message[i].from]) &&
+            payload_span(self->message[i].bytes).size > RAFT_HEADER_BYTES;
         if (to->journal != NULL && !is_dropped && !self->cut[to->number] &&
             !self->cut[self->message[i].from]) {
             int error =

@@ -45,6 +45,7 @@ struct nodes {
     struct node node[NODES + 1]; /* [0] is unused */
     bool cut[NODES + 1];         /* neither sends nor receives */
     bool drops_large[NODES + 1]; /* receives no message with entries */
+    bool sends_small[NODES + 1]; /* its messages with entries are lost */
     struct {
         uint32_t to;
         uint32_t from;

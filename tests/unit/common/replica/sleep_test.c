@@ -214,6 +214,25 @@ TEST(a_new_leader_does_not_take_a_follower_that_gets_no_entries_for_caught_up)
     nodes_free(&nodes);
 }
 
+TEST(a_leader_whose_entries_reach_nobody_makes_way_for_another)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct nodes *nodes = nodes_new(seed);
+        uint64_t index;
+        nodes_found(nodes, 3);
+        unsigned leader = fall_asleep(nodes);
+        nodes->sends_small[leader] = true;
+        ck_assert_int_eq(node_propose(nodes, leader, &index), 0);
+        nodes_run(nodes, 2 * LONG_US);
+        ck_assert_uint_eq(nodes_leader(nodes), leader); /* the link may only be slow */
+        nodes_run(nodes, 2 * LONG_US);
+        ck_assert_uint_ne(nodes_wait_leader(nodes), leader);
+        nodes_put(nodes, 3);
+        nodes_agree(nodes);
+        nodes_free(&nodes);
+    }
+}
+
 TEST(a_sleeping_leader_hands_over)
 {
     struct nodes *nodes = nodes_new(3);
