@@ -8,6 +8,7 @@ With one outstanding record, three nodes are compared with one node of ours inst
 import argparse
 import json
 import os
+import re
 import statistics
 import subprocess
 import sys
@@ -19,14 +20,18 @@ import bench
 NODES = 3
 PORTS = 100  # how many ports a node uses, from its cluster port on
 IDLE_AFTER_S, IDLE_S = 10, 30  # how long to wait until a cluster is idle, and how long to measure it
+OURS = ("railgun", "indirect")  # the client is on the leader's node, or on another one
 Result = dict[str, Any]
 
 
 class RailgunCluster(bench.Server):
-    """The client connects to the first node."""
+    """The client connects to the node that leads the stream, or with `indirect` to another one.
+    That costs an encrypted hop, so runs can be compared only if this is the same in both."""
 
-    def __init__(self, binaries: str, nodes: int = NODES) -> None:
+    def __init__(self, binaries: str, nodes: int = NODES, indirect: bool = False) -> None:
         super().__init__()
+        self.indirect = indirect
+        self.entry = 0  # index of the client's node
         self.ctl = os.path.join(binaries, "adminctl")
         self.folders = [os.path.join(self.dir, str(i)) for i in range(nodes)]
         token: list[str] = []
@@ -41,10 +46,21 @@ class RailgunCluster(bench.Server):
             self.pids += [d["pid"] for d in status["daemons"]]
 
     def ensure(self, streams: int) -> None:
-        """adminctl bench creates its streams itself."""
+        """Makes the stream, and chooses the client's node."""
+        ctl = [self.ctl, "--dir", self.folders[0], "stream"]
+        subprocess.run([*ctl, "ensure", "s"], check=True, stdout=subprocess.DEVNULL)
+        end = time.time() + 30
+        while len(self.folders) > 1:
+            leader = re.search(r"^\s*(\d+)\s+leader\b", subprocess.check_output([*ctl, "info", "s"], text=True), re.M)
+            if leader:
+                self.entry = (int(leader[1]) - 1 + self.indirect) % len(self.folders)
+                return
+            if time.time() > end:
+                sys.exit("the stream has no leader")
+            time.sleep(0.1)
 
     def bench(self, work: str, **options: Any) -> Result:
-        command = [self.ctl, "--dir", self.folders[0], "bench", work, "s", "--json"]
+        command = [self.ctl, "--dir", self.folders[self.entry], "bench", work, "s", "--json"]
         for key, value in options.items():
             command += [f"--{key}", str(value)]
         return bench.run_json(command)
@@ -138,7 +154,7 @@ def row(title: str, sides: dict[str, Any], steps: dict[str, list[tuple[str, Resu
     print(f"\n{title}")
     for name, runs in seen.items():
         middle = sorted(runs, key=lambda r: r["msgs_per_s"])[len(runs) // 2]
-        ratio = "" if name == "railgun" else f"  railgun is {median['railgun'] / median[name]:.2f} x (target {target} x)"
+        ratio = "" if name in OURS else f"  railgun is {median['railgun'] / median[name]:.2f} x (target {target} x)"
         bad = "  WRONG: lost, duplicate or out of order" if any(r.get("bad") for r in runs) else ""
         print(f"  {name:10} {median[name]:12,.0f} msg/s  p50 {middle['p50_us']:8.1f} us  p99 {middle['p99_us']:8.1f} us"
               f"  cpu {middle['cpu_s'] / middle['count'] * 1e6:7.2f} us/msg{ratio}{bad}")
@@ -180,19 +196,20 @@ def main() -> None:
     server = newest_nats(os.path.join("build", "peers", "nats-sid"))
     print(subprocess.check_output([server, "--version"], text=True).strip())
     sides = {"railgun": lambda: RailgunCluster(args.bin), "one node": lambda: RailgunCluster(args.bin, 1),
+             "indirect": lambda: RailgunCluster(args.bin, indirect=True),
              "jetstream": lambda: JetStreamCluster(server, peers["nats"])}
     n = 10 if args.quick else 1
     ours, theirs, single = 2_000_000 // n, 200_000 // n, 10_000 // n
     rows = [
         row("publish to 3 replicas, 100 B, pipelined", sides,
-            {"railgun": [("publish", {"count": ours, "size": 100})],
+            {**dict.fromkeys(OURS, [("publish", {"count": ours, "size": 100})]),
              "jetstream": [("publish", {"count": theirs, "size": 100, "inflight": 4000})]}, args.rounds, 6),
         row("group consume + ack from 3 replicas, 100 B", sides,
-            {"railgun": [("publish", {"count": ours, "size": 100}), ("consume", {"count": ours})],
+            {**dict.fromkeys(OURS, [("publish", {"count": ours, "size": 100}), ("consume", {"count": ours})]),
              "jetstream": [("publish", {"count": theirs, "size": 100, "inflight": 4000}), ("consume", {"count": theirs, "batch": 500})]},
             args.rounds, 8),
         row("publish to 3 replicas, 100 B, one outstanding", sides,
-            {name: [("publish", {"count": single, "size": 100, "inflight": 1, "batch": 1})] for name in ("railgun", "one node")},
+            {name: [("publish", {"count": single, "size": 100, "inflight": 1, "batch": 1})] for name in (*OURS, "one node")},
             args.rounds, 0.5),
         idle(args.bin, 10_000 // n),
     ]
