@@ -8,6 +8,7 @@
 
 #include <openssl/crypto.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
@@ -42,6 +43,7 @@ struct restore_all {
     struct uuid predecessor;
     bool has_streams;
     bool has_users;
+    bool drops_max_age;
     struct lost_wish wish;
     struct lost_live live;
     uint64_t *ends; /* for each stream: where it ends in this cluster; 0: it does not exist there */
@@ -312,6 +314,12 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
             stream->path);
     }
     self->doubts += stream->is_older || stream->time_us == 0;
+    if (self->drops_max_age && backup->spec->max_age_ms != 0) {
+        ctl_note("stream '%s' gets no max_age. To set it again: adminctl stream set %s "
+                 "max_age_ms=%" PRIu64 " --allow-data-loss",
+                 stream->path, backup->name, backup->spec->max_age_ms);
+        backup->spec->max_age_ms = 0;
+    }
     int result = rebuild_create_from(ctl, backup->name, backup, &backup->stream_id, &id, &is_new);
     if (result == 0 && !is_new && self->ends[index] == 0) {
         return ctl_refuse(ERR_DIFFERS,
@@ -334,6 +342,28 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
                        : result;
 }
 
+/* Records keep their times, so max_age may remove them as soon as the stream is opened. */
+static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
+{
+    const struct backup *backup = &stream->backup;
+    Railgun__DescribeOk *answer = NULL;
+    uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
+    uint64_t max_age_ms = backup->spec->max_age_ms;
+    char time[32];
+    int result =
+        max_age_ms != 0 ? ask_describe(ctl, backup->name, NULL, "restore a stream", &answer) : 0;
+    if (answer != NULL && answer->stream->records != 0 &&
+        answer->stream->first_ts_us / 1000 + max_age_ms <= now_ms) {
+        ctl_note(
+            "stream '%s': the records before %s are older than its max_age, and expire at once. "
+            "To keep them, delete the stream before `store take-over`, and repeat the command "
+            "with --no-max-age",
+            stream->path, output_time_us((now_ms - max_age_ms) * 1000, time));
+    }
+    SCAN_FREE(&answer);
+    return result == 0 ? rebuild_open(ctl, backup->name, backup->version) : result;
+}
+
 /* Groups come after all streams, because they may name dead-letter streams. */
 static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, size_t end)
 {
@@ -352,8 +382,7 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
         }
     }
     for (size_t i = first; result == 0 && i < end; i++) {
-        const struct backup *backup = &self->live.items[i].backup;
-        result = self->are_open[i] ? 0 : rebuild_open(ctl, backup->name, backup->version);
+        result = self->are_open[i] ? 0 : open_stream(ctl, &self->live.items[i]);
     }
     return result;
 }
@@ -586,6 +615,7 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
     const char *key = NULL;
     const char *cluster = NULL;
     struct option_texts given = {0};
+    bool drops_max_age = false;
     const struct option_spec specs[] = {
         {"from", 0, OPTION_TEXT, &url, "URL", "the store, as for `adminctl store set`"},
         {"key", 0, OPTION_TEXT, &key, "FILE", "what `adminctl store key` has printed"},
@@ -593,6 +623,8 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
          "the lost cluster; default: the one that has used the store last"},
         {"id", 0, OPTION_TEXTS, &given, "ID",
          "also this stream, even if it was deleted; may be repeated"},
+        {"no-max-age", 0, OPTION_FLAG, &drops_max_age, NULL,
+         "give the streams no max_age, so that old records do not expire at once"},
     };
     const struct command_help help = {
         "adminctl restore --from URL --key FILE",
@@ -610,7 +642,9 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
         return ctl_usage("%s is missing", url == NULL ? "--from URL" : "--key FILE");
     }
     struct restore_all self = {
-        .ctl = ctl, .wish = {.namespace_ = ctl->namespace_, .ids = ids, .id_count = given.count}};
+        .ctl = ctl,
+        .drops_max_age = drops_max_age,
+        .wish = {.namespace_ = ctl->namespace_, .ids = ids, .id_count = given.count}};
     if (cluster != NULL && uuid_parse(span_of(cluster), &self.wish.cluster) != 0) {
         return ctl_usage("--cluster: give an ID as in the names of the store's folder `catalogue`");
     }

@@ -140,8 +140,8 @@ planted: ## plant each known bug and let the fault tests or the unit tests find 
 	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(call archive,logd) $(call stand_on,logd) $(LIBS)" python3 tests/planted/planted.py logd $(B) $(or $(COUNT),0)
 	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(DAEMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py history $(B) $(or $(COUNT),0)
 	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py cluster $(B) $(or $(COUNT),0)
-store: ## test tierd with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
-	@$(BUILD_NOW) $(B)/tests/unit/tierd_store
+store: ## test tierd, drills and restores with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
+	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd_store
 	@sh tests/store/run.sh $(B)
 caches: ## test tierd with real caches: redis-server, with and without TLS, and memcached
 	@$(BUILD_NOW) $(B)/tests/unit/tierd_cache

@@ -12,6 +12,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
+#include "logd/ship/ship.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -33,6 +34,7 @@ struct store {
     struct buf masters; /* the newest first; empty: not known */
     uint8_t newest[CHUNK_MASTER_NAME_BYTES];
     uint64_t changed_us; /* of the settings */
+    uint64_t mark;       /* of the cluster in the object `owner`; 0: not known yet */
     uint64_t max_lag_ms;
     uint64_t address_hash;
 };
@@ -141,6 +143,25 @@ static void end_pauses(const struct store *self)
     }
 }
 
+/* The cluster has taken the store back if its mark does not follow an older one. A copy of its disks
+ * may have stored states of the same streams meanwhile: store newer ones. */
+static void take_mark(struct store *self, struct span settings)
+{
+    uint64_t before = self->mark;
+    uint64_t old = 0;
+    size_t cursor = 0;
+    struct stream *stream;
+    (void) PB_READ(settings, PB_TO(STORE_SETTINGS__MARK, &self->mark),
+                   PB_TO(STORE_SETTINGS__OLD_MARK, &old)); /* the message was read before */
+    while (before != 0 && self->mark != before && old == 0 &&
+           (stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+        if (!stream->deleted && !uuid_is_nil(&stream->shipped.key_id)) {
+            stream->ship.has_new_groups = true; /* so the head gets a later time */
+            shipper_want_head(self->logd->shipper, stream);
+        }
+    }
+}
+
 static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct store *self = ud;
@@ -164,6 +185,7 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     }
     if (self->changed_us != before_us) {
         end_pauses(self);
+        take_mark(self, reply->meta);
     }
     if (older.size != 0) { /* tell raftd when this node needs the older keys no more */
         loop_timer_start(logd->loop, &self->again, AGAIN_MS);

@@ -127,9 +127,25 @@ def find_in_logd(bug: Bug, build_dir: Path, folder: Path) -> str:
     return ""
 
 
+def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
+    """Run system tests with the program that the bug is in. Returns the first that fails, if any."""
+    program = bug.changes[0].file.split("/")[0]
+    libraries = [build_dir / "lib" / f"{name}.a" for name in (program, "client")]
+    build(bug, [build_dir / program / f"{program}.o", *libraries], folder / "bin" / program)
+    for other in (build_dir / "bin").iterdir():
+        if other.name != program:
+            shutil.copy(other, folder / "bin")  # no link: adminctl starts the daemons beside it
+    (folder / "tests/system").mkdir(parents=True)
+    tests = shutil.copy(build_dir / "tests/system/system", folder / "tests/system")
+    failed = re.search(r":[FE]:(\w+)", run(folder, tests, names)[1])
+    return failed[1] if failed else ""
+
+
 def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     """Run the unit tests that stand behind the bug's name. Returns the first that fails, if any."""
     program, names = bug.rule.split()
+    if program == "system":
+        return find_in_system(bug, build_dir, folder, names)
     sources = Path("tests/unit", program).glob("*.c")
     objects = [build_dir / "tests/obj" / program / f"{source.stem}.o" for source in sources]
     daemon = (build_dir / "lib").glob(f"{program.split('_')[0]}.a")  # none for common

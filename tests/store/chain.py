@@ -172,7 +172,7 @@ class Chain:
         self.publish(name)
         stream = self.streams[name]
         stream.position = max(stream.position, stream.first)
-        words = ("-g", "g", "--mode", "exclusive", "-n", "1", "--prefetch", "1", "-f", r"%e %s\n")
+        words = ("-g", "g", "--mode", "exclusive", "-n", "1", "--prefetch", "1", "-f", r"%e %p\n")
         epoch, record = self.run("consume", name[1], *words, name=name).split()
         assert record == stream.records[stream.position], (record, stream)
         assert int(epoch) > stream.epoch, (epoch, stream)
@@ -264,6 +264,8 @@ class Chain:
         kinds += [self.purge, self.shred, self.change_user, self.change_key, self.lose_object]
         kinds += [self.drill, self.lose_cluster]
         left = []
+        for name in NAMES:
+            self.consume(name)
         for self.count in range(steps + 1):
             left = left or self.random.sample(kinds, len(kinds))
             step = left.pop() if self.count < steps else self.lose_cluster

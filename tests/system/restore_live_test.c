@@ -11,7 +11,7 @@ enum { LONG = 280, STEPS = 14 };
 /* $A is the cluster in use, $B a second one, $S the store. `lose` replaces a cluster by an empty one.
  * `is TEXT COMMAND...` compares the words of the output; `ends CODE COMMAND...` the exit code. */
 static const char FUNCTIONS[] =
-    "set -ex; export RAILGUN_RAFTD_STORE_LOOK_EVERY=${LOOK:-60s}; "
+    "set -ex; export RAILGUN_RAFTD_STORE_LOOK_EVERY=${LOOK:-2s}; "
     "A=\"$ctl --timeout 60s --dir $a\"; B=\"$ctl --timeout 60s --dir $b\"; S=$a/store; K=$a/key; "
     "up() { $@ up --port 0 --detach; }; "
     "lose() { $A down; rm -rf $a/{data,etc,log,run,state}; up $A; }; "
@@ -66,6 +66,14 @@ TEST_WITHIN(a_drill_does_not_change_what_is_restored_and_shredding_removes_its_o
              "is '' find $S -type f -path \"*/$family*\"");
 }
 
+/* The copy has the same IDs, so its states are in the same folders. */
+TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 300)
+{
+    play("", "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
+             "up $B; C=$B take; $B pub s drill; C=$B ship; $B down; "
+             "up $A; take; ship; lose; restore; is real $A read s");
+}
+
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)
 {
     play("", "for s in again gone; do $A stream ensure $s; $A pub $s old; done; "
@@ -84,9 +92,19 @@ TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_the
              "restore --id $gone; is old $A read gone");
 }
 
+TEST_WITHIN(a_stream_that_was_brought_back_keeps_its_objects_when_the_deleted_one_ends, 300)
+{
+    play("", "for s in s other; do $A stream ensure $s; $A pub $s old; done; ship; old=$(id s); "
+             "$A stream delete s --yes s; restore; ends 4 $A stream info s; restore --id $old; "
+             "$A stream delete s --yes s --now --id $old; "
+             /* the cleaner looks at all deleted streams in each of its rounds */
+             "$A stream delete other --yes other --shred; $A stream ensure other; $A pub other 1; "
+             "ship; $A stream delete other --yes other --shred; lose; restore; is old $A read s");
+}
+
 TEST_WITHIN(users_are_restored_once_and_quotas_do_not_block_a_restore, 300)
 {
-    play("",
+    play("LOOK=60s",
          "for s in a b; do $A -N games stream ensure $s; seq 1000 | $A -N games pub $s; "
          "$A -N games group ensure $s g; done; $A stream ensure s; "
          "for u in early late; do $A user add $u --role read; done; "
@@ -137,6 +155,16 @@ TEST_WITHIN(a_restore_lists_each_folder_once_and_names_an_object_that_is_cut_off
              "lose; rm -rf $S/r; truncate -s -1 $S/s/*/0000000000000002-*; "
              "ends 1 restore; said 'has lost the records 2 to 2'; [ $(lists) -lt 15 ]; "
              "cmp <($A read s --from 3) <(seq 3 15)");
+}
+
+TEST_WITHIN(a_restore_says_when_records_expire_at_once_and_can_keep_them, 300)
+{
+    /* Only the copy of the catalogue has the limit, so the state keeps the record. */
+    play("", "$A stream ensure s; $A pub s old; ship; cp -a $S $a/saved; "
+             "$A stream set s max_age_ms=1 --allow-data-loss; ship; "
+             "lose; cp $S/catalogue/* $a/saved/catalogue; rm -rf $S; mv $a/saved $S; "
+             "ends 0 restore; said 'older than its max_age'; $A stream delete s --yes s; "
+             "restore --no-max-age; is old $A read s");
 }
 
 /* RAILGUN_TEST_STEPS and RAILGUN_TEST_SEED choose a longer run, or another one. */

@@ -26,7 +26,8 @@ static void put_relatives(struct shipping *self, const struct uuid *id)
             stream_head_name(&object.stream, 1, name);
             depot_put(&self->depot, name, span_of("head"));
         }
-        object.stream.bytes[RELATIVES_BYTES - 1] += i == 0 ? 1 : -1;
+        uint8_t *last = &object.stream.bytes[RELATIVES_BYTES - 1];
+        *last = (uint8_t) (i == 0 ? *last + 1 : *last - 1);
         stream_head_name(&object.stream, 1, name);
         depot_put(&self->depot, name, span_of("head"));
     }
