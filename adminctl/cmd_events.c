@@ -142,7 +142,7 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
     };
     const struct command_help help = {
         "adminctl events [STREAM] [options]",
-        "Print events of STREAM, or of all streams, from now on: GAP, DEADLINE, "
+        "Print events of STREAM, or of all streams of the namespace, from now on: GAP, DEADLINE, "
         "DUPLICATE_MISMATCH, BREAKER, EPOCH, PAUSED, RESUMED, DEAD_LETTER, DEDUP_FULL, TRIMMED ... "
         "With -o json: one object a line.\nLOST: events are missing because this command read too "
         "slowly, or because the server or the connection was lost."};

@@ -46,7 +46,8 @@ static int group_ls(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
         "adminctl group ls [STREAM]",
-        "List the consumer groups of a stream, or of all streams: how many messages are not "
+        "List the consumer groups of a stream, or of all streams of the namespace: how many "
+        "messages are not "
         "acknowledged (lag) and in flight, and the number of members."};
     struct options_result args;
     Railgun__List request = RAILGUN__LIST__INIT;

@@ -65,6 +65,11 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
     if (error == 0) {
         text_decode(buf_span(&bytes), &self->text);
     }
+    for (size_t i = 0; i + 1 < self->text.size; i++) {
+        if (memcmp(self->text.data + i, "\u00a0", 2) == 0) { /* a no-break space of a web page */
+            memset(self->text.data + i, ' ', 2);
+        }
+    }
     erase(&bytes);
     if (error == 0 || error == ENOENT || error == ENOTDIR) {
         return 0;

@@ -45,4 +45,11 @@ TEST_WITHIN(ship_and_verify_and_top_cover_all_namespaces, 180)
     expect(node, "$A -o table stream verify --all | grep -c ' ok ' | grep -x 3", OK);
     expect(node, "$A -o table stream verify --all | grep games", OK);
     expect(node, "$A top --once -i 100ms | grep games/s", OK);
+
+    expect(node,
+           "$A user add ops --role operator --rule 'deny pub,sub,consume,ensure,manage stream:s' "
+           "> $D/user",
+           OK);
+    expect(node, AS_USER "$A store ship --wait 2> $D/err", DENIED);
+    expect(node, "grep \"hide streams of namespace 'games'\" $D/err", OK);
 }

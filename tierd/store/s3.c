@@ -497,13 +497,13 @@ int store_open_s3(const struct store_options *options, struct buf *problem,
                   struct store_base **ret_store)
 {
     struct s3 *self = MEM_NEW(struct s3);
-    self->finds_credentials =
-        options->credentials == NULL || options->credentials->access_key[0] == '\0';
+    if (options->credentials != NULL) {
+        self->credentials = *options->credentials;
+    }
+    self->finds_credentials = self->credentials.access_key[0] == '\0';
     int error = take_address(self, options->address, problem);
     if (error == 0 && self->finds_credentials) {
         error = credentials_find(&self->credentials, problem) != 0 ? ERR_BAD_CONFIG : 0;
-    } else if (error == 0) {
-        self->credentials = *options->credentials;
     }
     if (error != 0) {
         credentials_clear(&self->credentials);

@@ -62,6 +62,8 @@ TEST(the_keys_of_the_profile_are_found_however_the_file_is_written)
         save("AWS_SHARED_CREDENTIALS_FILE", buf_span(&wide));
         expect_keys("UTF-16");
     }
+    begin("[default]\naws_access_key_id\u00a0=\u00a0OURS\naws_secret_access_key=a#b ;c", "");
+    expect_keys("no-break spaces");
     begin("[default]\n" KEYS("OTHER"),
           "[my test]\n" KEYS("NO") "[profile 'my test']\n" KEYS("OURS"));
     ck_assert_int_eq(setenv("AWS_PROFILE", "my test", 1), 0);
