@@ -227,7 +227,8 @@ static const char *trial_failure(const struct tls_certificate *self)
     SSL *server = SSL_new(context);
     SSL *client = SSL_new(context);
     BIO *ends[2] = {NULL, NULL};
-    int result = BIO_new_bio_pair(&ends[0], 2 * FILE_BYTES_MAX, &ends[1], 2 * FILE_BYTES_MAX);
+    size_t room = 2 * (size_t) FILE_BYTES_MAX;
+    int result = BIO_new_bio_pair(&ends[0], room, &ends[1], room);
     INVARIANT(server != NULL && client != NULL && result == 1);
     SSL_set_bio(server, ends[0], ends[0]);
     SSL_set_bio(client, ends[1], ends[1]);
