@@ -9,6 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -33,6 +34,7 @@ struct verifying {
     struct output *out;
     int exit_code;
     bool has_rows;
+    bool shows_paths;   /* NAMESPACE/STREAM, because it covers all namespaces */
     uint64_t waited_ms; /* for nodes that are down */
     /* the stream that is being compared */
     const char *name;
@@ -117,9 +119,13 @@ static void on_wait(void *ud)
 static void put_row(struct verifying *self, uint32_t node, const char *state, uint64_t first,
                     uint64_t last)
 {
+    uint8_t room[NAME_PATH_SIZE_MAX];
     self->has_rows = true;
     output_object(self->out, NULL);
-    output_text(self->out, "stream", span_of(self->name));
+    output_text(self->out, "stream",
+                self->shows_paths && self->ctl->namespace_ != NULL
+                    ? name_path(span_of(self->ctl->namespace_), span_of(self->name), room)
+                    : span_of(self->name));
     if (node != 0) {
         output_number(self->out, "node", node);
     } else {
@@ -132,9 +138,6 @@ static void put_row(struct verifying *self, uint32_t node, const char *state, ui
     } else {
         output_unknown(self->out, "first");
         output_unknown(self->out, "last");
-    }
-    if (self->ctl->namespace_ != NULL) {
-        output_text(self->out, "namespace", span_of(self->ctl->namespace_));
     }
     output_end(self->out);
     if (strcmp(state, "ok") != 0 && self->exit_code == CTL_OK) {
@@ -258,7 +261,8 @@ int stream_verify(struct ctl *ctl, int argc, char **argv)
     if (all == (args.count != 0)) {
         return ctl_usage("stream verify: give the names of streams, or --all");
     }
-    struct verifying self = {.ctl = ctl, .out = output_new(ctl->format)};
+    struct verifying self = {
+        .ctl = ctl, .out = output_new(ctl->format), .shows_paths = ctl->namespace_ == NULL};
     output_list(self.out, NULL);
     int result = all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
     self.exit_code = result != 0 ? result : self.exit_code;

@@ -43,7 +43,7 @@ TEST_WITHIN(ship_and_verify_and_top_cover_all_namespaces, 180)
     expect(node, "$A -N shop store ship --wait 2>&1 | grep 'left out.*default, games'", OK);
     expect(node, "$A store ship --wait && [ $(ls $D/store/s | wc -l) = 3 ]", OK);
     expect(node, "$A -o table stream verify --all | grep -c ' ok ' | grep -x 3", OK);
-    expect(node, "$A -o table stream verify --all | grep games", OK);
+    expect(node, "$A -o table stream verify --all | grep games/s", OK);
     expect(node, "$A top --once -i 100ms | grep games/s", OK);
 
     expect(node,

@@ -74,9 +74,15 @@ TEST_WITHIN(a_backup_that_retention_overtakes_has_the_stream_as_it_is_then, 240)
     expect(node, "set -o pipefail; $A stream ensure s; "
                  "head -c 18000000 /dev/urandom | base64 -w 100000 | $A pub s; "
                  "$A consume s -g g --mode exclusive -n 1 > /dev/null; "
+                 "$A stream backup s s0.tar; $A stream restore s0.tar --as all; "
                  "$A stream backup s - 2> err | { dd bs=1 count=1; seq 3 | $A pub s >&2; "
                  "$A stream purge s --keep 2 --yes s >&2; cat; } > s.tar; "
                  "grep 'began again. It has the offsets 242 to 243' err; "
                  "tar -xOf s.tar stream.json | grep '\"epoch\"'; "
                  "$A stream restore s.tar --as again; has again '2 3'");
+    /* if the stream has nothing left, the backup keeps what it has read */
+    expect(node, "set -o pipefail; $A stream backup all - 2> err | { dd bs=1 count=1; "
+                 "$A stream purge all --yes all >&2; cat; } > part.tar; "
+                 "last=$(sed -n 's/.*ends before.*the offsets 1 to //p' err); "
+                 "$A stream restore part.tar --as part; [ $($A read part | wc -l) = $last ]");
 }
