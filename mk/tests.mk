@@ -139,7 +139,7 @@ planted: ## plant each known bug and let the fault tests or the unit tests find 
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(addprefix $(B)/tests/unit/,logd logd_chunk raftd adminctl common/chunk common/daemon common/replica common/store)
 	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(call archive,logd) $(call stand_on,logd) $(LIBS)" python3 tests/planted/planted.py logd $(B) $(or $(COUNT),0)
 	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(DAEMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py history $(B) $(or $(COUNT),0)
-	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py cluster $(B) $(or $(COUNT),0)
+	@BUG=$(PLANTED) $(PLANT) LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py cluster $(B) $(or $(COUNT),0)
 store: ## test tierd, drills and restores with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd_store
 	@sh tests/store/run.sh $(B)
