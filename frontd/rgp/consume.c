@@ -145,10 +145,10 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
     request->frontd = frontd;
     request->consumer = channel->consumer;
     request->done = consume_ensured;
-    audit_change(channel->session, request, "change",
-                 &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, span_of(consume->stream),
-                                      span_of(consume->group)},
-                 "a consumer's new group");
+    struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM,
+                               span_of(consume->stream != NULL ? consume->stream : ""),
+                               span_of(consume->group != NULL ? consume->group : "")};
+    audit_change(channel->session, request, "change", &about, "a consumer's new group");
     to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
     buf_release(&ensure_bytes);
     buf_release(&meta);

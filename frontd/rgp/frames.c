@@ -84,8 +84,8 @@ static int frame_check(struct session *self, const struct frame_view *view,
     return result < 0 ? result : !auth_allows(self, view, kind->verb);
 }
 
-/* Is a frame with the verb `ensure` or `manage` logged? Not if it only asks. The records of a restore
- * lie between two Ensures, which are logged. */
+/* Is a frame with the verb `ensure` or `manage` logged? Not if it only asks. The records of a
+ * restore lie between two Ensures, which are logged. */
 static bool frame_is_logged(const struct frame_view *view)
 {
     switch (view->field) {
