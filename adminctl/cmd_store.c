@@ -325,6 +325,7 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
         return args.exit_code;
     }
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "get the state of the store", &answer);
+    INVARIANT(result != 0 || answer != NULL);
     if (result == 0 && answer->store != NULL && answer->store->has_max_lag_ms) {
         ask_behind(ctl, &behind);
     }

@@ -215,7 +215,7 @@ bool recent_next(struct recent_reader *self, struct recent_part *ret_part)
     struct pb_field field;
     int more;
     while ((more = pb_next(&self->rest, &field)) == 1) {
-        if (field.number == RECENT_OBJECT__COUNT) {
+        if (field.number == RECENT_OBJECT__COUNT && field.type == PB_FIXED64) {
             self->has_end = field.value == self->count;
         } else if (field.number == RECENT_OBJECT__PARTS && field.type == PB_BYTES &&
                    recent_part_read(field.bytes, ret_part) == 0) {

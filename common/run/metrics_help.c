@@ -212,6 +212,8 @@ static const struct metric_help helps[] = {
      "the object store."},
     {"railgun_store_lists_total", "Lists of objects read from the store."},
     {"railgun_store_max_lag_seconds", "The setting store.max_lag; 0 without an object store."},
+    {"railgun_store_pending_streams",
+     "Streams that this node leads, with changes that are not in the object store yet."},
     {"railgun_store_puts_total", "Objects written to the store."},
     {"railgun_store_received_bytes_total", "Bytes of objects read from the store."},
     {"railgun_store_sent_bytes_total", "Bytes of objects written to the store."},

@@ -1,5 +1,5 @@
-/* lag: see the header. Owns the object that is being written. Must never write a part of a stream
- * whose key is not in the store. */
+/* lag: see the header. Owns the object that is being written. Must never leave a stream without a
+ * head: only that has the key for its parts. */
 #include "logd/ship/lag.h"
 
 #include <inttypes.h>
@@ -18,8 +18,6 @@
 enum {
     INTERVALS = 3, /* in max_lag: one to wait, the others for a restart, an election or a retry */
     LOOKS = 10,    /* in an interval, at least */
-    TURN_STREAMS = 64,
-    TURN_BYTES = 256 << 10,
 };
 
 enum stage {
@@ -95,7 +93,7 @@ static void on_written(void *ud, int error)
     }
     ++*self->objects;
     self->has_told = false;
-    sweeper_note_written(self->sweeper);
+    sweeper_note_written(self->sweeper, self->writing.name);
     begin_object(self);
 }
 
@@ -123,37 +121,39 @@ static void ask(struct lag *self, struct pending *pending, bool all)
     shipper_want_head(self->logd->shipper, pending->stream);
 }
 
-static void copy_stream(struct lag *self, struct pending *pending)
+/* Returns false if it goes on in the next turn. */
+static bool copy_stream(struct lag *self, struct pending *pending)
 {
     struct stream *stream = pending->stream;
     pending->sending.series = 0;
     if (!pendings_is_open(self->pendings, pending)) {
-        return;
+        return true;
     }
-    if (pending->head != HEAD_STORED || uuid_is_nil(&stream->shipped.key_id)) {
+    /* A restored stream has a key, but no head. Its part goes first: a head alone would hide the
+     * recent records of the lost stream. */
+    bool has_part = pending->stored.series == pending->series;
+    if (uuid_is_nil(&stream->shipped.key_id) || (pending->head != HEAD_STORED && has_part)) {
         ask(self, pending, false);
-    } else if (parts_add(self->parts, stream, pending->series, pending_first(pending),
-                         store_master_keys(self->store)) != 0) {
-        ask(self, pending, true);
-    } else {
-        pending->sending = pending_now(pending);
+        return true;
     }
+    int error = parts_add(self->parts, stream, pending->series, pending_first(pending),
+                          store_master_keys(self->store));
+    if (error == 0) {
+        pending->sending = pending_now(pending);
+    } else if (error != ERR_INCOMPLETE) {
+        ask(self, pending, true);
+    }
+    return error != ERR_INCOMPLETE;
 }
 
 static void copy_some(struct lag *self)
 {
-    uint64_t enough = parts_bytes(self->parts) + TURN_BYTES;
-    for (unsigned i = 0; self->next < self->count && parts_bytes(self->parts) < PARTS_OBJECT_BYTES;
-         i++) {
-        if (i == TURN_STREAMS || parts_bytes(self->parts) >= enough) {
+    while (self->next < self->count && parts_bytes(self->parts) < PARTS_OBJECT_BYTES) {
+        if (!copy_stream(self, self->due[self->next])) {
             loop_wake(self->logd->loop);
             return;
         }
-        struct pending *pending = self->due[self->next++];
-        copy_stream(self, pending);
-        if (pending->is_asked_for_all && pending->asked.series != 0) {
-            enough = 0; /* many records may have been read */
-        }
+        self->next++;
     }
     int error = parts_count(self->parts) != 0 ? parts_start(self->parts, self->logd->loop) : 0;
     self->stage = MAKING;
@@ -273,6 +273,12 @@ static uint64_t read_lag(void *ud)
     return age_ms(ud) / 1000;
 }
 
+static uint64_t read_pending(void *ud)
+{
+    const struct lag *self = ud;
+    return self->pendings != NULL && interval_ms(self) != 0 ? pendings_count(self->pendings) : 0;
+}
+
 static uint64_t read_max_lag(void *ud)
 {
     const struct lag *self = ud;
@@ -292,6 +298,7 @@ struct lag *lag_new(struct logd *logd)
     self->objects = metrics_counter(metrics, "railgun_ship_recent_objects_total");
     metrics_gauge(metrics, "railgun_store_lag_seconds", read_lag, self);
     metrics_gauge(metrics, "railgun_store_max_lag_seconds", read_max_lag, self);
+    metrics_gauge(metrics, "railgun_store_pending_streams", read_pending, self);
     wheel_timer_init(&self->timer, on_timer, self);
     return self;
 }

@@ -13,7 +13,11 @@
 #include "logd/recovery/snapshot.h"
 #include "logd/stream/body.h"
 
-enum { PAGE_RECORDS = 65536, PAGE_BYTES = 256 << 10 };
+enum {
+    TURN_WORK = 256 << 10, /* copy so many bytes in one turn */
+    RUN_WORK = 8 << 10,    /* a read from the disk counts like so many more */
+    STATE_WORK = 4 << 10,  /* and so does a stream */
+};
 
 struct item {
     struct list link;
@@ -21,10 +25,14 @@ struct item {
     uint8_t key[CHUNK_KEY_BYTES];
     struct buf bytes; /* the records, then the state */
     size_t records_bytes;
+    uint64_t first;
+    uint64_t offset; /* the next record to copy */
 };
 
 struct parts {
     struct list items;
+    struct item *open; /* it is being copied; NULL: none */
+    uint64_t work;     /* in this turn */
     size_t count;
     uint64_t bytes;
     struct task task;
@@ -45,6 +53,14 @@ static void item_free(struct item *item)
     mem_free(item);
 }
 
+static void drop_open(struct parts *self)
+{
+    if (self->open != NULL) {
+        item_free(self->open);
+        self->open = NULL;
+    }
+}
+
 void parts_destroy(struct parts **self)
 {
     struct list *node;
@@ -55,43 +71,52 @@ void parts_destroy(struct parts **self)
     while ((node = list_pop_front(&(*self)->items)) != NULL) {
         item_free(LIST_ENTRY(node, struct item, link));
     }
+    drop_open(*self);
     buf_release(&(*self)->object);
     MEM_FREE(*self);
 }
 
 /* --- copying --- */
 
-static int copy_page(const struct stream_page *page, struct buf *out)
+/* Copy the records of a batch from item->offset on, if it has this one. */
+static int copy_batch(struct parts *self, struct item *item, const struct stored *stored)
 {
-    struct span rest = page->batch.bytes;
-    for (uint32_t i = 0; i < page->time_count; i++) {
-        uint32_t end = i + 1 < page->time_count ? page->times[i + 1].after : page->count;
-        uint32_t count = 0;
-        struct span batch;
-        if (batch_slice(rest, 0, end - page->times[i].after, UINT64_MAX, &batch, &count) != 0) {
-            return ERR_CORRUPT;
-        }
-        recent_put_batch(out, page->times[i].ts_us, count, batch);
-        rest = span_make(rest.data + batch.size, rest.size - batch.size);
+    struct span batch = stored->batch.bytes;
+    uint32_t count = stored->count;
+    if (item->offset < stored->base || item->offset >= stored->base + count) {
+        return 0;
     }
+    if (item->offset != stored->base &&
+        batch_slice(stored->batch.bytes, (uint32_t) (item->offset - stored->base), UINT32_MAX,
+                    UINT64_MAX, &batch, &count) != 0) {
+        return ERR_CORRUPT;
+    }
+    if (item->bytes.size + batch.size > PARTS_RECORDS_BYTES) {
+        return ERR_TOO_LARGE;
+    }
+    recent_put_batch(&item->bytes, stored->ts_us, count, batch);
+    item->offset += count;
+    self->work += batch.size;
     return 0;
 }
 
-static int copy_records(struct stream *stream, uint64_t offset, struct buf *out)
+/* Copy one batch from memory, or one run from the disk. */
+static int copy_next(struct parts *self, struct item *item, struct stream *stream)
 {
-    int error = 0;
-    while (error == 0 && offset < stream->next_offset) {
-        struct stream_page page;
-        uint64_t last = 0;
-        error = stream_read(stream, offset, PAGE_RECORDS, PAGE_BYTES, &page, &last);
-        if (error == 0) {
-            error = out->size + page.batch.bytes.size > PARTS_RECORDS_BYTES ? ERR_TOO_LARGE
-                                                                            : copy_page(&page, out);
-            offset += page.count;
-            stream_page_release(&page);
-        }
+    const struct stored *stored = tail_find(&stream->tail, item->offset);
+    uint64_t before = item->offset;
+    uint64_t last = 0;
+    struct cold_run run = {0};
+    if (stored != NULL) {
+        return copy_batch(self, item, stored);
     }
-    return error;
+    int error = stream_is_corrupt(stream, before, &last) ? ERR_CORRUPT
+                                                         : stream_read_run(stream, before, &run);
+    for (size_t i = 0; error == 0 && i < run.count && item->offset < stream->next_offset; i++) {
+        error = copy_batch(self, item, &run.items[i]);
+    }
+    self->work += RUN_WORK;
+    return error == 0 && item->offset == before ? ERR_CORRUPT : error;
 }
 
 static int copy_state(struct stream *stream, struct item *item)
@@ -112,20 +137,34 @@ static int copy_state(struct stream *stream, struct item *item)
 int parts_add(struct parts *self, struct stream *stream, uint64_t series, uint64_t first,
               struct span masters)
 {
-    struct item *item = MEM_NEW(struct item);
-    item->part = (struct recent_part){.stream = stream->id, .series = series};
-    int error = chunk_key_unwrap(masters, &stream->shipped.key_id,
+    struct item *item = self->open;
+    int error = 0;
+    if (item == NULL || item->part.series != series || item->offset < first) {
+        drop_open(self);
+        item = self->open = MEM_NEW(struct item);
+        item->part = (struct recent_part){.stream = stream->id, .series = series};
+        item->first = item->offset = first;
+        error = chunk_key_unwrap(masters, &stream->shipped.key_id,
                                  span_make(stream->shipped.key, CHUNK_WRAPPED_BYTES), item->key);
-    error = error == 0 ? copy_records(stream, first, &item->bytes) : error;
+    }
+    while (error == 0 && item->offset < stream->next_offset && self->work < TURN_WORK) {
+        error = copy_next(self, item, stream);
+    }
+    if (error == 0 && self->work >= TURN_WORK) {
+        self->work = 0;
+        return ERR_INCOMPLETE;
+    }
     item->records_bytes = item->bytes.size;
     error = error == 0 ? copy_state(stream, item) : error;
+    self->work += STATE_WORK + item->bytes.size - item->records_bytes;
     if (error != 0) {
-        item_free(item);
-        return error;
+        drop_open(self);
+        return error == ERR_INCOMPLETE ? ERR_IO : error;
     }
-    item->part.state.first = first;
+    item->part.state.first = item->first;
     list_init(&item->link);
     list_push_back(&self->items, &item->link);
+    self->open = NULL;
     self->count++;
     self->bytes += item->bytes.size;
     return 0;

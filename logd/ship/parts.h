@@ -22,8 +22,9 @@ enum {
 struct parts *parts_new(void);
 void parts_destroy(struct parts **self); /* waits for the thread; accepts NULL */
 
-/* Add the stream's state, and its records from `first` on. Returns 0; or an error, and then nothing
- * is added: there are too many records, they cannot be read now, or no master key opens the stream's
+/* Add the stream's state, and its records from `first` on. Returns 0; ERR_INCOMPLETE: enough is
+ * done for this turn, call it again in the next one; or another error, and then nothing is added:
+ * there are too many records, they cannot be read now, or no master key opens the stream's
  * key. */
 int parts_add(struct parts *self, struct stream *stream, uint64_t series, uint64_t first,
               struct span masters);

@@ -112,7 +112,7 @@ static bool is_in_head(const struct pending *self)
 static bool has_changed(const struct pending *self)
 {
     const struct pending_moment *stored = &self->stored;
-    bool is_stored = stored->series == self->series &&
+    bool is_stored = self->head == HEAD_STORED && stored->series == self->series &&
                      stored->index == self->stream->applied_index &&
                      stored->groups_version == self->stream->groups_version;
     return !is_stored && !is_in_head(self);
@@ -126,6 +126,10 @@ void pendings_store(struct pendings *self, struct pending *pending,
     }
     uint64_t took_ms = (logd_now(self->logd).steady_us - moment->steady_us) / 1000;
     pending->stored = *moment;
+    if (pending->head != HEAD_STORED) {
+        pending->due_ms = loop_now_ms(self->logd->loop);
+        return;
+    }
     pending->since_us = has_changed(pending) ? moment->steady_us : 0;
     pending->due_ms = loop_now_ms(self->logd->loop) +
                       (took_ms < self->interval_ms ? self->interval_ms - took_ms : 0);
@@ -223,6 +227,18 @@ uint64_t pendings_age_ms(const struct pendings *self)
 {
     uint64_t now_us = logd_now(self->logd).steady_us;
     return self->oldest_us != 0 && self->oldest_us < now_us ? (now_us - self->oldest_us) / 1000 : 0;
+}
+
+uint64_t pendings_count(const struct pendings *self)
+{
+    const struct stream *stream;
+    uint64_t count = 0;
+    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+        const struct pending *pending = hash64_get(self->streams, stream->log_group);
+        uint64_t facts = facts_of(self, stream);
+        count += facts != 0 && (pending == NULL || pending->facts != facts || has_changed(pending));
+    }
+    return count;
 }
 
 struct pendings *pendings_new(struct logd *logd)

@@ -51,6 +51,8 @@ bool pendings_look(struct pendings *self, uint64_t interval_ms);
 void pendings_forget(struct pendings *self);
 /* The age of the oldest change, as of the last look; 0: there is none. */
 uint64_t pendings_age_ms(const struct pendings *self);
+/* How many streams have changes that are not in the store now. */
+uint64_t pendings_count(const struct pendings *self);
 
 struct pending *pendings_get(struct pendings *self, struct stream *stream);
 /* Does this node lead the stream as it did at the last look, and has it changed? */

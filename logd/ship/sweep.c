@@ -34,7 +34,6 @@ struct head { /* the newest one of a stream */
 struct object {
     char name[CHUNK_OBJECT_NAME_BYTES];
     uint64_t time_us;
-    bool is_own;
     bool stays;
 };
 
@@ -50,8 +49,8 @@ struct sweeper {
     uint64_t round_ms; /* the one after which it is being swept */
     bool has_lost;
     /* this node's objects: */
-    uint64_t known;    /* so many were listed or written */
-    uint64_t expected; /* in the list that is being read */
+    struct hash64 *written; /* a set: hashes of the names that this process has written */
+    uint64_t expected;      /* so many of them must be in the list that is being read */
     uint64_t listed;
     uint64_t listed_bytes;
     uint64_t oldest_us;
@@ -120,7 +119,7 @@ static void delete_next(struct sweeper *self)
         return;
     }
     const struct object *object = object_at(self, self->deleted++);
-    self->known -= self->known != 0 && object->is_own;
+    (void) hash64_remove(self->written, hash_bytes(span_of(object->name), 0)); /* if it is there */
     if (!store_is_usable(self->store) ||
         store_remove(self->store, object->name, on_deleted, self) != 0) {
         end(self);
@@ -134,7 +133,7 @@ static void on_copied(void *ud, int error)
         end(self);
         return;
     }
-    sweeper_note_written(self);
+    sweeper_note_written(self, self->writing.name);
     delete_next(self);
 }
 
@@ -300,8 +299,7 @@ static void on_name(void *ud, struct span name, uint64_t bytes)
     if (!recent_parse_name(name, ".rgr", &disk, &object.time_us)) {
         return;
     }
-    object.is_own = uuid_equal(&disk, &self->logd->disk);
-    if (object.is_own || object.time_us < days_ago_us(self, OTHERS_DAYS)) {
+    if (uuid_equal(&disk, &self->logd->disk) || object.time_us < days_ago_us(self, OTHERS_DAYS)) {
         (void) str_copy(object.name, sizeof(object.name), name); /* it fits */
         buf_append(&self->objects, span_make(&object, sizeof(object)));
     }
@@ -331,7 +329,7 @@ static void on_own_name(void *ud, struct span name, uint64_t bytes)
     struct uuid disk;
     uint64_t time_us = 0;
     if (recent_parse_name(name, ".rgr", &disk, &time_us)) {
-        self->listed++;
+        self->listed += hash64_get(self->written, hash_bytes(name, 0)) != NULL;
         self->listed_bytes += bytes;
         self->oldest_us = time_us < self->oldest_us ? time_us : self->oldest_us;
     }
@@ -352,9 +350,11 @@ static void on_own_names(void *ud, int error)
     if (error != 0) {
         return;
     }
-    /* An object that was written meanwhile may be in the list, or not. */
     self->has_lost = self->listed < self->expected;
-    self->known = self->has_lost || self->listed > self->known ? self->listed : self->known;
+    if (self->has_lost) { /* all streams begin a new series */
+        hash64_destroy(&self->written);
+        self->written = hash64_new();
+    }
     if ((shipper_round_ms(shipper) == 0 && self->oldest_us < days_ago_us(self, 1)) ||
         (self->listed_bytes > OWN_BYTES_MAX && !is_round_young(self))) {
         shipper_begin_round(shipper);
@@ -366,16 +366,16 @@ static void list_own(struct sweeper *self)
     char folder[CHUNK_OBJECT_NAME_BYTES];
     chunk_object_folder(&self->logd->disk, folder);
     folder[0] = RECENT_FOLDER[0];
-    self->expected = self->known;
+    self->expected = hash64_count(self->written);
     self->listed = 0;
     self->listed_bytes = 0;
     self->oldest_us = UINT64_MAX;
     list(self, folder, on_own_name, on_own_names);
 }
 
-void sweeper_note_written(struct sweeper *self)
+void sweeper_note_written(struct sweeper *self, const char *name)
 {
-    self->known++;
+    (void) hash64_put(self->written, hash_bytes(span_of(name), 0), self); /* a set needs no value */
 }
 
 /* --- turns --- */
@@ -386,8 +386,8 @@ static bool is_uploading(const struct logd *logd)
     size_t at = 0;
     do {
         stream = hash64_next(logd->streams, &at);
-    } while (stream != NULL &&
-             !(stream->ship.wants_head && due_can_ship(stream) && !stream->is_restoring));
+    } while (stream != NULL && (!due_can_ship(stream) || stream->is_restoring ||
+                                (due_is_done(stream) && !stream->ship.wants_head)));
     return stream != NULL;
 }
 
@@ -413,6 +413,7 @@ struct sweeper *sweeper_new(struct logd *logd)
 {
     struct sweeper *self = MEM_NEW(struct sweeper);
     self->logd = logd;
+    self->written = hash64_new();
     self->store = shipper_store(logd->shipper);
     self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total");
     self->listing = (struct listing){.store = self->store, .ud = self};
@@ -423,6 +424,7 @@ struct sweeper *sweeper_new(struct logd *logd)
 void sweeper_destroy(struct sweeper **self)
 {
     end(*self);
+    hash64_destroy(&(*self)->written);
     listing_release(&(*self)->listing);
     writing_release(&(*self)->writing);
     MEM_FREE(*self);

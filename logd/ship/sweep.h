@@ -20,7 +20,7 @@ struct sweeper *sweeper_new(struct logd *logd);
 void sweeper_destroy(struct sweeper **self); /* call it when the bus is closed */
 
 /* This node has written another object. */
-void sweeper_note_written(struct sweeper *self);
+void sweeper_note_written(struct sweeper *self, const char *name);
 /* Begin what is due. Returns true, once, if the store has lost objects of this node. */
 bool sweeper_look(struct sweeper *self);
 

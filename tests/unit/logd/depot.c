@@ -111,6 +111,7 @@ static void take_list(struct depot *depot, struct span meta, struct buf *out)
     struct span folder = pb_find_bytes(meta, TIER_LIST__PREFIX);
     struct span after = pb_find_bytes(meta, TIER_LIST__AFTER);
     uint64_t limit = pb_find_varint(meta, TIER_LIST__LIMIT);
+    depot->sweeps += span_is(folder, "r/");
     depot->cleans += pb_find_varint(meta, TIER_LIST__CLEAN) != 0;
     struct buf name CLOSED_BY(buf_release) = {0};
     buf_append(&name, after);

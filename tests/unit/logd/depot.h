@@ -17,6 +17,7 @@ struct depot {
     size_t count;
     unsigned puts, gets, deletes;
     unsigned lists, cleans; /* lists that also delete old parts of uploads */
+    unsigned sweeps;        /* lists of all objects with recent changes */
     unsigned parts;         /* gets that do not begin with the first byte */
     /* The n-th request from now on fails in one of these ways; 0: none does. */
     unsigned fail_put;   /* not stored */

@@ -175,3 +175,41 @@ TEST(a_node_notices_that_its_folder_is_not_that_of_the_leader)
     (void) owner_next(&leader, &other, 2);
     ck_assert(!owner_is_followed(&follower, leader.written));
 }
+
+/* Else a copy with a short `store.max_lag` would take the store between two writes. */
+TEST(a_copy_that_looks_more_often_waits_for_the_intervals_of_the_cluster)
+{
+    enum { SLOW = 20 };
+    for (unsigned says = 0; says < 2; says++) { /* an earlier release does not say its interval */
+        char object[OWNER_TEXT] = "";
+        struct site site = new_site(object);
+        struct site copy = site;
+        site.owner.look_ms = says ? SLOW * 1000 : 0;
+        run(&site, object, 1);
+        start(&copy);
+        copy.owner.look_ms = 1000;
+        copy.owner.usual_ms = says ? 1000 : SLOW * 1000;
+        for (unsigned i = 0; i < 3; i++) {
+            run(&copy, object, SLOW);
+            ck_assert(!may_change(&copy));
+            run(&site, object, 1);
+            ck_assert(may_change(&site));
+        }
+        ck_assert_int_eq(copy.owner.state, OWNER_OTHER);
+    }
+}
+
+TEST(the_wait_goes_on_after_a_restart_only_if_nobody_has_written)
+{
+    for (unsigned writes = 0; writes < 2; writes++) {
+        char object[OWNER_TEXT] = "";
+        struct site site = new_site(object);
+        struct site next = site;
+        start(&next);
+        (void) snprintf(next.owner.resumed, OWNER_TEXT, "%s", object);
+        next.owner.resumed_looks = OWNER_LOOKS - 1;
+        run(&site, object, writes);
+        run(&next, object, 3);
+        ck_assert(may_change(&next) == (writes == 0));
+    }
+}
