@@ -116,7 +116,7 @@ static bool read_string(char text[URL_SIZE_MAX + 2], const char **ret_problem)
         ctl_note("paste the connection string, then press Enter");
     }
     lines_init(&lines, STDIN_FILENO);
-    lines.decodes = LINES_TEXT;
+    lines.is_text = true;
     while (line.size == 0 && lines_next(&lines, &line) == 1) {
         line = text_trim(line);
     }

@@ -25,7 +25,6 @@ struct pub {
     struct ctl *ctl;
     const char *exchange;
     struct rg_es_message message; /* the message without its payload */
-    bool is_binary;
     bool receipt;
     uint64_t published;
     uint64_t line;      /* last line read from standard input; 0: none */
@@ -77,14 +76,11 @@ static int publish_lines(struct pub *self)
     int result = 0;
     lines_init(&lines, STDIN_FILENO);
     lines.is_stopped = message_is_stopped;
-    lines.decodes = self->is_binary ? LINES_BYTES : LINES_MARKED;
     while (result == 0 && !message_is_stopped()) {
         int got = lines_next(&lines, &line);
         self->line += got != 0;
         if (got <= 0) {
-            self->detail = got == ERR_IO           ? strerror(errno)
-                           : got == ERR_BAD_FORMAT ? LINES_BROKEN
-                                                   : NULL;
+            self->detail = got == ERR_IO ? strerror(errno) : NULL;
             result = got;
             break;
         }
@@ -117,7 +113,6 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
     uint64_t count = 1;
     uint64_t rate = 0;
     bool receipt = false;
-    bool is_binary = false;
     struct option_texts texts = {0};
     struct rg_header headers[MESSAGE_HEADERS_MAX];
     const struct option_spec specs[] = {
@@ -128,7 +123,6 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
         {"key", 'k', OPTION_TEXT, &key, "KEY", "key, for groups with --sticky"},
         {"count", 'n', OPTION_NUMBER, &count, "N", "publish PAYLOAD N times (default 1)"},
         {"rate", 'r', OPTION_NUMBER, &rate, "N", "at most N messages a second"},
-        {"binary", 0, OPTION_FLAG, &is_binary, NULL, LINES_BINARY_HELP},
         {"receipt", 0, OPTION_FLAG, &receipt, NULL,
          "wait for the server, and print how many subscriptions and groups matched"},
     };
@@ -149,7 +143,6 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
         return result;
     }
     struct pub self = {.ctl = ctl,
-                       .is_binary = is_binary,
                        .exchange = exchange,
                        .message = {.topic = args.arguments[0],
                                    .key = message_bytes(key),

@@ -163,10 +163,8 @@ int stream_import(struct ctl *ctl, int argc, char **argv)
 {
     unsigned format = FORMAT_JSONL;
     uint64_t skip = UINT64_MAX;
-    bool is_binary = false;
     const struct option_spec specs[] = {
         {"format", 0, OPTION_CHOICE, &format, FORMAT_WORDS, FORMAT_HELP},
-        {"binary", 0, OPTION_FLAG, &is_binary, NULL, "with raw: " LINES_BINARY_HELP},
         {"skip", 0, OPTION_NUMBER, &skip, "N",
          "leave out the first N lines, because they are stored"},
     };
@@ -194,7 +192,7 @@ int stream_import(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    lines.decodes = pub.is_json ? LINES_TEXT : is_binary ? LINES_BYTES : LINES_MARKED;
+    lines.is_text = pub.is_json;
     result = skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
     if (result == 0) {
         result = pub_run(&pub, &(struct rg_expect){0}, &lines);
@@ -207,9 +205,9 @@ int stream_import(struct ctl *ctl, int argc, char **argv)
         if (result != 0 && stored > 0) {
             bool has_dash = pub.stream[0] == '-' || (path[0] == '-' && path[1] != '\0');
             ctl_note("%" PRIu64 " lines are stored. To continue after them: adminctl stream "
-                     "import%s%s --skip %" PRIu64 " %s%s %s",
-                     stored, pub.is_json ? "" : " --format raw", is_binary ? " --binary" : "",
-                     stored, has_dash ? "-- " : "", pub.stream, path);
+                     "import%s --skip %" PRIu64 " %s%s %s",
+                     stored, pub.is_json ? "" : " --format raw", stored, has_dash ? "-- " : "",
+                     pub.stream, path);
         }
     }
     pub_close(&lines);

@@ -255,7 +255,6 @@ struct pub_options {
     const char *delimiter;
     const char *key_delimiter;
     bool whole;
-    bool binary;
     const char *key;
     const char *id;
     const char *fence;
@@ -501,9 +500,7 @@ void pub_close(struct lines *lines)
 static int open_lines(const struct pub_options *options, struct lines *lines)
 {
     if (options->text == NULL) {
-        int result = pub_open(options->path, lines);
-        lines->decodes = options->whole || options->binary ? LINES_BYTES : LINES_MARKED;
-        return result;
+        return pub_open(options->path, lines);
     }
     lines_init_text(lines, span_of(options->text));
     return 0;
@@ -517,7 +514,6 @@ int cmd_pub(struct ctl *ctl, int argc, char **argv)
          "publish the lines of FILE; - or nothing: of standard input"},
         {"whole", 'w', OPTION_FLAG, &options.whole, NULL,
          "publish the file, or all of standard input, as one record"},
-        {"binary", 0, OPTION_FLAG, &options.binary, NULL, LINES_BINARY_HELP},
         {"delimiter", 'D', OPTION_TEXT, &options.delimiter, "TEXT",
          "text that ends a record instead of a newline: ';' or '\\0' or '\\r\\n'"},
         {"key-delimiter", 'K', OPTION_TEXT, &options.key_delimiter, "TEXT",

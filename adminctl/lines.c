@@ -50,9 +50,7 @@ static bool lines_wait(const struct lines *self)
 
 static bool is_converted(const struct lines *self)
 {
-    return self->decodes != LINES_BYTES &&
-           (self->encoding.mark_size != 0 ||
-            (self->decodes == LINES_TEXT && self->encoding.unit > 1));
+    return self->is_text && (self->encoding.mark_size != 0 || self->encoding.unit > 1);
 }
 
 /* Without a byte order mark, two bytes say too little about data that may be binary. */
@@ -66,16 +64,19 @@ static bool has_utf16_newline(struct span start, bool is_big_endian)
     return false;
 }
 
-/* Find the encoding, unless the bytes so far may be a part of a byte order mark. */
+/* Find the encoding, unless the bytes so far may be a part of a byte order mark. A complete
+ * line does not wait for this. */
 static void find_encoding(struct lines *self)
 {
     struct span start = buf_span(&self->raw);
     if (!self->at_end && start.size < TEXT_MARK_SIZE_MAX &&
-        (start.data[0] == 0xef || start.data[0] >= 0xfe)) {
+        (start.data[0] == 0xef || start.data[0] >= 0xfe) &&
+        (self->delimiter.size == 0 ||
+         memmem(start.data, start.size, self->delimiter.data, self->delimiter.size) == NULL)) {
         return;
     }
     self->encoding = text_encoding_of(start);
-    if (self->decodes != LINES_TEXT && self->encoding.mark_size == 0 &&
+    if (!self->is_text && self->encoding.mark_size == 0 &&
         !has_utf16_newline(start, self->encoding.is_big_endian)) {
         self->encoding = text_encoding_of((struct span){0});
     }
@@ -105,13 +106,14 @@ static void convert(struct lines *self)
 void lines_note_encoding(const struct lines *self, const char *source)
 {
     const struct text_encoding *encoding = &self->encoding;
-    if (self->decodes != LINES_MARKED) {
+    if (self->is_text || self->delimiter.size == 0) {
         return;
     }
-    if (is_converted(self)) {
-        ctl_note("%s begins with the byte order mark of %s: its text is published in UTF-8, "
-                 "without the mark. To keep its bytes: --binary",
-                 source, encoding->name);
+    if (encoding->mark_size != 0) {
+        ctl_note("warning: %s begins with the byte order mark of %s: its bytes are published as "
+                 "they are. If it is text, convert it first: %s%s%s",
+                 source, encoding->name, encoding->unit > 1 ? "iconv -f " : "tail -c +4",
+                 encoding->unit > 1 ? encoding->name : "", encoding->unit > 1 ? " -t UTF-8" : "");
     } else if (encoding->unit > 1) {
         ctl_note("%s seems to be in UTF-16, but has no byte order mark: its bytes are published "
                  "as they are. To convert it: iconv -f UTF-16%s -t UTF-8",

@@ -14,14 +14,7 @@
 /* Above the highest limit that can be configured for a record. */
 enum { LINES_LINE_BYTES_MAX = 64 << 20 };
 
-/* Which input is converted to UTF-8 without a byte order mark. */
-enum lines_decodes {
-    LINES_BYTES,  /* none */
-    LINES_MARKED, /* input that begins with a byte order mark */
-    LINES_TEXT,   /* also UTF-16 without one: the input is known to be text */
-};
-#define LINES_BINARY_HELP "keep a byte order mark, and do not convert UTF-16 to UTF-8"
-#define LINES_BROKEN      "the input begins as UTF-16 or UTF-32, but this line is not, or is cut off"
+#define LINES_BROKEN "the input begins as UTF-16 or UTF-32, but this line is not, or is cut off"
 
 struct lines {
     int fd; /* borrowed */
@@ -31,7 +24,9 @@ struct lines {
     /* When this returns true, lines_next waits for no more input, leaves out an incomplete line and
      * reports the end. May be set after lines_init. NULL: wait as long as necessary. */
     bool (*is_stopped)(void);
-    enum lines_decodes decodes;    /* may be set after lines_init */
+    /* Convert the input to UTF-8 without a byte order mark. Not for payloads: they may begin with
+     * any bytes. May be set after lines_init. */
+    bool is_text;
     struct text_encoding encoding; /* of the input; its name is NULL until it is known */
     struct buf raw;                /* read, but not converted yet */
     bool is_broken;                /* `raw` begins with bytes that are no character */
@@ -59,7 +54,7 @@ int lines_next(struct lines *self, struct span *ret_line);
 /* Count the remaining lines. Returns false if that would mean waiting for input. */
 bool lines_count_rest(struct lines *self, uint64_t *ret_count);
 
-/* Tell the user if bytes of the input were changed, or look like text that should have been. */
+/* Tell the user if payloads look like text with a byte order mark, or in UTF-16. */
 void lines_note_encoding(const struct lines *self, const char *source);
 
 /* Will lines_next return without waiting? False if unknown. */

@@ -48,10 +48,11 @@ static void look_in_files(struct completing *self, struct found *found,
 {
     if (found->text.size == 0 && !self->are_loaded) {
         self->are_loaded = true;
-        self->error = aws_file_load(&self->files[0], AWS_CREDENTIALS, self->problem);
-        if (self->error == 0) {
-            self->error = aws_file_load(&self->files[1], AWS_CONFIG, self->problem);
-        }
+        /* The tools of AWS also pass over a file that they cannot read, such as another user's. */
+        struct buf ignored = {0};
+        (void) aws_file_load(&self->files[0], AWS_CREDENTIALS, &ignored);
+        (void) aws_file_load(&self->files[1], AWS_CONFIG, &ignored);
+        buf_release(&ignored);
     }
     for (size_t i = 0; i < 2 && self->error == 0 && found->text.size == 0; i++) {
         struct aws_value value = {0};
@@ -114,7 +115,8 @@ int aws_address_complete(const char *address, bool reads_files, struct buf *out,
     struct found region = {0};
     struct found style = {0};
     buf_append_text(out, address);
-    if (!has_option(out, "endpoint")) {
+    bool names_endpoint = has_option(out, "endpoint");
+    if (!names_endpoint) {
         add_endpoint(&self);
     }
     if (!has_option(out, "region")) {
@@ -123,7 +125,8 @@ int aws_address_complete(const char *address, bool reads_files, struct buf *out,
         look_in_profile(&self, &region, NULL, "region");
         add_option(&self, "region", &region);
     }
-    if (has_option(out, "endpoint") && !has_option(out, "addressing")) {
+    /* The style of the profile is for its own endpoint; the one in the address may not have it. */
+    if (!names_endpoint && has_option(out, "endpoint") && !has_option(out, "addressing")) {
         look_in_profile(&self, &style, "s3", "addressing_style");
     }
     if (span_is(style.text, "virtual")) {

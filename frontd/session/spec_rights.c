@@ -102,14 +102,26 @@ static const char *stream_problem(const struct catalog_stream *stream,
                : NULL;
 }
 
+/* 0 is no limit. */
+static bool is_lowered(struct span spec, uint32_t field, uint64_t wanted)
+{
+    uint64_t current = pb_find_varint(spec, field);
+    return wanted != 0 && (current == 0 || wanted < current);
+}
+
 static const char *group_problem(const struct catalog_group *group, const Railgun__GroupSpec *spec,
                                  uint64_t version)
 {
-    if (group == NULL || spec == NULL || version <= group->version || spec->inactive_ttl_ms == 0) {
+    if (group == NULL || spec == NULL || version <= group->version) {
         return NULL;
     }
-    uint64_t ttl_ms = pb_find_varint(group->spec, GROUP_SPEC__INACTIVE_TTL_MS);
-    return ttl_ms == 0 || spec->inactive_ttl_ms < ttl_ms
+    struct span dlq = pb_find_bytes(group->spec, GROUP_SPEC__DLQ);
+    if (spec->dlq != NULL && (is_lowered(dlq, DLQ_SPEC__MAX_AGE_MS, spec->dlq->max_age_ms) ||
+                              is_lowered(dlq, DLQ_SPEC__MAX_DISTANCE, spec->dlq->max_distance))) {
+        return "a lower dlq.max_age_ms or dlq.max_distance takes messages from the group: this "
+               "needs manage";
+    }
+    return is_lowered(group->spec, GROUP_SPEC__INACTIVE_TTL_MS, spec->inactive_ttl_ms)
                ? "a shorter inactive_ttl_ms may delete the group: this needs manage"
                : NULL;
 }

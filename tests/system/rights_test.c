@@ -51,7 +51,10 @@ TEST_WITHIN(dead_letters_do_not_get_around_rules, 180)
                   "--rule 'deny pub stream:closed'; "
                   "for to in mine closed small; do "
                   "denied as spy group ensure pay g --dlq $to; done; "
-                  "as spy group ensure pay g --dlq pay.dead",
+                  "as spy group ensure pay g --dlq pay.dead --dlq-max-age 1h; "
+                  "denied as spy group set pay g --dlq-max-age 1s; "
+                  "denied as spy group set pay g --dlq-max-distance 1; "
+                  "as spy group set pay g --dlq-max-age 2h",
            OK);
 }
 

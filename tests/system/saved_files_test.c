@@ -21,9 +21,12 @@ static void expect(const struct node *node, const char *script)
 TEST_WITHIN(text_of_windows_is_published_and_imported_and_logs_in, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
-    expect(node, "$A stream ensure p; echo a | bom | $A pub p; echo b | wide | $A pub p 2> err; "
-                 "grep UTF-16 err; has p 'a b'; echo c | bom | $A pub p --binary; "
-                 "[ $($A read p --from 3 | wc -c) = 5 ]");
+    /* payloads keep their bytes, whatever they begin with */
+    expect(node, "n=0; for form in bom wide; do { echo a | $form; echo; } > in; "
+                 "for how in 'pub NAME' 'pub NAME -D \\n' 'stream import NAME --format raw'; do "
+                 "n=$((n + 1)); $A stream ensure p$n; $A ${how/NAME/p$n} < in 2> err; "
+                 "grep 'byte order mark of UTF' err; $A read p$n | cmp - in; done; done; "
+                 "$A stream ensure w; $A pub w --whole < in; $A read w | head -c -1 | cmp - in");
     expect(node, "$A stream ensure i; printf '{\"payload\":\"a\",\"x\":1}\\r\\n\\r\\n"
                  "{\"payload\":\"b\",\"headers\":null}\\n\\n{}\\n{\"payload\":\"c\"}' | wide > in; "
                  "$A stream import i in 2> err && false; grep \"line 1 .*unknown field 'x'\" err; "

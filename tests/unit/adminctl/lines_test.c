@@ -277,7 +277,7 @@ TEST(marked_text_is_converted_wherever_its_bytes_are_split)
         ck_assert_int_gt(write(ends[1], text + split, sizeof(text) - 1 - split), 0);
         (void) close(ends[1]);
         lines_init(&lines, ends[0]);
-        lines.decodes = LINES_MARKED;
+        lines.is_text = true;
         expect(&lines, "a");
         expect(&lines, "\u010a\U0001F34E");
         expect(&lines, "z");
@@ -298,10 +298,28 @@ TEST(a_line_that_is_not_in_the_encoding_is_an_error_after_the_good_ones)
         ck_assert_int_gt(write(ends[1], texts[i], 8 - i), 0);
         (void) close(ends[1]);
         lines_init(&lines, ends[0]);
-        lines.decodes = LINES_MARKED;
+        lines.is_text = true;
         expect(&lines, "\u0101");
         ck_assert_int_eq(lines_next(&lines, &line), ERR_BAD_FORMAT);
         lines_release(&lines);
         (void) close(ends[0]);
+    }
+}
+
+TEST(a_payload_that_begins_like_a_byte_order_mark_is_kept_and_does_not_wait)
+{
+    static const char *const payloads[] = {"\xff\xfe", "\xfe\xff\xdc", "\xef\xbb\xbfx", "\xff"};
+    for (size_t i = 0; i < sizeof(payloads) / sizeof(payloads[0]); i++) {
+        int ends[2];
+        struct lines lines;
+        ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
+        lines_init(&lines, ends[0]);
+        lines.is_stopped = always;
+        give(ends[1], payloads[i]);
+        give(ends[1], "\n");
+        expect(&lines, payloads[i]);
+        lines_release(&lines);
+        (void) close(ends[0]);
+        (void) close(ends[1]);
     }
 }

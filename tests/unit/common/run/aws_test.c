@@ -124,3 +124,11 @@ TEST(an_address_gets_what_it_lacks_from_the_first_source)
     ck_assert_int_eq(setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "True", 1), 0);
     expect_address("s3://b", "s3://b?region=r3");
 }
+
+TEST(an_address_that_works_is_not_spoilt_by_the_files)
+{
+    begin("", "[default]\ns3 =\n  addressing_style = virtual\n");
+    expect_address("s3://b?endpoint=http://127.0.0.1:1", "s3://b?endpoint=http://127.0.0.1:1");
+    ck_assert_int_eq(setenv("AWS_CONFIG_FILE", test_folder(), 1), 0); /* cannot be read */
+    expect_address("s3://b", "s3://b");
+}
