@@ -135,11 +135,13 @@ partitions: ## let links, daemons, disks and clocks of three nodes fail while pr
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
 	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
 	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
-planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit)
-	@$(BUILD_NOW) all $(SYSTEM_BIN) $(addprefix $(B)/tests/unit/,logd logd_chunk frontd raftd adminctl common/access common/chunk common/daemon common/replica common/store)
-	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(call archive,logd) $(call stand_on,logd) $(LIBS)" python3 tests/planted/planted.py logd $(B) $(or $(COUNT),0)
-	@BUG=$(PLANTED) $(PLANT) LIBRARIES="$(DAEMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py history $(B) $(or $(COUNT),0)
-	@BUG=$(PLANTED) $(PLANT) LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" python3 tests/planted/planted.py cluster $(B) $(or $(COUNT),0)
+LISTS ?= logd history cluster
+planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
+	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS))
+	@for list in $(LISTS); do \
+	    libraries="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt"; \
+	    [ $$list != logd ] || libraries="$(call archive,logd) $(call stand_on,logd)"; \
+	    BUG=$(PLANTED) $(PLANT) LIBRARIES="$$libraries $(LIBS)" python3 tests/planted/planted.py $$list $(B) $(or $(COUNT),0) || exit 1; done
 store: ## test tierd, drills and restores with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd_store
 	@sh tests/store/run.sh $(B)
