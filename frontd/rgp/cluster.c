@@ -206,7 +206,8 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (!is_for_operators(op) && !auth_allows(self, view, ACCESS_ROOT)) {
         return 0;
     }
-    if (op == RAILGUN__CLUSTER__OP__RECOVER && !self->is_owner &&
+    /* raftd reads only the low 32 bits */
+    if ((uint32_t) op == RAILGUN__CLUSTER__OP__RECOVER && !self->is_owner &&
         (self->who.user != NULL || !limits_address_is_loopback(&self->address))) {
         return auth_deny(self, view, NULL,
                          "a token is not enough: run it on the machine of a node, as the "

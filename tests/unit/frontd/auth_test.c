@@ -1,6 +1,9 @@
 /* Who may connect, and what each role may do. */
 #include <string.h>
 
+#include "common/wire/fields.h"
+#include "common/wire/frame.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "frontd/rgp/kinds.h"
@@ -201,6 +204,26 @@ TEST(only_operators_see_the_status_of_the_cluster)
         ck_assert_uint_eq(login(&client, &front, member.token), OK);
         client_send(&client, 0, 2, BODY(CLUSTER), &cluster);
         client_expect_error(&client, 2, DENIED);
+    }
+    users_destroy(&member.users);
+}
+
+/* raftd reads only the low 32 bits of the operation. */
+TEST(a_token_does_not_recover_a_cluster_however_the_operation_is_written)
+{
+    struct front front CLOSED_BY(front_close);
+    struct client client CLOSED_BY(client_close);
+    struct member member;
+    front_open_node(&front, no_local);
+    member_begin(&member, &front, "root");
+    ck_assert_uint_eq(login(&client, &front, member.token), OK);
+    for (uint64_t high = 0; high < 2; high++) {
+        struct buf body CLOSED_BY(buf_release) = {0};
+        struct buf frame CLOSED_BY(buf_release) = {0};
+        pb_append_varint(&body, CLUSTER__OP, high << 32 | RAILGUN__CLUSTER__OP__RECOVER);
+        frame_append(&frame, 0, 2 + high, BODY(CLUSTER), buf_span(&body));
+        client_send_bytes(&client, buf_span(&frame));
+        client_expect_error(&client, 2 + high, DENIED);
     }
     users_destroy(&member.users);
 }
