@@ -10,6 +10,10 @@
 #include "common/base/mem.h"
 #include "logd/chunk/task.h"
 
+/* On a busy machine, a thread with a low priority waits long for its turn. An object of this size
+ * is made without one. */
+enum { SMALL_BYTES = 64 << 10, SMALL_SOURCES = 4 };
+
 struct source { /* a chunk, or a part of it */
     char name[CHUNKS_NAME_BYTES];
     uint64_t end; /* the next source has the records from here on */
@@ -24,6 +28,7 @@ struct pack {
     struct chunk_writer *writer;
     struct source *sources;
     size_t count;
+    uint64_t bytes; /* of the sources, before compression */
     struct buf content;
     struct chunk_object object;
     uint64_t damaged; /* the record that is being read */
@@ -73,14 +78,13 @@ void pack_fill(struct pack *self, uint64_t end, uint64_t bytes)
 {
     const struct chunk_place *place;
     uint64_t offset = self->from;
-    uint64_t added = 0;
-    while (added < bytes && offset < end &&
+    while (self->bytes < bytes && offset < end &&
            (place = chunks_find(self->chunks, &self->stream, offset)) != NULL &&
            place->first <= offset && !chunks_is_evicted(self->chunks, &self->stream, offset)) {
         struct chunk_place part = *place;
         part.last = part.last < end ? part.last : end - 1;
         add(self, &part);
-        added += part.raw_bytes;
+        self->bytes += part.raw_bytes;
         offset = part.last + 1;
     }
 }
@@ -175,6 +179,10 @@ static int join(void *ud)
 int pack_start(struct pack *self, void (*done)(void *ud), void *ud)
 {
     self->task = (struct task){.work = join, .work_ud = self, .done = done, .done_ud = ud};
+    if (self->bytes <= SMALL_BYTES && self->count <= SMALL_SOURCES) {
+        task_run(&self->task);
+        return 0;
+    }
     return task_start(&self->task);
 }
 

@@ -1,5 +1,5 @@
 /* pack: makes an encrypted object for the object store from chunks on this disk, in a thread of its
- * own. */
+ * own unless it is small. */
 #ifndef LOGD_CHUNK_PACK_H
 #define LOGD_CHUNK_PACK_H
 
@@ -24,8 +24,8 @@ void pack_destroy(struct pack **self);
  * `end`, or up to one that is not on this disk. */
 void pack_fill(struct pack *self, uint64_t end, uint64_t bytes);
 
-/* Join the chunks until the object is full, which may be before the last place. `done` is called in
- * the thread at its end. Returns 0; or ERR_NO_MEMORY: no thread can be started now. */
+/* Join the chunks until the object is full, which may be before the last place. `done` is called at
+ * the end, perhaps in the thread. Returns 0; or ERR_NO_MEMORY: no thread can be started now. */
 int pack_start(struct pack *self, void (*done)(void *ud), void *ud);
 bool pack_is_done(const struct pack *self);
 /* Get the object; the caller fills in its mark and random number. May return an error of

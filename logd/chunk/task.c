@@ -8,13 +8,17 @@
 
 enum { NICE = 10 };
 
-static void *run(void *ud)
+void task_run(struct task *self)
 {
-    struct task *self = ud;
-    (void) setpriority(PRIO_PROCESS, 0, NICE); /* of this thread only */
     self->result = self->work(self->work_ud);
     atomic_store(&self->is_done, true);
     self->done(self->done_ud);
+}
+
+static void *run(void *ud)
+{
+    (void) setpriority(PRIO_PROCESS, 0, NICE); /* of this thread only */
+    task_run(ud);
     return NULL;
 }
 

@@ -21,6 +21,8 @@ struct task {
 /* Run self->work, and then self->done, in a new thread. Returns 0; or ERR_NO_MEMORY: no thread can
  * be started now. */
 int task_start(struct task *self);
+/* Run both functions now, in this thread: for so little work that a thread would only delay it. */
+void task_run(struct task *self);
 bool task_is_done(const struct task *self);
 /* Wait for the thread, if there is one. Returns the result of `work`. */
 int task_end(struct task *self);

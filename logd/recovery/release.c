@@ -331,7 +331,7 @@ uint64_t release_pinned_bytes(const struct release *self, const struct stream *s
     }
     size_t cursor = 0;
     const struct stream *other;
-    while ((other = hash64_next(logd->streams, &cursor)) != NULL) {
+    while (own < others && (other = hash64_next(logd->streams, &cursor)) != NULL) {
         if (other != stream) {
             others = min_of(others, needs_records(other));
         }
