@@ -115,7 +115,8 @@ static void unset_store(struct restore_all *self)
     }
 }
 
-/* Keep in the cluster what it has taken from the store. Its own copy of the catalogue says it, too. */
+/* Keep in the cluster what it has taken from the store. Its own copy of the catalogue says it,
+ * too. */
 static int note_progress(struct restore_all *self)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;

@@ -22,8 +22,8 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
               void *ud);
 
 /* Append bytes of an object from `begin` + out->size on, until there are `size`, or to its end.
- * Appends nothing if it is missing. If the store does not give it now, *ret_problem says why, and is
- * to be freed. */
+ * Appends nothing if it is missing. If the store does not give it now, *ret_problem says why, and
+ * is to be freed. */
 int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
               char **ret_problem);
 

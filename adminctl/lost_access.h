@@ -1,5 +1,5 @@
-/* lost_access: makes the users, quotas, exchanges and locks of a lost cluster again, from the copy of
- * its catalogue. What exists already stays as it is. Functions return 0, or an exit code after
+/* lost_access: makes the users, quotas, exchanges and locks of a lost cluster again, from the copy
+ * of its catalogue. What exists already stays as it is. Functions return 0, or an exit code after
  * printing the error. */
 #ifndef ADMINCTL_LOST_ACCESS_H
 #define ADMINCTL_LOST_ACCESS_H

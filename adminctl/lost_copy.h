@@ -57,7 +57,8 @@ bool lost_predecessor(const Railgun__StoreRestored *restored, struct uuid *ret_c
 int lost_own_cluster(struct ctl *ctl, struct uuid *ret_cluster);
 /* The cluster that the object `owner` names; nil if it cannot be read. */
 int lost_owner(struct ctl *ctl, struct uuid *ret_cluster);
-/* The cluster that has used the store last; nil if the store is of none. Fails if it cannot tell. */
+/* The cluster that has used the store last; nil if the store is of none. Fails if it cannot
+ * tell. */
 int lost_last_cluster(struct ctl *ctl, const struct uuid *owner, struct uuid *ret_cluster);
 /* Wait until the store has all changes of the catalogue that were made before this call. */
 int lost_copy_wait(struct ctl *ctl);

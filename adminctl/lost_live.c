@@ -409,20 +409,23 @@ static int add_all(struct finding *self)
     const struct lost_copy *copy = self->live->copies[0];
     size_t count = 0;
     int result = 0;
-    while (result == 0 && copy != NULL && copy->list != NULL) {
+    bool has_more = true; /* `copy` may have further streams */
+    while (result == 0 && has_more && copy->list != NULL) {
         const Railgun__StoreRestored *restored = copy->list->restored;
         result = add_copy(self, count++);
-        copy = NULL;
+        const struct lost_copy *before = NULL;
         if (result == 0 && restored != NULL && !restored->streams) {
-            result = lost_live_copy(self->ctl, self->masters, self->live, count, &copy);
+            result = lost_live_copy(self->ctl, self->masters, self->live, count, &before);
         }
+        has_more = before != NULL;
+        copy = has_more ? before : copy;
     }
-    if (count != 0 && copy != NULL && copy->error != 0 && copy->error != ERR_NOT_FOUND) {
+    if (count != 0 && has_more && copy->error != 0 && copy->error != ERR_NOT_FOUND) {
         add_unreadable(self, "streams of the cluster before", copy->error,
                        (const char *) copy->problem.data);
-        copy = NULL;
+        has_more = false;
     }
-    return result == 0 ? add_others(self, count, copy != NULL) : result;
+    return result == 0 ? add_others(self, count, has_more) : result;
 }
 
 static int compare_paths(const void *a, const void *b)

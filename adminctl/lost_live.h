@@ -1,9 +1,9 @@
 /* lost_live: decides which streams of the object store are restored, and from which states.
  *
- * The copy of the lost cluster's catalogue says which streams are live. If that cluster was restored
- * itself, and has saved no state of a stream yet, the state is that of its relative in the cluster
- * before. Only where the store has no such list, the states themselves are compared. Where that is a
- * guess, a note says so. */
+ * The copy of the lost cluster's catalogue says which streams are live. If that cluster was
+ * restored itself, and has saved no state of a stream yet, the state is that of its relative in the
+ * cluster before. Only where the store has no such list, the states themselves are compared. Where
+ * that is a guess, a note says so. */
 #ifndef ADMINCTL_LOST_LIVE_H
 #define ADMINCTL_LOST_LIVE_H
 
@@ -39,11 +39,12 @@ struct lost_live {
 };
 void lost_live_release(struct lost_live *self);
 
-/* `masters`: the master keys (common/chunk/key.h). These two return 0, or an exit code after printing
- * the error. */
+/* `masters`: the master keys (common/chunk/key.h). These two return 0, or an exit code after
+ * printing the error. */
 int lost_live_find(struct ctl *ctl, struct span masters, const struct lost_wish *wish,
                    struct lost_live *ret_live);
-/* Get copies[number], if the one before it is there. *ret_copy is NULL if there is no such cluster. */
+/* Get copies[number], if the one before it is there. *ret_copy is NULL if there is no such
+ * cluster. */
 int lost_live_copy(struct ctl *ctl, struct span masters, struct lost_live *self, size_t number,
                    const struct lost_copy **ret_copy);
 

@@ -1,5 +1,5 @@
-/* lost_merge: joins the state of a stream with its entry in a copy of the catalogue. Either may be the
- * newer one. Pure. */
+/* lost_merge: joins the state of a stream with its entry in a copy of the catalogue. Either may be
+ * the newer one. Pure. */
 #ifndef ADMINCTL_LOST_MERGE_H
 #define ADMINCTL_LOST_MERGE_H
 

@@ -1,5 +1,5 @@
-/* lost_records: gives a new stream the records that the object store has of a lost one. They stay in
- * the store; only the newest ones are copied. */
+/* lost_records: gives a new stream the records that the object store has of a lost one. They stay
+ * in the store; only the newest ones are copied. */
 #ifndef ADMINCTL_LOST_RECORDS_H
 #define ADMINCTL_LOST_RECORDS_H
 

@@ -23,6 +23,7 @@ enum {
     LOADS_MAX = 4,
     OBJECTS_MAX = 32, /* whose heads are kept */
     LIST_MAX = 32,
+    PAGES_MAX = 16,        /* lists that are kept */
     HEAD_BYTES = 16 << 10, /* read at first: enough for most heads */
     /* a fetch ends after so many bytes of records, before compression */
     PIECE_BYTES = 4 << 20,
@@ -39,6 +40,11 @@ struct source {    /* an object whose head was read */
     struct chunk chunk;
 };
 
+struct page { /* the objects of a list: a reader soon needs the following ones */
+    struct chunk_object objects[LIST_MAX];
+    size_t count;
+};
+
 struct load {
     struct loader *loader;
     bool is_active;
@@ -50,6 +56,7 @@ struct load {
     struct chunk_object names[LIST_MAX]; /* the objects that may have the offset */
     size_t count;
     size_t next;
+    bool is_recalled; /* the names are from an earlier list */
     struct buf head;
     struct source *source;
     struct chunk_block block; /* the first one that is fetched */
@@ -63,6 +70,8 @@ struct loader {
     struct store *store;
     struct load loads[LOADS_MAX];
     struct source sources[OBJECTS_MAX];
+    struct page pages[PAGES_MAX];
+    size_t lists;
     uint64_t uses;
     uint64_t *fetches; /* counters */
     uint64_t *errors;
@@ -116,6 +125,14 @@ static void leave(struct load *self)
     (void) wants_fail(self->loader->logd, self->log_group, self->offset, PAUSE_MS);
 }
 
+/* Objects may have been uploaded again under other names. */
+static void forget_pages(struct loader *self)
+{
+    for (size_t i = 0; i < PAGES_MAX; i++) {
+        self->pages[i].count = 0;
+    }
+}
+
 /* Try again later. `reason` is logged; "": log nothing. Returns true if it is the first failure. */
 static bool fail(struct load *self, uint64_t pause_ms, const char *reason)
 {
@@ -123,6 +140,7 @@ static bool fail(struct load *self, uint64_t pause_ms, const char *reason)
     self->is_active = false;
     buf_release(&self->head);
     ++*self->loader->errors;
+    forget_pages(self->loader);
     if (self->source != NULL) {
         chunk_object_name(&self->source->object, name);
     } else if (self->next < self->count) {
@@ -172,6 +190,7 @@ static void fail_answer(struct load *self, enum bus_outcome outcome,
 /* --- records --- */
 
 static void ask_head(struct load *self);
+static void ask_list(struct load *self);
 
 /* Take the blocks that were fetched. */
 static int take_records(const struct load *self, struct span bytes)
@@ -357,6 +376,13 @@ static void ask_head(struct load *self)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
     size_t size = 0;
+    if (self->next == self->count && self->is_recalled) {
+        forget_pages(self->loader);
+        self->is_recalled = false;
+        self->count = self->next = 0;
+        ask_list(self);
+        return;
+    }
     if (self->next == self->count) {
         fail_missing(self);
         return;
@@ -373,8 +399,6 @@ static void ask_head(struct load *self)
 
 /* --- the objects that may have the offset --- */
 
-static void ask_list(struct load *self);
-
 static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct load *self = ud;
@@ -386,6 +410,8 @@ static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message
     struct pb_field field;
     bool is_cut = pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0;
     bool may_follow = false;
+    struct page *page = &self->loader->pages[self->loader->lists++ % PAGES_MAX];
+    page->count = 0;
     while (pb_next(&rest, &field) == 1 && self->count < LIST_MAX) {
         struct chunk_object *object = &self->names[self->count];
         if (field.number != TIER_LIST_OK__OBJECTS || field.type != PB_BYTES ||
@@ -393,6 +419,9 @@ static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message
             continue;
         }
         chunk_object_name(object, self->after);
+        if (page->count < LIST_MAX) {
+            page->objects[page->count++] = *object;
+        }
         /* Names are sorted by last offset. So after an object with the right mark, no later page of
          * the list is needed. */
         may_follow = object->mark != self->mark;
@@ -430,6 +459,23 @@ static struct source *find_source(struct loader *self, const struct shipped_mark
     return NULL;
 }
 
+/* Take the objects with the offset from an earlier list. Returns false if none has any. */
+static bool recall(struct load *self)
+{
+    for (size_t i = 0; i < PAGES_MAX && self->count == 0; i++) {
+        const struct page *page = &self->loader->pages[i];
+        for (size_t j = 0; j < page->count; j++) {
+            const struct chunk_object *object = &page->objects[j];
+            if (object->mark == self->mark && uuid_equal(&object->stream, &self->stream) &&
+                object->first <= self->offset && self->offset <= object->last) {
+                self->names[self->count++] = *object;
+                self->end = object->last < self->end ? object->last + 1 : self->end;
+            }
+        }
+    }
+    return self->count != 0;
+}
+
 static void begin(struct load *self, struct want *want)
 {
     struct loader *loader = self->loader;
@@ -463,7 +509,12 @@ static void begin(struct load *self, struct want *want)
     }
     self->stream = mark->stream;
     chunk_object_before(&mark->stream, want->offset, self->after);
-    ask_list(self);
+    self->is_recalled = recall(self);
+    if (self->is_recalled) {
+        ask_head(self);
+    } else {
+        ask_list(self);
+    }
 }
 
 /* This also asks a store that does not work: its first answer shows that it works again. */

@@ -17,9 +17,12 @@ import subprocess
 import sys
 import time
 import urllib.parse
+import uuid
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, Callable
 
+Name = tuple[str, str]  # of namespace and stream
 NAMES = [("default", "a"), ("default", "b"), ("games", "a")]
 WAIT_SECONDS = 120
 
@@ -39,7 +42,7 @@ class Store:
     """The objects, without Railgun."""
 
     def __init__(self, folder: Path, seed: int):
-        given = os.environ.get("RAILGUN_TEST_STORE")
+        given = os.environ.get("RAILGUN_TEST_STORE", "")
         self.folder = None if given else folder / "store"
         if self.folder:
             self.folder.mkdir()
@@ -55,8 +58,8 @@ class Store:
         """Send a signed request."""
         user = f"{os.environ['AWS_ACCESS_KEY_ID']}:{os.environ['AWS_SECRET_ACCESS_KEY']}"
         region = self.options.get("region", "us-east-1")
-        words = ["curl", "-sSf", "-X", method, "--aws-sigv4", f"aws:amz:{region}:s3", "--user", user]
-        words += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        words = ["curl", "-sSf", "-X", method, "--aws-sigv4", f"aws:amz:{region}:s3"]
+        words += ["--user", user, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
         words += ["--cacert", self.options["ca_file"]] if "ca_file" in self.options else []
         return subprocess.run([*words, url], check=True, capture_output=True, text=True).stdout
 
@@ -92,23 +95,25 @@ class Chain:
         self.node, self.spare = folders
         self.store = Store(self.node, seed)
         self.key = self.node / "key"
-        self.streams: dict[tuple[str, str], Stream] = {}
-        self.deleted: dict[tuple[str, str], Stream] = {}
+        self.streams: dict[Name, Stream] = {}
+        self.deleted: dict[Name, Stream] = {}
         self.users: set[str] = set()
         self.count = 0
         self.start(self.node)
         self.run("store", "set", self.store.url)
         self.key.write_text(self.run("store", "key"))
 
-    def run(self, *words: str, node=None, name=None, text="", codes=(0,)) -> str:
+    def run(
+        self, *words: str, node: Path | None = None, name: Name | None = None, text: str = ""
+    ) -> str:
         """Run adminctl, in the namespace of the stream `name`."""
         line = [self.adminctl, "--dir", str(node or self.node), "--timeout", "60s"]
         line += ["-N", name[0], *words] if name else words
         done = subprocess.run(line, input=text, capture_output=True, text=True, check=False)
-        assert done.returncode in codes, f"{line} ends with {done.returncode}: {done.stderr}"
+        assert done.returncode == 0, f"{line} ends with {done.returncode}: {done.stderr}"
         return done.stdout
 
-    def json(self, *words: str, **options):
+    def json(self, *words: str, **options: Any) -> Any:
         """Run adminctl, and parse its output."""
         return json.loads(self.run("-o", "json", *words, **options))
 
@@ -118,7 +123,7 @@ class Chain:
             shutil.rmtree(node / part, ignore_errors=True)
         self.run("up", "--port", "0", "--detach", node=node)
 
-    def wait(self, what: str, is_done) -> None:
+    def wait(self, what: str, is_done: Callable[[], bool]) -> None:
         """Wait for something that adminctl cannot wait for."""
         until = time.monotonic() + WAIT_SECONDS
         while not is_done():
@@ -128,16 +133,16 @@ class Chain:
     def take_over(self, node: Path) -> None:
         """Let this node use the store."""
         self.run("store", "take-over", "--yes", node=node)
-        self.wait("it uploads", lambda: self.json("store", "status", node=node)["state"] == "works")
+        self.wait("it uploads", lambda: "works" in self.run("store", "status", node=node).split())
 
-    def ship(self, node=None) -> None:
+    def ship(self, node: Path | None = None) -> None:
         """Upload everything."""
         self.run("store", "ship", "--wait", node=node)
 
-    def id_of(self, name, node=None) -> str:
+    def id_of(self, name: Name, node: Path | None = None) -> str:
         """The ID of a stream, as in the names of objects."""
         info = self.json("stream", "info", name[1], name=name, node=node)
-        return info["stream_id"].replace("-", "")
+        return str(info["stream_id"]).replace("-", "")
 
     def restore(self, node: Path) -> None:
         """Restore to an empty node, and compare it with the model."""
@@ -147,7 +152,8 @@ class Chain:
             self.run(*words, node=node, name=self.random.choice(NAMES))
         self.run(*words, node=node)
         for space in sorted({name[0] for name in NAMES}):
-            found = {item["name"] for item in self.json("stream", "ls", node=node, name=(space,))}
+            listed = self.json("stream", "ls", node=node, name=(space, ""))
+            found = {item["name"] for item in listed}
             assert found == {name[1] for name in self.streams if name[0] == space}, found
         for name, stream in self.streams.items():
             records = self.run("read", name[1], node=node, name=name).split()
@@ -158,7 +164,7 @@ class Chain:
 
     # --- steps ---
 
-    def publish(self, name) -> None:
+    def publish(self, name: Name) -> None:
         """Publish, to a new stream if there is none."""
         if name not in self.streams:
             self.run("stream", "ensure", name[1], name=name)
@@ -167,7 +173,7 @@ class Chain:
         self.run("pub", name[1], name=name, text="\n".join(records) + "\n")
         self.streams[name].records += records
 
-    def consume(self, name) -> None:
+    def consume(self, name: Name) -> None:
         """The group continues at its position, with a higher epoch."""
         self.publish(name)
         stream = self.streams[name]
@@ -179,24 +185,23 @@ class Chain:
         stream.position += 1
         stream.epoch = int(epoch)
 
-    def purge(self, name) -> None:
+    def purge(self, name: Name) -> None:
         """Remove all records."""
         if name in self.streams:
             self.run("stream", "purge", name[1], "--yes", name[1], name=name)
             self.streams[name].first = len(self.streams[name].records)
 
-    def delete(self, name) -> None:
+    def delete(self, name: Name) -> None:
         """Delete a stream, or undelete the last one."""
         if name in self.streams:
             self.run("stream", "delete", name[1], "--yes", name[1], name=name)
             self.deleted[name] = self.streams.pop(name)
         elif name in self.deleted:
             stream = self.streams[name] = self.deleted.pop(name)
-            plain = stream.ids[-1]
-            text = "-".join(re.fullmatch("(.{8})(.{4})(.{4})(.{4})(.{12})", plain).groups())
+            text = str(uuid.UUID(stream.ids[-1]))
             self.run("stream", "undelete", name[1], "--id", text, name=name)
 
-    def shred(self, name) -> None:
+    def shred(self, name: Name) -> None:
         """Afterwards the store has nothing with the stream's key."""
         if name in self.streams:
             self.run("stream", "delete", name[1], "--yes", name[1], "--shred", name=name)
@@ -204,7 +209,7 @@ class Chain:
             left = [found for found in self.store.names() if any(id_ in found for id_ in ids)]
             assert not left, left
 
-    def change_user(self, name) -> None:
+    def change_user(self, name: Name) -> None:
         """Add or delete a user."""
         if name[1] in self.users:
             self.run("user", "delete", name[1], "--yes", name[1])
@@ -212,13 +217,13 @@ class Chain:
             self.run("user", "add", name[1], "--role", "read")
         self.users ^= {name[1]}
 
-    def change_key(self, _) -> None:
+    def change_key(self, _: Name) -> None:
         """Change the master key, and destroy the old one."""
         new = self.run("store", "key", "--rotate")
-        self.wait("the old key is gone", lambda: not self.json("store", "status")["old_master_keys"])
+        self.wait("one key is left", lambda: not self.json("store", "status")["old_master_keys"])
         self.key.write_text(new)
 
-    def lose_object(self, name) -> None:
+    def lose_object(self, name: Name) -> None:
         """The store loses an object that the cluster can upload again."""
         self.ship()
         own = self.id_of(name) if name in self.streams else "none"
@@ -228,7 +233,7 @@ class Chain:
         choices = [found for found in cluster if found.endswith(".2")] + heads[-1:] + records
         self.store.remove(self.random.choice(choices))
 
-    def drill(self, _) -> None:
+    def drill(self, _: Name) -> None:
         """A second cluster is restored, takes the store over, and changes its streams."""
         self.ship()
         own = {name: stream.ids[-1] for name, stream in self.streams.items()}
@@ -243,10 +248,10 @@ class Chain:
         for name, stream in self.streams.items():
             stream.ids.append(own[name])
 
-    def lose_cluster(self, _) -> None:
+    def lose_cluster(self, _: Name) -> None:
         """The cluster is lost, and sometimes also the next one, before it has uploaded a stream."""
         self.ship()
-        for _ in range(self.random.choice((1, 1, 2))):
+        for _loss in range(self.random.choice((1, 1, 2))):
             self.run("down")
             self.restore(self.node)
             self.take_over(self.node)
@@ -260,10 +265,11 @@ class Chain:
 
     def play(self, steps: int) -> None:
         """Each kind of step comes once in a round, in a random order."""
-        kinds = [self.publish] * 3 + [self.consume, self.delete] * 2
+        kinds: list[Callable[[Name], None]] = [self.publish, self.publish, self.publish]
+        kinds += [self.consume, self.consume, self.delete, self.delete]
         kinds += [self.purge, self.shred, self.change_user, self.change_key, self.lose_object]
         kinds += [self.drill, self.lose_cluster]
-        left = []
+        left: list[Callable[[Name], None]] = []
         for name in NAMES:
             self.consume(name)
         for self.count in range(steps + 1):
