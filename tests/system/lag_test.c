@@ -64,12 +64,15 @@ TEST_WITHIN(a_lost_node_comes_back_with_all_changes_that_are_older_than_max_lag,
     RUN(&loss, "$O stream ensure slow && $O stream ensure empty && $O stream ensure purged && "
                "$O -N other stream ensure slow && $O group ensure slow g && "
                "seq 10 | $O pub slow && $O store ship --wait && seq 11 20 | $O pub slow && "
+               "$O stream ensure secret && $O pub secret 1 && "
                "seq 10 | $O pub purged && $O -N other pub slow other");
     ck_assert(WAIT_FOR(has_uploaded(&loss, 0), LONG));
     cluster_crash(&loss.old, 0);
     ck_assert_int_eq(cluster_up(&loss.old, 0, NULL), 0);
     RUN(&loss, "seq 21 30 | $O pub slow && $O stream purge purged --before 8 --yes purged");
     ck_assert(WAIT_FOR(has_uploaded(&loss, 0), LONG));
+    RUN(&loss, "$O stream delete secret --yes secret --shred && $O store key --rotate > $S.key");
+    ck_assert(WAIT_FOR(shell(&loss, "$O store status | grep '^old_master_keys *0'") == 0, LONG));
     RUN(&loss, "$O consume slow -g g -n 25 && $O group ensure slow unused");
     ck_assert(WAIT_FOR(has_uploaded(&loss, 0), LONG));
     cluster_crash(&loss.old, 0);
@@ -77,6 +80,7 @@ TEST_WITHIN(a_lost_node_comes_back_with_all_changes_that_are_older_than_max_lag,
     RUN(&loss, "restore && restore && restore -N other");
     RUN(&loss, "cmp <($A read slow) <(seq 30) && cmp <($A read purged) <(seq 8 10) && "
                "cmp <($A consume slow -g g -n 5) <(seq 26 30) && $A group info slow unused && "
+               "! $A stream info secret && "
                "$A stream info empty && cmp <($A -N other read slow) <(echo other)");
     loss_close(&loss);
 }

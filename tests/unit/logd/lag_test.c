@@ -267,10 +267,10 @@ TEST_WITH(lagging, a_round_deletes_the_parts_that_are_not_needed_and_keeps_the_o
     ck_assert_uint_eq(node_stream(lagging->node, NODE_STREAM)->shipped.end, 4);
 }
 
-/* In each round, another request of the sweep fails. */
+/* In each round, another request of the sweep fails; in the last one, its upload. */
 TEST_WITH(lagging, no_failed_request_lets_a_needed_part_be_deleted)
 {
-    enum { REQUESTS = 7 };
+    enum { REQUESTS = 8 };
     char name[CHUNK_OBJECT_NAME_BYTES];
     struct shipper *shipper = lagging->node->logd->shipper;
     wait_for_all(lagging);
@@ -281,8 +281,9 @@ TEST_WITH(lagging, no_failed_request_lets_a_needed_part_be_deleted)
         put_object(lagging, &id, 3, name);
         shipper_begin_round(shipper);
         RUN_UNTIL(lagging, lagging->depot->sweeps != sweeps);
-        lagging->depot->fail_any = i;
-        RUN_UNTIL(lagging, lagging->depot->fail_any == 0);
+        unsigned *fails = i < REQUESTS ? &lagging->depot->fail_any : &lagging->depot->fail_put;
+        *fails = i < REQUESTS ? i : 1;
+        RUN_UNTIL(lagging, *fails == 0);
         shipper_begin_round(shipper);
         RUN_UNTIL(lagging, count_objects(lagging, name) == 0);
         ck_assert(has_part(lagging, &id));
