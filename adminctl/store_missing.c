@@ -16,6 +16,7 @@ enum {
     CHECK_NEWEST = 1, /* Describe.check */
     CHECK_ALL = 2,
     LOOK_MS_MAX = 200,
+    START_MS = 3000, /* a node that has just started may not reach the store yet */
     HEAD_MS = 10000, /* how long to wait for a state that is uploaded again */
 };
 
@@ -45,18 +46,21 @@ int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
     bool is_asked = false;
     uint64_t term = 0;
     int head_ms = 0;
+    int waited_ms = 0;
     for (int look_ms = 1;; look_ms = 2 * look_ms < LOOK_MS_MAX ? 2 * look_ms : LOOK_MS_MAX) {
         int result = ask_check(ctl, name, is_asked ? 0 : check, ret_answer);
         if (result != 0) {
             return result;
         }
         const Railgun__StreamInfo *info = (*ret_answer)->stream;
-        is_asked = !is_asked || info->term == term;
+        is_asked =
+            (!is_asked || info->term == term) && !(info->check_failed && waited_ms < START_MS);
         term = info->term;
         bool is_done = !info->checking && (!info->shipping || head_ms >= HEAD_MS);
         if (is_asked && (is_done || info->check_failed)) {
             return 0;
         }
+        waited_ms += waited_ms < START_MS ? look_ms : 0;
         head_ms += info->checking ? 0 : look_ms;
         SCAN_FREE(ret_answer);
         (void) poll(NULL, 0, look_ms); /* a shorter pause does no harm */

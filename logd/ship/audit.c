@@ -215,12 +215,13 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
 {
     struct auditor *self = ud;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
-    if (error != 0 && error != ERR_NOT_FOUND) {
+    bool is_refused = store_has_refused(self->store, error);
+    if (error != 0 && error != ERR_NOT_FOUND && !is_refused) {
         fail(self);
         return;
     }
-    if (strcmp(self->head, self->stream->ship.head) == 0 && due_can_ship(self->stream) &&
-        (error != 0 || !is_own_head(self, reply->body.bytes))) {
+    if (!is_refused && strcmp(self->head, self->stream->ship.head) == 0 &&
+        due_can_ship(self->stream) && (error != 0 || !is_own_head(self, reply->body.bytes))) {
         log_warn("the object store has lost the state of a stream",
                  "log_group=%" PRIu64 " object=%s action=\"a new one is uploaded\"",
                  self->stream->log_group, self->head);

@@ -192,13 +192,27 @@ static void end(struct proof *self, int error)
     (void) ranges_clear_range(self->result.gaps, 0, self->stream->first_offset - 1);
 }
 
+static bool is_doubted(const struct proof *self, const struct listed *listed,
+                       const struct range *valid)
+{
+    return has_wrong_size(listed) ||
+           proof_has_any(self->stream->ship.missing, valid->first, valid->last);
+}
+
 static void on_object(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct proof *self = ud;
-    const struct chunk_object *object = &self->page[self->next++].object;
+    const struct listed *listed = &self->page[self->next++];
+    struct range valid;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     if (error == 0 || error == ERR_TOO_LARGE) {
-        error = take_object(self, object, error == 0 ? reply->body.bytes : (struct span){0});
+        struct span content = error == 0 ? reply->body.bytes : (struct span){0};
+        error = take_object(self, &listed->object, content);
+    } else if (store_has_refused(self->store, error) && self->depth != SHIP_CHECK_ALL &&
+               find_valid(self, &listed->object, &valid) && !is_doubted(self, listed, &valid)) {
+        /* it is not lost, so it counts by its name, as older ones do */
+        (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
+        error = 0;
     }
     if (error != 0 && error != ERR_NOT_FOUND) { /* a list may be out of date */
         end(self, error);
@@ -256,8 +270,7 @@ static bool find_unsure(struct proof *self)
             if (proof_has_any(self->result.gaps, valid.first, valid.last)) {
                 return true;
             }
-        } else if (self->next >= self->newest || has_wrong_size(listed) ||
-                   proof_has_any(self->stream->ship.missing, valid.first, valid.last)) {
+        } else if (self->next >= self->newest || is_doubted(self, listed, &valid)) {
             return true;
         } else {
             (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */

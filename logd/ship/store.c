@@ -86,6 +86,11 @@ bool store_is_readable(const struct store *self)
     return self->works && self->masters.size != 0;
 }
 
+bool store_has_refused(const struct store *self, int error)
+{
+    return self->works && error == ERR_TIER_UNAVAILABLE;
+}
+
 bool store_is_usable(const struct store *self)
 {
     return store_is_readable(self) && self->may_change;

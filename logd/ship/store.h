@@ -19,6 +19,9 @@ void store_destroy(struct store **self); /* accepts NULL */
 
 /* Is there a store that works, and the key for it? */
 bool store_is_readable(const struct store *self);
+/* Has a store that is not known to fail refused this one object? It may be in an archive, or the
+ * store has only just failed. */
+bool store_has_refused(const struct store *self, int error);
 /* Is there a store that works and belongs to this cluster, and the key for it? */
 bool store_is_usable(const struct store *self);
 /* `store.max_lag`; 0: no store is set, or raftd has not said it. */
