@@ -314,7 +314,15 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
             "the loss, or its objects were deleted",
             stream->path);
     }
-    self->doubts += stream->is_older || stream->time_us == 0;
+    if (stream->is_forked) {
+        char time[32];
+        ctl_note(
+            "stream '%s' has changes up to %s that a later state in the store lacks. Unless a "
+            "clock was wrong, they are of a copy of the cluster, or from before its disks were "
+            "set back. Check its newest records and its groups",
+            stream->path, output_time_us(stream->time_us, time));
+    }
+    self->doubts += stream->is_older || stream->is_forked || stream->time_us == 0;
     if (self->drops_max_age && backup->spec->max_age_ms != 0) {
         ctl_note("stream '%s' gets no max_age. To set it again: adminctl stream set %s "
                  "max_age_ms=%" PRIu64 " --allow-data-loss",

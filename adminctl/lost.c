@@ -200,6 +200,7 @@ static int read_stream(struct span state, struct lost_stream *stream)
     }
     (void) uuid_from_bytes(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID),
                            &backup->stream_id); /* else it stays nil */
+    (void) PB_READ(state, PB_TO(STREAM_STATE__LAST_TS_US, &stream->last_ts_us)); /* else 0 */
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
     backup->version = pb_find_varint(config, ENTRY_CONFIG__VERSION);
@@ -273,13 +274,13 @@ static int wrap_key(struct span masters, struct span head, struct lost_stream *s
 }
 
 /* Returns 0, or an error if the state is damaged; ERR_DENIED: no master key opens it. */
-static int read_head(struct span masters, struct recents *recents, struct span object,
-                     struct lost_stream *stream)
+static int read_head(struct span masters, struct recents *recents, const struct uuid *id,
+                     struct span object, struct lost_stream *stream)
 {
     struct buf state = {0};
     int error = stream_head_read(masters, object, &state);
     if (error == 0 && recents != NULL) {
-        recents_take_state(recents, masters, object, &state);
+        stream->is_forked = recents_take_state(recents, id, masters, object, &state);
     }
     error = error == 0 ? read_state(buf_span(&state), stream) : error;
     error = error == 0 ? wrap_key(masters, object, stream) : error;
@@ -306,7 +307,7 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
         result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
         error = result != 0 || refusal != NULL
                     ? ERR_TIER_UNAVAILABLE
-                    : read_head(masters, recents, buf_span(&object), ret_stream);
+                    : read_head(masters, recents, &folder->id, buf_span(&object), ret_stream);
         if (error != 0 && error != ERR_DENIED && error != ERR_TIER_UNAVAILABLE) {
             error = ERR_CORRUPT;
         }

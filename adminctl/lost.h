@@ -34,7 +34,7 @@ enum { LOST_HEADS = 3 }; /* of a stream, that are tried */
 struct lost_folder { /* the states of one stream */
     struct uuid id;
     uint64_t oldest_us;
-    char heads[LOST_HEADS][CHUNK_OBJECT_NAME_BYTES]; /* the newest first */
+    char heads[LOST_HEADS][CHUNK_OBJECT_NAME_BYTES]; /* the newest first; may be of a relative */
 };
 
 struct lost_folders {
@@ -57,6 +57,8 @@ struct lost_stream {
     char *path;           /* with the namespace */
     uint64_t time_us;     /* when the state was saved; 0: the store has none */
     bool is_older;        /* its newest state is damaged, so this is the one before it */
+    bool is_forked;       /* a state that was saved later lacks changes that this one has */
+    uint64_t last_ts_us;  /* time of the last record that the state knows */
     struct uuid cluster;  /* that has saved it; nil: it is of release 0.1.0 */
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */

@@ -184,6 +184,26 @@ static bool on_object(void *ud, const char *name)
     return !*(bool *) ud;
 }
 
+/* A restored stream stores its recent changes before its first head. The head of a relative has the
+ * key for them. The stream stays empty if there are none, or if they cannot be opened. */
+static int read_headless(struct finding *self, const struct uuid *id,
+                         struct lost_stream *ret_stream)
+{
+    size_t count = 0;
+    const struct lost_folder *relative = guess_relative(self, id, &count);
+    if (relative == NULL || recents_newest(self->live->recents, id) == NULL) {
+        return 0;
+    }
+    struct lost_folder folder = *relative;
+    struct buf problem = {0};
+    int error = 0;
+    folder.id = *id;
+    int result = lost_read_state(self->ctl, self->masters, self->live->recents, &folder, ret_stream,
+                                 &error, &problem);
+    buf_release(&problem);
+    return result;
+}
+
 /* Read the state of this very stream, if it has one that is complete. *ret_is_done is false if the
  * stream that it was restored from may have it. */
 static int read_own(struct finding *self, const struct lost_entry *entry,
@@ -208,6 +228,9 @@ static int read_own(struct finding *self, const struct lost_entry *entry,
     if (*ret_is_done) {
         add_unreadable(self, entry->path, ERR_NOT_FOUND,
                        "the store has records of it, but has lost its states, which have the key");
+    } else if (result == 0) {
+        result = read_headless(self, &entry->id, ret_stream);
+        *ret_is_done = ret_stream->path != NULL;
     }
     return result;
 }

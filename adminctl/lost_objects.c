@@ -23,17 +23,33 @@ struct lost_objects {
     struct buf list;      /* of struct listed, in the order of mark and last offset */
     struct listed *items;
     size_t count;
+    struct chunk_object unmarked; /* the last one that is newer than the state; mark 0: none */
 };
 
 /* --- the list --- */
+
+/* Is this object newer than the state, which lacks its mark? The next state had it, but is lost, or
+ * was never stored. The object must end with the state's last record, or with one that came after the
+ * state: others may be of a history that the stream has given up. */
+static bool is_after_state(const struct lost_stream *stream, const struct chunk_object *object)
+{
+    uint64_t end = stream->backup.next_offset + stream->missing;
+    return uuid_equal(&object->stream, &stream->backup.stream_id) &&
+           (object->last + 1 == end ? object->last_ts_us == stream->last_ts_us
+                                    : object->last >= end && object->last_ts_us > stream->time_us);
+}
 
 static bool add_name(void *ud, const char *name)
 {
     struct lost_objects *self = ud;
     struct listed item = {0};
-    if (chunk_object_parse(span_of(name), &item.object) == 0 && item.object.mark != 0 &&
-        hash64_get(self->marks, item.object.mark) != NULL) {
+    if (chunk_object_parse(span_of(name), &item.object) != 0 || item.object.mark == 0) {
+        return true;
+    }
+    if (hash64_get(self->marks, item.object.mark) != NULL) {
         buf_append(&self->list, span_make(&item, sizeof(item)));
+    } else if (is_after_state(self->stream, &item.object)) {
+        self->unmarked = item.object;
     }
     return true;
 }
@@ -78,31 +94,49 @@ static void add_newer(const struct lost_objects *self, struct lost_stream *strea
     stream->missing = end > *next ? end - *next : 0;
 }
 
-int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
-                      struct lost_objects **ret_objects)
+/* List the folders of all marks, and the stream's own. */
+static int list_all(struct lost_objects *self, struct lost_stream *stream)
 {
-    struct lost_objects *self = MEM_NEW(struct lost_objects);
     struct hash *folders = hash_new();
     int result = 0;
-    *self = (struct lost_objects){.ctl = ctl, .stream = stream, .marks = hash64_new()};
-    *ret_objects = self;
+    buf_reset(&self->list);
     for (size_t i = 0; i < stream->mark_count; i++) {
         (void) hash64_put(self->marks, stream->marks[i].mark, self); /* a mark may come again */
     }
-    for (size_t i = 0; result == 0 && i < stream->mark_count; i++) {
-        const struct uuid *id = &stream->marks[i].stream;
+    for (size_t i = 0; result == 0 && stream->time_us != 0 && i <= stream->mark_count; i++) {
+        const struct uuid *id =
+            i < stream->mark_count ? &stream->marks[i].stream : &stream->backup.stream_id;
         char folder[CHUNK_OBJECT_NAME_BYTES];
         char after[CHUNK_OBJECT_NAME_BYTES];
         chunk_object_folder(id, folder);
         chunk_object_before(id, stream->backup.first_offset, after);
         if (hash_put(folders, uuid_span(id), self) == NULL) {
-            result = lost_walk(ctl, folder, after, add_name, self);
+            result = lost_walk(self->ctl, folder, after, add_name, self);
         }
     }
     hash_destroy(&folders);
     sort(self);
     if (stream->mark_count != 0) {
         add_newer(self, stream);
+    }
+    return result;
+}
+
+int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
+                      struct lost_objects **ret_objects)
+{
+    struct lost_objects *self = MEM_NEW(struct lost_objects);
+    *self = (struct lost_objects){.ctl = ctl, .stream = stream, .marks = hash64_new()};
+    *ret_objects = self;
+    int result = list_all(self, stream);
+    if (result == 0 && self->unmarked.mark != 0 &&
+        self->unmarked.last >= stream->backup.next_offset) {
+        stream->marks = mem_resize(stream->marks, stream->mark_count + 1, sizeof(*stream->marks));
+        stream->marks[stream->mark_count++] = (struct lost_mark){
+            stream->backup.next_offset, self->unmarked.mark, stream->backup.stream_id};
+        result = list_all(self, stream);
+    }
+    if (stream->mark_count != 0) {
         (void) chunk_key_unwrap(masters, &stream->key_id,
                                 span_make(stream->wrapped_key, sizeof(stream->wrapped_key)),
                                 self->key); /* it has opened the state */

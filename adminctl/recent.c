@@ -252,19 +252,28 @@ static int compare_places(const void *a, const void *b)
     return left->state.first < right->state.first ? -1 : left->state.first > right->state.first;
 }
 
-void recents_take_state(struct recents *self, struct span masters, struct span head,
-                        struct buf *state)
+const struct recent_state *recents_newest(const struct recents *self, const struct uuid *id)
+{
+    const struct parts *parts = hash_get(self->streams, uuid_span(id));
+    return parts != NULL ? &parts->newest.state : NULL;
+}
+
+bool recents_take_state(struct recents *self, const struct uuid *id, struct span masters,
+                        struct span head, struct buf *state)
 {
     struct recent_state of_head;
     struct uuid key_id;
     struct span stream = pb_find_bytes(buf_span(state), STATE_CONTENT__STREAM);
     struct span config = pb_find_bytes(stream, STREAM_STATE__CONFIG);
-    struct parts *parts = hash_get(self->streams, pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID));
+    struct parts *parts = hash_get(self->streams, uuid_span(id));
     if (parts == NULL || recent_state_read(buf_span(state), &of_head) != 0 ||
         uuid_from_bytes(pb_find_bytes(head, STREAM_HEAD__KEY_ID), &key_id) != 0 ||
         chunk_key_unwrap(masters, &key_id, pb_find_bytes(head, STREAM_HEAD__WRAPPED), parts->key) !=
             0) {
-        return;
+        return false;
+    }
+    if (!span_equal(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID), uuid_span(id))) {
+        of_head = (struct recent_state){0}; /* of a relative: each part is newer */
     }
     parts->is_needed = !recent_is_replaced(&parts->newest.state, &of_head);
     parts->is_older = !recent_is_newer(&parts->newest.state, &of_head);
@@ -276,6 +285,7 @@ void recents_take_state(struct recents *self, struct span masters, struct span h
         buf_reset(state);
         buf_append(state, pb_find_bytes(buf_span(&self->content), RECENT_CONTENT__STATE));
     }
+    return !parts->is_older && parts->newest.state.saved_us < of_head.saved_us;
 }
 
 /* --- its records --- */

@@ -5,6 +5,7 @@
 #ifndef ADMINCTL_RECENT_H
 #define ADMINCTL_RECENT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/buf.h"
@@ -12,6 +13,7 @@
 #include "common/base/uuid.h"
 
 struct ctl;
+struct recent_state;
 struct recents;
 
 /* Read all objects. Call it before the heads are read: a cluster that still runs deletes an object
@@ -22,10 +24,15 @@ void recents_destroy(struct recents **self); /* accepts NULL */
 /* Lines with the objects that are damaged, or that the store does not give now; "": none. */
 const char *recents_problems(struct recents *self);
 
-/* `state` is the StateContent of this head. Replace it if a part has a newer one. The stream's key
- * in it may then need an older master key: use the one in the head. */
-void recents_take_state(struct recents *self, struct span masters, struct span head,
-                        struct buf *state);
+/* The newest part of this stream; NULL: it has none. */
+const struct recent_state *recents_newest(const struct recents *self, const struct uuid *id);
+
+/* `state` is the StateContent of this head of the stream `id`, or of a relative, which has the same
+ * key. Replace it if a part has a newer one of `id`. The stream's key in it may then need an older
+ * master key: use the one in the head. Returns true if the head was saved later than that part, so
+ * that the two may be of different histories. */
+bool recents_take_state(struct recents *self, const struct uuid *id, struct span masters,
+                        struct span head, struct buf *state);
 
 /* Add the records from *next on to the stream that is being restored, and advance *next. `lost` is
  * the ID of the stream in the store, after recents_take_state. Returns 0, or an exit code after

@@ -9,11 +9,13 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/chunk/recent.h"
 #include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/ask.h"
 #include "adminctl/histories.h"
+#include "adminctl/recent.h"
 
 enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
@@ -310,6 +312,24 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
     return answer;
 }
 
+/* logd reads only the stream's own objects. `count`: the number of this repair. */
+static void note_recent(const struct repair *self, const struct census *census,
+                        const struct recents *recents, uint64_t count)
+{
+    ProtobufCBinaryData known = id_of(self, census);
+    struct uuid id = {{0}};
+    char text[UUID_TEXT_SIZE];
+    (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays nil */
+    const struct recent_state *newest = recents != NULL ? recents_newest(recents, &id) : NULL;
+    if (newest != NULL && newest->end > self->next_offset && newest->repairs + 1 >= count) {
+        uuid_format(&id, text);
+        ctl_note("stream '%s' in namespace '%s': a repair loses the records %" PRIu64 " to %" PRIu64
+                 ", although the store has them among its recent changes. To keep them, do not "
+                 "repair: delete the stream, and run `adminctl restore` with --id %s",
+                 self->name, self->namespace_, self->next_offset, newest->end - 1, text);
+    }
+}
+
 /* The groups of a replica, of which the catalogue takes those that it has lost. Free both results.
  * An entry that deletes a group comes after the others of that group. */
 static Railgun__CatalogGroup *list_groups(const Railgun__ReplicaReport *report,
@@ -490,6 +510,7 @@ static void begin_with(struct repair *self, struct census *census,
     uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
+    note_recent(self, census, options->recents, choice.count);
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;
     } else if (self->next_offset < next_before) {

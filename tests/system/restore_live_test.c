@@ -26,6 +26,9 @@ static const char FUNCTIONS[] =
     "ends() { local code=0; \"${@:2}\" > $a/out 2>&1 || code=$?; cat $a/out >&2; [ $code = $1 ]; "
     "}; "
     "said() { grep -q -- \"$1\" $a/out; }; "
+    "uploaded() { until curl -sf http://$(cat $1/run/logd-0.http)/metrics | grep -cx -e "
+    "'railgun_store_pending_streams 0' -e 'railgun_store_max_lag_seconds 1' | grep -qx 2; "
+    "do sleep 0.1; done; }; "
     "trap '$A down || :; $B down || :' EXIT; "
     "up $A; mkdir $S; $A store set dir:$S; $A store key > $K; ";
 
@@ -74,6 +77,41 @@ TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 30
              "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; take; "
              "for i in $(seq 300); do [ $(newest) = $theirs ] || break; sleep 0.2; done; "
              "lose; restore; is real $A read s");
+}
+
+static const char SHORT_LAG[] = "LOOK=500ms; export RAILGUN_RAFTD_STORE_MAX_LAG=1s";
+
+TEST_WITHIN(a_restore_names_recent_changes_that_may_be_of_a_copy_of_the_disk, 300)
+{
+    play(SHORT_LAG, "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
+                    "up $B; C=$B take; $B pub s drill; uploaded $b; $B down; "
+                    "up $A; take; ship; lose; "
+                    "if restore 2> $a/out; then is real $A read s; "
+                    "else said 'of a copy of the cluster'; fi");
+}
+
+TEST_WITHIN(recent_changes_of_a_restored_stream_need_no_head_of_its_own, 300)
+{
+    play(SHORT_LAG, "$A stream ensure s; $A pub s 1; uploaded $a; lose; restore; take; "
+                    "$A pub s 2; uploaded $a; own=$(id s | tr -d -); "
+                    "lose; rm -r $S/h/$own; restore; is '1 2' $A read s");
+}
+
+TEST_WITHIN(a_restore_finds_the_objects_whose_mark_was_only_in_a_lost_head, 300)
+{
+    play("", "for s in known later; do $A stream ensure $s; done; $A pub known 1; ship; "
+             "$A pub later 1; ship; heads=$(for s in known later; do id $s | tr -d -; done); lose; "
+             "for h in $heads; do ls $S/h/$h/* | tail -n +2 | xargs rm; done; rm -rf $S/r; "
+             "restore; is 1 $A read known; is 1 $A read later");
+}
+
+TEST_WITHIN(a_repair_names_the_recent_records_that_only_a_restore_gets_back, 300)
+{
+    play(SHORT_LAG, "$A stream ensure s; $A pub s 1; ship; seq 2 3 | $A pub s; uploaded $a; "
+                    "old=$(id s); $A down; rm -r $a/data/logd; up $A || :; "
+                    "until ends 4 $A stream repair s && ! said root; do sleep 0.1; done; "
+                    "said \"loses the records 2 to 3.*--id $old\"; "
+                    "$A stream delete s --yes s; restore --id $old; is '1 2 3' $A read s");
 }
 
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)
