@@ -385,8 +385,10 @@ static int rotate_key(struct ctl *ctl)
         result = store_send(ctl, &request, "change the master key", &answer);
         ctl_note(result == 0 ? "keep this key, and also the old one, until `adminctl store status` "
                                "shows 0 for old_master_keys"
-                             : "the cluster may or may not use this key: keep it, and run the "
-                               "command again");
+                 : result == CTL_DENIED
+                     ? "the cluster does not use this key: remove it from your file"
+                     : "the cluster may or may not use this key: keep it, and run the "
+                       "command again");
     }
     OPENSSL_cleanse(key, sizeof(key));
     SCAN_FREE(&answer);

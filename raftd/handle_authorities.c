@@ -3,10 +3,15 @@
 #include "raftd/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "raftd/cluster/authorities.h"
 #include "raftd/membership.h"
 #include "raftd/raftd.h"
+#include "raftd/survey.h"
 
 static void answer(struct raftd *self, uint64_t ticket, uint16_t type, struct buf *meta)
 {
@@ -32,6 +37,28 @@ bool handle_sign(struct raftd *self, const struct bus_message *message)
     return true;
 }
 
+struct change {
+    struct raftd *raftd;
+    uint64_t ticket;
+};
+
+/* The round has begun after the change was sent, so a raftd that has answered has the change. */
+static void on_reports(void *ud, const struct reports *reports)
+{
+    struct change *self = ud;
+    struct buf meta = {0};
+    if (reports != NULL) {
+        authorities_list(raftd_authorities(self->raftd), &meta);
+        for (size_t i = 0; i < reports->count; i++) {
+            if (!reports->nodes[i].is_up) {
+                pb_append_varint(&meta, CLUSTER_OK__UNCONFIRMED, reports->nodes[i].node);
+            }
+        }
+        answer(self->raftd, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, &meta);
+    }
+    mem_free(self);
+}
+
 void handle_authorities(struct raftd *self, const struct bus_message *message,
                         const Railgun__Cluster *request)
 {
@@ -50,6 +77,12 @@ void handle_authorities(struct raftd *self, const struct bus_message *message,
     }
     if (error != 0) {
         handle_refuse(self, message->ticket, error, detail);
+        return;
+    }
+    if (request->op != RAILGUN__CLUSTER__OP__AUTHORITIES) {
+        struct change *change = MEM_NEW(struct change);
+        *change = (struct change){self, message->ticket};
+        survey_ask(raftd_survey(self), on_reports, change);
         return;
     }
     authorities_list(authorities, &meta);

@@ -502,6 +502,9 @@ static void raftd_on_turn_end(void *ud)
     if (!self->is_failed) {
         generation_announce(self->generation);
         resign_turn(self->resign);
+        if (object_store_is_set(claim_store(self->claim))) {
+            resign_store_turn(self->resign, survey_reports(self->survey));
+        }
         catalog_log_submit(self->parts.log);
         quorum_wait(self->quorum);
     }

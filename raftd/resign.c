@@ -6,8 +6,10 @@
 #include "common/replica/disk_watch.h"
 #include "common/replica/replica.h"
 #include "common/run/log.h"
+#include "raftd/health/reports.h"
 
 enum { PAUSE_MS = 1000, PAUSE_MAX_MS = 64000 };
+enum { STORE_WAIT_MS = 5000, STORE_WAIT_MAX_MS = 300000 };
 
 struct resign {
     struct loop *loop;
@@ -17,6 +19,11 @@ struct resign {
     unsigned tries; /* since the disk has its problem, and this node leads */
     uint64_t pause_ms;
     uint64_t next_ms;
+    uint64_t store_look_ms;  /* the next look at the reports */
+    uint64_t store_since_ms; /* this node leads, and cannot use the store; 0: not so */
+    uint64_t store_offer_ms; /* the last offer for this reason */
+    uint64_t store_wait_ms;  /* before the next one. It grows, in case all leaders fail alike */
+    unsigned store_tries;
 };
 
 struct resign *resign_new(struct loop *loop, struct replica *replica)
@@ -73,6 +80,54 @@ void resign_turn(struct resign *self)
         self->next_ms = 0;
     } else if (loop_now_ms(self->loop) >= self->next_ms) {
         offer(self); /* a leader's heartbeats cause the next turns */
+    }
+}
+
+static bool can_use_store(const struct report *node)
+{
+    struct daemon_report tierd;
+    return report_find_daemon(node, span_of("tierd-0"), &tierd) && span_is(tierd.state, "ready") &&
+           tierd.detail.size == 0;
+}
+
+/* Returns false if no voter can use the store and take the lead. */
+static bool offer_store(struct resign *self, const struct reports *reports)
+{
+    struct raft_members members;
+    (void) replica_members(self->replica, &members); /* they need not be committed */
+    for (unsigned i = 0; i < members.count; i++) {
+        struct raft_id id = members.member[self->store_tries++ % members.count].id;
+        const struct report *node = reports_find(reports, id.node);
+        if (node != NULL && !node->is_drained && can_use_store(node) &&
+            replica_transfer(self->replica, id) == 0) {
+            log_warn("this node leads the catalogue, but cannot use the object store",
+                     "action=\"node %u is asked to lead\"", (unsigned) id.node);
+            return true;
+        }
+    }
+    return false;
+}
+
+void resign_store_turn(struct resign *self, const struct reports *reports)
+{
+    uint64_t now_ms = loop_now_ms(self->loop);
+    if (now_ms < self->store_look_ms) {
+        return;
+    }
+    self->store_look_ms = now_ms + PAUSE_MS;
+    const struct report *own = reports != NULL ? reports_find(reports, reports->own) : NULL;
+    if (own == NULL || !replica_is_elected(self->replica) || can_use_store(own)) {
+        self->store_since_ms = 0;
+        return;
+    }
+    if (self->store_wait_ms == 0 || now_ms - self->store_offer_ms > 4ULL * STORE_WAIT_MAX_MS) {
+        self->store_wait_ms = STORE_WAIT_MS;
+    }
+    self->store_since_ms = self->store_since_ms != 0 ? self->store_since_ms : now_ms;
+    if (now_ms - self->store_since_ms >= self->store_wait_ms && offer_store(self, reports)) {
+        self->store_since_ms = 0;
+        self->store_offer_ms = now_ms;
+        self->store_wait_ms *= self->store_wait_ms < STORE_WAIT_MAX_MS / 2 ? 2 : 1;
     }
 }
 

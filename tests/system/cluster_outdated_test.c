@@ -188,3 +188,14 @@ TEST_WITHIN(a_stream_without_a_majority_is_deleted_on_every_replica, 180)
     cluster_wait_ok(&cluster, 0);
     SHELL(&cluster, 0, "[ $($A read kept) = hello ] && [ $(find $D/store/s -type f | wc -l) = 1 ]");
 }
+
+TEST_WITHIN(a_change_of_the_authorities_names_a_node_whose_raftd_hangs, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    begin(&cluster, 3);
+    SHELL(&cluster, 0, "$A cert ls | awk 'NR == 2 {print $1}' > $D/pin && $A cert rotate");
+    cluster_hang(&cluster, 2, "raftd-0");
+    SHELL(&cluster, 0, "$A cert retire $(cat $D/pin)");
+    ck_assert(process_complained(&cluster.said, "node 3: a node that hangs"));
+    cluster_resume(&cluster, 2, "raftd-0");
+}

@@ -130,3 +130,20 @@ TEST_WITHIN(health_and_restore_say_when_recent_changes_are_not_in_the_store, 240
     RUN(&loss, "cmp <($A read s) <(echo 1)");
     loss_close(&loss);
 }
+
+TEST_WITHIN(the_other_nodes_upload_while_tierd_hangs_where_the_catalogue_is_led, 240)
+{
+    struct loss loss;
+    loss_open(&loss, 3);
+    RUN(&loss, "$O store ship --wait");
+    cluster_hang(&loss.old, 0, "tierd-0"); /* the first node leads since it was alone */
+    ck_assert(WAIT_FOR(shell(&loss, "$O cluster status | grep -q 'tierd-0 of node 1'") == 0, LONG));
+    ck_assert(WAIT_FOR(shell(&loss, "$O store status | grep -q '^state  *works'") == 0, LONG));
+    RUN(&loss, "for n in $(seq 50); do $O stream ensure s$n && $O stream info s$n | "
+               "grep -q '^ *[23]  *leader' && { $O pub s$n 1; exit; }; done; exit 1");
+    for (int i = 1; i < 3; i++) {
+        ck_assert(WAIT_FOR(has_uploaded(&loss, i), LONG));
+    }
+    cluster_resume(&loss.old, 0, "tierd-0");
+    loss_close(&loss);
+}
