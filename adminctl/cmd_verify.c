@@ -34,8 +34,9 @@ struct verifying {
     struct output *out;
     int exit_code;
     bool has_rows;
-    bool shows_paths;   /* NAMESPACE/STREAM, because it covers all namespaces */
-    uint64_t waited_ms; /* for nodes that are down */
+    bool was_store_down; /* for the last stream */
+    bool shows_paths;    /* NAMESPACE/STREAM, because it covers all namespaces */
+    uint64_t waited_ms;  /* for nodes that are down */
     /* the stream that is being compared */
     const char *name;
     ProtobufCBinaryData id;
@@ -166,12 +167,15 @@ static int verify_store(struct verifying *self)
     const Railgun__StoreInfo *store = state != NULL ? state->store : NULL;
     if (result == 0 && (store == NULL || store->address == NULL)) {
         ctl_note("no store is set, so the objects of stream '%s' are not verified", self->name);
-    } else if (result == 0 && store->state != NULL && strcmp(store->state, "fails") == 0) {
+    } else if (result == 0 && self->was_store_down && store->state != NULL &&
+               strcmp(store->state, "fails") == 0) {
+        /* The state alone is not enough: the store of another cluster fails, but can be read. */
         put_row(self, 0, "store down", 1, 0);
     } else if (result == 0) {
         result = store_missing_find(self->ctl, self->name, true, &answer);
     }
     const Railgun__StreamInfo *info = answer != NULL ? answer->stream : NULL;
+    self->was_store_down = info != NULL ? info->check_failed : self->was_store_down;
     if (info != NULL && info->check_failed) {
         put_row(self, 0, "store down", 1, 0);
     }
