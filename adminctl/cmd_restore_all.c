@@ -17,6 +17,7 @@
 #include "common/chunk/relatives.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/run/aws_address.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/access.h"
@@ -56,6 +57,46 @@ struct restore_all {
 
 /* --- the store --- */
 
+/* Append the address without the slashes at the end of its path, which mean nothing. */
+static void put_plain(const char *address, struct buf *out)
+{
+    size_t end = strcspn(address, "?");
+    size_t size = end;
+    while (size != 0 && address[size - 1] == '/') {
+        size--;
+    }
+    buf_append(out, span_make(address, size));
+    buf_append_text(out, address + end);
+}
+
+static bool is_spelling_of(const char *address, const char *url)
+{
+    struct buf one = {0};
+    struct buf other = {0};
+    put_plain(address, &one);
+    put_plain(url, &other);
+    bool is_same = strcmp(buf_text(&one), buf_text(&other)) == 0;
+    buf_release(&one);
+    buf_release(&other);
+    return is_same;
+}
+
+/* Does `url` mean the cluster's address? That also has what the settings of AWS have added. */
+static bool is_same_store(const char *address, const char *url)
+{
+    struct buf complete = {0};
+    struct buf sources = {0};
+    struct buf problem = {0};
+    bool is_same = is_spelling_of(address, url) ||
+                   (strncmp(url, "s3:", 3) == 0 &&
+                    aws_address_complete(url, true, &complete, &sources, &problem) == 0 &&
+                    is_spelling_of(address, buf_text(&complete)));
+    buf_release(&complete);
+    buf_release(&sources);
+    buf_release(&problem);
+    return is_same;
+}
+
 /* Use the store, unless the cluster has another one. */
 static int use_store(struct restore_all *self, const char *url)
 {
@@ -67,18 +108,20 @@ static int use_store(struct restore_all *self, const char *url)
         return result;
     }
     const char *address = answer->store != NULL ? answer->store->address : NULL;
-    if (address != NULL && strcmp(address, url) != 0) {
+    if (address != NULL && !is_same_store(address, url)) {
         result = ctl_refuse(ERR_DIFFERS,
                             "this cluster keeps its records in another store, %s: restore to an "
                             "empty cluster",
                             address);
     }
     self->was_set = address != NULL;
+    char *spelling = mem_strdup(address != NULL ? address : url);
     SCAN_FREE(&answer);
     request = (Railgun__Cluster) RAILGUN__CLUSTER__INIT;
     request.has_master_key = 1;
     request.master_key = (ProtobufCBinaryData){CHUNK_KEY_BYTES, self->keys.data};
-    result = result == 0 ? store_use(self->ctl, url, &request, &answer) : result;
+    result = result == 0 ? store_use(self->ctl, spelling, &request, &answer) : result;
+    mem_free(spelling);
     SCAN_FREE(&answer);
     return result;
 }
@@ -213,6 +256,13 @@ static int find_streams(struct restore_all *self, const char *url)
             ERR_NOT_FOUND,
             "there are no streams in %s, so there is nothing to restore: is the address right?",
             url);
+    }
+    if (self->wish.namespace_ != NULL && live->elsewhere != 0 &&
+        live->count + live->deleted + live->unreadable == 0) {
+        return ctl_refuse(ERR_NOT_FOUND,
+                          "nothing is restored: the store has no streams of the namespace '%s'. "
+                          "Correct its name, or leave out --namespace",
+                          self->wish.namespace_);
     }
     self->ends = MEM_NEW_ARRAY(live->count + 1, uint64_t);
     self->are_open = MEM_NEW_ARRAY(live->count + 1, bool);
@@ -655,7 +705,8 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
         .drops_max_age = drops_max_age,
         .wish = {.namespace_ = ctl->namespace_, .ids = ids, .id_count = given.count}};
     if (cluster != NULL && uuid_parse(span_of(cluster), &self.wish.cluster) != 0) {
-        return ctl_usage("--cluster: give an ID as in the names of the store's folder `catalogue`");
+        return ctl_usage("--cluster: give an ID as in the names of the store's folder `catalogue`, "
+                         "without .2");
     }
     for (size_t i = 0; i < given.count; i++) {
         if (uuid_parse(span_of(given.values[i]), &ids[i]) != 0) {

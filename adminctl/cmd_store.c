@@ -119,7 +119,9 @@ int store_require(struct ctl *ctl, struct buf *ret_wait)
     if (store == NULL || store->address == NULL) {
         result = ctl_refuse(ERR_NOT_FOUND, "no store is set: `adminctl store set URL`");
     } else if (store->state != NULL && strcmp(store->state, "fails") == 0) {
-        result = ctl_refuse(ERR_TIER_UNAVAILABLE, "the store does not work: %s",
+        result = ctl_refuse(ERR_TIER_UNAVAILABLE,
+                            "the store does not work: %s. When this is corrected, `adminctl store "
+                            "check` tests it again",
                             store->problem != NULL ? store->problem : "unknown reason");
     } else if (ret_wait != NULL) {
         buf_reset(ret_wait);
@@ -334,6 +336,36 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
     return result;
 }
 
+static bool is_failing(const Railgun__ClusterOk *answer)
+{
+    INVARIANT(answer != NULL); /* store_ask returned 0 */
+    const Railgun__StoreInfo *store = answer->store;
+    return store != NULL && store->state != NULL && strcmp(store->state, "fails") == 0;
+}
+
+/* Test the store, and print its state. The small test object fits into a store that is too full
+ * for others, so also say what has failed before. */
+static int test_store(struct ctl *ctl)
+{
+    Railgun__ClusterOk *before = NULL;
+    Railgun__ClusterOk *answer = NULL;
+    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &before);
+    result = result == 0
+                 ? store_ask(ctl, RAILGUN__CLUSTER__OP__CHECK_STORE, "use the store", &answer)
+                 : result;
+    bool fails = result == 0 && is_failing(answer);
+    if (result == 0 && !fails && is_failing(before) && before->store->problem != NULL) {
+        ctl_note("a small object passes the test, but the request before it failed: %s. "
+                 "`adminctl store ship --wait` shows whether uploads work again",
+                 before->store->problem);
+    }
+    SCAN_FREE(&before);
+    result = result == 0 ? store_show(ctl, answer, NULL) : result;
+    return result == 0 && fails
+               ? ctl_refuse(ERR_TIER_UNAVAILABLE, "this cluster cannot upload: see `problem`")
+               : result;
+}
+
 static int store_check(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
@@ -343,12 +375,10 @@ static int store_check(struct ctl *ctl, int argc, char **argv)
         "uploaded again if a disk has it, and else named. Only the newest objects are read; "
         "`adminctl stream verify` reads all. If something fails, say why, with exit code 5."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__CHECK_STORE, "use the store", &answer);
-    result = result != 0 ? result : store_show(ctl, answer, NULL);
+    int result = test_store(ctl);
     return result != 0 ? result : store_missing_check_all(ctl);
 }
 

@@ -146,7 +146,10 @@ const char *record_json_read(uint8_t *line, size_t size, struct rg_header *heade
     const struct text_encoding encoding = text_encoding_of(span_make(line, size));
     parser->at += encoding.unit == 1 ? encoding.mark_size : 0; /* files may have been joined */
     struct span text = text_trim(span_make(parser->at, (size_t) (parser->end - parser->at)));
-    if (!parser_take(parser, '{') || span_is(text, "{")) {
+    if (size >= 2 && line[0] == 0x1f && line[1] == 0x8b) {
+        (void) parser_fail(parser, "it is compressed with gzip. Decompress it first: gzip -dc "
+                                   "FILE | adminctl stream import STREAM");
+    } else if (!parser_take(parser, '{') || span_is(text, "{")) {
         (void) parser_fail(parser, "each line must be one JSON object. jq -c . makes that from "
                                    "indented JSON, and jq -c '.[]' from a list. For plain text: "
                                    "--format raw");

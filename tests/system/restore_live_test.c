@@ -69,6 +69,22 @@ TEST_WITHIN(a_drill_does_not_change_what_is_restored_and_shredding_removes_its_o
              "is '' find $S -type f -path \"*/$family*\"");
 }
 
+TEST_WITHIN(a_mistyped_namespace_restores_nothing_and_a_slash_is_no_other_store, 300)
+{
+    play("", "$A stream ensure s; $A pub s 1; ship; lose; "
+             "ends 3 restore -N gmaes; said \"no streams of the namespace 'gmaes'\"; "
+             "restore; $A restore --from dir:$S/ --key $K; is 1 $A read s; "
+             "mkdir $S.2; ends 4 $A restore --from dir:$S.2 --key $K");
+}
+
+/* If the cluster has noticed the fault already, it does not delete the stream. */
+TEST_WITHIN(shredding_that_fails_after_the_deletion_says_how_to_go_on, 300)
+{
+    play("", "$A stream ensure s; $A pub s 1; ship; old=$(id s); mv $S $S.away; "
+             "ends 5 $A stream delete s --yes s --shred; "
+             "$A stream info s || said \"is deleted.*--id $old\"");
+}
+
 /* The copy has the same IDs, so its states are in the same folders. */
 TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 300)
 {

@@ -84,6 +84,15 @@ TEST_WITHIN(objects_that_the_store_refuses_do_not_prevent_a_restore_and_can_be_r
     place_close(&place);
 }
 
+TEST_WITHIN(a_restore_can_be_repeated_with_an_endpoint_from_the_environment, 120)
+{
+    struct place place;
+    place_open(&place);
+    RUN(&place, "$O pub a 1 && $O store ship --wait && export AWS_ENDPOINT_URL=$P && "
+                "U=s3://bucket/a && restore && restore && U=s3://bucket/a/ restore");
+    place_close(&place);
+}
+
 TEST_WITHIN(a_stream_whose_state_the_store_refuses_is_restored_later, 120)
 {
     struct place place;

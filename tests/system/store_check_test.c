@@ -134,6 +134,7 @@ TEST_WITHIN(a_copy_of_the_data_stores_and_deletes_nothing, 120)
     ck_assert(WAIT_FOR(has_state(copy, &said, "fails"), SECONDS));
     ck_assert(process_said(&said, "another cluster uses it, or a copy of this one"));
     ck_assert_int_eq(NODE_CTL(copy, &said, "store", "ship"), UNAVAILABLE);
+    ck_assert_int_eq(NODE_CTL(copy, &said, "store", "check"), UNAVAILABLE);
     ck_assert_int_eq(NODE_CTL(copy, &said, "status"), 0);
     ck_assert(process_said(&said, "another cluster uses it, or a copy of this one"));
     ck_assert(has_state(node, &said, "works"));

@@ -147,6 +147,7 @@ TEST(what_is_no_record_is_refused_with_the_reason)
     } wrong[] = {
         {"", "one JSON object"},
         {"apple", "--format raw"},
+        {"\x1f\x8b\x08", "gzip -dc"},
         {"{", "indented JSON"},
         {"{\"payload\": \"a\", \"payload\": \"b\"}", "twice"},
         {"{\"headers\": [{\"Key\": \"a\"}], \"payload\": \"a\"}", "a header has no name"},
