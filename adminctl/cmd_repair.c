@@ -136,7 +136,7 @@ static int has_store(struct ctl *ctl, bool *ret_has_store)
     return result;
 }
 
-/* A repair does not get back the store's recent changes, so it names what they have more. */
+/* A repair does not get back the store's recent changes, so it is refused if they have more. */
 static void read_recents(struct repairing *self)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
@@ -161,7 +161,7 @@ static void read_recents(struct repairing *self)
     scan_free(&answer);
     SCAN_FREE(&refusal);
     if (!may_read || recents_read(&root, &self->options.recents) != 0) {
-        ctl_note("the store's recent changes may have records that a repair loses. To name them, "
+        ctl_note("the store's recent changes may have records that a repair loses. To check it, "
                  "this command needs the role root, and a store that answers");
     }
     rg_close(&root.client);

@@ -35,6 +35,20 @@ static void note_lost(struct sending *self, const struct lost_stream *stream, ui
              first, end - 1);
 }
 
+/* The stream ends before `first`, although recent changes may have records from `again` on. */
+static void note_end_lost(struct sending *self, const struct lost_stream *stream, uint64_t first,
+                          uint64_t again, uint64_t end)
+{
+    note_lost(self, stream, first, again < end ? again : end);
+    if (again < end) {
+        self->counts->lost += end - again;
+        ctl_note("stream '%s': the records %" PRIu64 " to %" PRIu64
+                 " are not restored either, because recent changes cannot follow a gap. If you get "
+                 "the missing objects back, delete the stream, and repeat the command",
+                 stream->path, again, end - 1);
+    }
+}
+
 /* No group may continue behind the end. */
 static void limit_positions(struct backup *backup)
 {
@@ -269,7 +283,8 @@ int lost_records_send(struct ctl *ctl, struct span masters, struct recents *rece
         result = recents_send(recents, ctl, &backup->stream_id, backup->name, id, &next);
     }
     if (result == 0 && next < uploaded) {
-        note_lost(&self, stream, next, uploaded);
+        note_end_lost(&self, stream, next, recents_next(recents, &backup->stream_id, next),
+                      uploaded);
     }
     backup->next_offset = next;
     stream->missing = end > uploaded ? end - uploaded : 0;

@@ -302,6 +302,20 @@ uint64_t recents_end(const struct recents *self, const struct uuid *lost)
     return parts != NULL ? parts->newest.state.end : 0;
 }
 
+uint64_t recents_next(const struct recents *self, const struct uuid *lost, uint64_t offset)
+{
+    const struct parts *parts = find_needed(self, lost);
+    uint64_t next = UINT64_MAX;
+    for (size_t i = 0; parts != NULL && i < parts->places.size / sizeof(struct place); i++) {
+        const struct place *place = (const struct place *) (const void *) parts->places.data + i;
+        if (place->series == parts->newest.series && place->state.first > offset &&
+            place->state.first < next) {
+            next = place->state.first;
+        }
+    }
+    return next;
+}
+
 /* The parts of one series. */
 struct series {
     const struct place *places;

@@ -39,6 +39,8 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
  * printing the error. */
 int recents_send(struct recents *self, struct ctl *ctl, const struct uuid *lost, const char *name,
                  const struct uuid *id, uint64_t *next);
+/* The first offset after this one at which a part has records; UINT64_MAX: there is none. */
+uint64_t recents_next(const struct recents *self, const struct uuid *lost, uint64_t offset);
 /* The offset up to which this stream was uploaded in parts; 0: it needs none. */
 uint64_t recents_end(const struct recents *self, const struct uuid *lost);
 

@@ -312,22 +312,32 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
     return answer;
 }
 
-/* logd reads only the stream's own objects. `count`: the number of this repair. */
-static void note_recent(const struct repair *self, const struct census *census,
-                        const struct recents *recents, uint64_t count)
+/* logd reads only the stream's own objects. Refuse if the store's recent changes have more records,
+ * and return true. `count`: the number of this repair. */
+static bool refuse_recent(struct repair *self, const struct census *census,
+                          const struct recents *recents, uint64_t count)
 {
     ProtobufCBinaryData known = id_of(self, census);
     struct uuid id = {{0}};
     char text[UUID_TEXT_SIZE];
+    char detail[160];
+    char remedy[240];
     (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays nil */
     const struct recent_state *newest = recents != NULL ? recents_newest(recents, &id) : NULL;
-    if (newest != NULL && newest->end > self->next_offset && newest->repairs + 1 >= count) {
-        uuid_format(&id, text);
-        ctl_note("stream '%s' in namespace '%s': a repair loses the records %" PRIu64 " to %" PRIu64
-                 ", although the store has them among its recent changes. To keep them, do not "
-                 "repair: delete the stream, and run `adminctl restore` with --id %s",
-                 self->name, self->namespace_, self->next_offset, newest->end - 1, text);
+    if (newest == NULL || newest->end <= self->next_offset || newest->repairs + 1 < count) {
+        return false;
     }
+    uuid_format(&id, text);
+    (void) snprintf(detail, sizeof(detail),
+                    "a repair loses the records %" PRIu64 " to %" PRIu64
+                    ", which the store has among its recent changes",
+                    self->next_offset, newest->end - 1);
+    (void) snprintf(remedy, sizeof(remedy),
+                    "delete the stream, and run `adminctl restore` with --id %s. To keep only what "
+                    "a replica has, add --without-store",
+                    text);
+    fail(self, ERR_DIFFERS, detail, remedy);
+    return true;
 }
 
 /* The groups of a replica, of which the catalogue takes those that it has lost. Free both results.
@@ -510,7 +520,10 @@ static void begin_with(struct repair *self, struct census *census,
     uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
-    note_recent(self, census, options->recents, choice.count);
+    if (refuse_recent(self, census, options->recents, choice.count)) {
+        SCAN_FREE(&store);
+        return;
+    }
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;
     } else if (self->next_offset < next_before) {

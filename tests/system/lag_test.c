@@ -126,7 +126,8 @@ TEST_WITHIN(health_and_restore_say_when_recent_changes_are_not_in_the_store, 240
     cluster_crash(&loss.old, 0);
 
     ck_assert_int_eq(shell(&loss, "xargs rm < $S.second; restore"), 1);
-    ck_assert(process_complained(&loss.cluster.said, "the store has lost the records 2 to 3"));
+    ck_assert(process_complained(&loss.cluster.said, "the store has lost the records 2 to 2"));
+    ck_assert(process_complained(&loss.cluster.said, "the records 3 to 3 are not restored"));
     RUN(&loss, "cmp <($A read s) <(echo 1)");
     loss_close(&loss);
 }

@@ -193,6 +193,7 @@ TEST_WITHIN(a_repair_takes_what_the_store_has_more, 180)
        "$A store ship --wait; seq 201 210 | $A pub s");
     cluster_down(&cluster, 1);
     cluster_down(&cluster, 2);
+    OK(&cluster, 0, "rm -rf $D/store/r"); /* it may have the last ten records already */
     cluster_begin(&cluster, 0, NULL);
     for (int i = 1; i < 3; i++) {
         cluster_wipe_disk(&cluster, i, "data/logd");

@@ -121,12 +121,13 @@ TEST_WITHIN(a_restore_finds_the_objects_whose_mark_was_only_in_a_lost_head, 300)
              "restore; is 1 $A read known; is 1 $A read later");
 }
 
-TEST_WITHIN(a_repair_names_the_recent_records_that_only_a_restore_gets_back, 300)
+TEST_WITHIN(a_repair_is_refused_if_only_a_restore_gets_the_recent_records_back, 300)
 {
     play(SHORT_LAG, "$A stream ensure s; $A pub s 1; ship; seq 2 3 | $A pub s; uploaded $a; "
                     "old=$(id s); $A down; rm -r $a/data/logd; up $A || :; "
                     "until ends 4 $A stream repair s && ! said root; do sleep 0.1; done; "
-                    "said \"loses the records 2 to 3.*--id $old\"; "
+                    "ends 4 $A stream repair s --accept-loss; "
+                    "said 'loses the records 2 to 3'; said \"--id $old\"; "
                     "$A stream delete s --yes s; restore --id $old; is '1 2 3' $A read s");
 }
 
