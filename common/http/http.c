@@ -426,7 +426,7 @@ static void http_on_completed(void *ud, struct MHD_Connection *mhd, void **reque
 static int socket_listen(union address *address, socklen_t size, uint16_t port)
 {
     int on = 1;
-    int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = address_socket(address, SOCK_NONBLOCK);
     if (address->any.sa_family == AF_INET) {
         address->in.sin_port = htons(port);
     } else {

@@ -46,6 +46,17 @@ int address_parse(const char *text, uint16_t port, union address *ret_address, s
     return ERR_BAD_CONFIG;
 }
 
+int address_socket(const union address *address, int flags)
+{
+    int off = 0;
+    int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | flags, 0);
+    if (fd >= 0 && address->any.sa_family == AF_INET6) {
+        /* if this fails, the default stays */
+        (void) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
+    }
+    return fd;
+}
+
 uint16_t address_port(const union address *address)
 {
     return ntohs(address->any.sa_family == AF_INET ? address->in.sin_port : address->in6.sin6_port);

@@ -17,6 +17,9 @@ union address {
 
 /* Parse an IPv4 or IPv6 address, or "localhost". Returns 0 or ERR_BAD_CONFIG. */
 int address_parse(const char *text, uint16_t port, union address *ret_address, socklen_t *ret_size);
+/* Returns a TCP socket for listening at this address, or -1 with errno. With "::" it also takes
+ * IPv4, whatever the system's default is. `flags` are those of socket(2). */
+int address_socket(const union address *address, int flags);
 uint16_t address_port(const union address *address);
 bool address_is_loopback(const union address *address);
 /* If the address means "all interfaces", change it to loopback, where programs on this host can

@@ -56,7 +56,7 @@ struct listener {
 static int socket_bind(const union address *address, socklen_t size, int *ret_fd)
 {
     int on = 1;
-    int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = address_socket(address, SOCK_NONBLOCK);
     if (fd < 0) {
         return err_from_errno(errno);
     }
@@ -75,7 +75,7 @@ static int socket_bind(const union address *address, socklen_t size, int *ret_fd
 static bool port_is_taken(const union address *address, socklen_t size)
 {
     int on = 1;
-    int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = address_socket(address, 0);
     bool is_taken = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
                     bind(fd, &address->any, size) < 0 && errno == EADDRINUSE;
     if (fd >= 0) {

@@ -25,8 +25,9 @@ bool repair_is_for_logd(struct span cluster)
 
 bool repair_only_asks(struct span cluster)
 {
+    /* raftd reads only the low 32 bits of the step */
     return pb_find_varint(cluster, CLUSTER__OP) == RAILGUN__CLUSTER__OP__REPAIR_STREAM &&
-           pb_find_varint(pb_find_bytes(cluster, CLUSTER__REPAIR), REPAIR__STEP) !=
+           (uint32_t) pb_find_varint(pb_find_bytes(cluster, CLUSTER__REPAIR), REPAIR__STEP) !=
                RAILGUN__REPAIR__STEP__CHOOSE;
 }
 

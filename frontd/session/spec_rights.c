@@ -116,10 +116,15 @@ static const char *group_problem(const struct catalog_group *group, const Railgu
         return NULL;
     }
     struct span dlq = pb_find_bytes(group->spec, GROUP_SPEC__DLQ);
-    if (spec->dlq != NULL && (is_lowered(dlq, DLQ_SPEC__MAX_AGE_MS, spec->dlq->max_age_ms) ||
+    struct span target = text_of(spec->dlq != NULL ? spec->dlq->stream : NULL);
+    if (target.size != 0 && !is_dlq_of(group, target)) {
+        return "a new dlq.stream takes messages from the group: this needs manage";
+    }
+    if (spec->dlq != NULL && (is_lowered(dlq, DLQ_SPEC__MAX_FAILED, spec->dlq->max_failed) ||
+                              is_lowered(dlq, DLQ_SPEC__MAX_AGE_MS, spec->dlq->max_age_ms) ||
                               is_lowered(dlq, DLQ_SPEC__MAX_DISTANCE, spec->dlq->max_distance))) {
-        return "a lower dlq.max_age_ms or dlq.max_distance takes messages from the group: this "
-               "needs manage";
+        return "a lower dlq.max_failed, dlq.max_age_ms or dlq.max_distance takes messages from the "
+               "group: this needs manage";
     }
     return is_lowered(group->spec, GROUP_SPEC__INACTIVE_TTL_MS, spec->inactive_ttl_ms)
                ? "a shorter inactive_ttl_ms may delete the group: this needs manage"

@@ -17,7 +17,7 @@
 enum { SECRET_SIZE_MIN = 32, SECRET_SIZE_MAX = 4096 };
 
 /* Read the file without spaces and line breaks at its end. Follows symbolic links: Kubernetes makes
- * them. Returns 0 or errno. */
+ * them. Converts nothing, because all versions must derive the same keys. Returns 0 or errno. */
 static int read_text(const char *path, struct buf *out)
 {
     uint8_t text[SECRET_SIZE_MAX];
@@ -27,14 +27,11 @@ static int read_text(const char *path, struct buf *out)
     if (fd >= 0) {
         (void) close(fd); /* a failed close loses nothing: the file was only read */
     }
-    struct span bytes = span_make(text, size > 0 ? (size_t) size : 0);
-    if (text_encoding_of(bytes).mark_size != 0) {
-        text_decode(bytes, out);
-    } else {
-        buf_append(out, bytes); /* it may be no text */
+    while (size > 0 && strchr(" \t\r\n", text[size - 1]) != NULL) {
+        size--;
     }
-    while (out->size > 0 && strchr(" \t\r\n", out->data[out->size - 1]) != NULL) {
-        out->size--;
+    if (error == 0) {
+        buf_append(out, span_make(text, (size_t) size));
     }
     explicit_bzero(text, sizeof(text));
     return error;
@@ -69,6 +66,11 @@ int secret_read(const char *path, struct secret *ret_secret)
             path, text.size);
         error = ERR_BAD_CONFIG;
     } else {
+        if (text_encoding_of(buf_span(&text)).mark_size != 0) {
+            log_warn(
+                "cluster.secret_file begins with a byte order mark, which is part of the secret",
+                "file=\"%s\" remedy=\"give all nodes exactly the same bytes\"", path);
+        }
         derive("railgun joining port:", buf_span(&text), ret_secret->port_key);
         derive("railgun join token:", buf_span(&text), ret_secret->token);
         keys_derive(ret_secret->token, ret_secret->token_public);

@@ -58,6 +58,25 @@ TEST_WITHIN(dead_letters_do_not_get_around_rules, 180)
            OK);
 }
 
+TEST_WITHIN(who_may_only_ensure_takes_no_messages_from_a_group, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    expect(node,
+           SCRIPT "$A stream ensure pay; $A group ensure pay plain; "
+                  "$A group ensure pay g --dlq pay.dead --dlq-max-failed 5; "
+                  "user shop --role read --rule 'allow ensure stream:#'; "
+                  "denied as shop group set pay g --dlq other; "
+                  "denied as shop group set pay g --dlq-max-failed 4; "
+                  "denied as shop group set pay plain --dlq pay.dead; "
+                  "denied as shop group set pay plain --dlq-max-failed 1; "
+                  "as shop group set pay plain --ack-wait 5s --dlq-max-failed 20; "
+                  "as shop group set pay g --ack-wait 5s --dlq pay.dead --dlq-max-failed 5; "
+                  "as shop group set pay g --dlq-max-failed 0; "
+                  "denied as shop group set pay g --dlq-max-failed 100; "
+                  "$A group set pay g --dlq other",
+           OK);
+}
+
 TEST_WITHIN(a_denied_message_is_not_reported_as_published_and_is_logged, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

@@ -21,6 +21,9 @@ enum {
     ERROR_SIZE_MAX = 64 << 10,
     OK_MIN = 200,
     OK_MAX = 299,
+    HTTP_FORBIDDEN = 403,
+    HTTP_PROXY_LOGIN = 407,
+    HTTP_NOT_IMPLEMENTED = 501,
 };
 
 struct s3_exchange {
@@ -131,10 +134,13 @@ static int on_trace(CURL *curl, curl_infotype type, char *data, size_t size, voi
     struct span rest = span_make(data + sizeof(start) - 1, size - (sizeof(start) - 1));
     char name[16];
     if (str_copy(name, sizeof(name), str_take(&rest, ' ')) != 0 ||
-        strcasecmp(name, "no_proxy") == 0 || getenv(name) == NULL) {
+        strcasecmp(name, "no_proxy") == 0) {
         return 0;
     }
     const char *url = getenv(name);
+    if (url == NULL) {
+        return 0;
+    }
     const char *user_end = strrchr(url, '@'); /* never show the password */
     (void) snprintf(self->answer->proxy, sizeof(self->answer->proxy), "%s (%s)",
                     str_escape(span_of(user_end != NULL ? user_end + 1 : url), host, sizeof(host)),
@@ -313,6 +319,28 @@ static const char *reason_of(const struct s3_exchange *self, CURLcode code)
     }
 }
 
+/* libcurl reports a tunnel that the proxy refuses like a connection that has failed. */
+static void explain_tunnel(struct s3_exchange *self)
+{
+    struct s3_answer *answer = self->answer;
+    long status = 0;
+    (void) curl_easy_getinfo(self->curl, CURLINFO_HTTP_CONNECTCODE, &status); /* cannot fail */
+    if (status <= OK_MAX) {
+        return;
+    }
+    bool is_final =
+        status == HTTP_FORBIDDEN || status == HTTP_PROXY_LOGIN || status == HTTP_NOT_IMPLEMENTED;
+    const char *remedy = status == HTTP_PROXY_LOGIN
+                             ? ": write its user and password into the variable, as in "
+                               "http://USER:PASSWORD@HOST:PORT"
+                             : ": let it allow the store, or add the store's host to no_proxy in "
+                               "the environment of tierd";
+    answer->failure = is_final ? S3_GIVE_UP : answer->failure;
+    (void) snprintf(answer->reason, sizeof(answer->reason),
+                    "the proxy refuses the connection with HTTP status %ld%s", status,
+                    is_final ? remedy : "");
+}
+
 void s3_exchange_run(struct s3_exchange *self, const struct s3_call *call, struct s3_answer *answer)
 {
     struct curl_slist *headers = make_headers(call->headers);
@@ -331,6 +359,7 @@ void s3_exchange_run(struct s3_exchange *self, const struct s3_call *call, struc
         read_headers(self);
     } else {
         (void) snprintf(answer->reason, sizeof(answer->reason), "%s", reason_of(self, code));
+        explain_tunnel(self);
     }
     (void) curl_easy_setopt(self->curl, CURLOPT_HTTPHEADER, NULL); /* cannot fail */
     curl_slist_free_all(headers);

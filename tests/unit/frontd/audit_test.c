@@ -3,7 +3,12 @@
 #include <unistd.h>
 
 #include "common/store/fs.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "common/wire/repair.pb-c.h"
 #include "common/wire/scan.h"
+
+#include "frontd/rgp/handle.h"
 
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/member.h"
@@ -115,4 +120,17 @@ TEST(a_client_returns_no_message_that_it_could_not_have_received)
     Railgun__Frame *frame = client_expect(&client, BODY(ES_PUBLISH_OK), 2);
     SCAN_FREE(&frame);
     ck_assert_uint_eq(count_in_log(&front, "verb=sub topic=\"pay\""), 1);
+}
+
+/* raftd reads only the low 32 bits of both numbers. */
+TEST(the_choice_of_a_repair_is_logged_however_it_is_written)
+{
+    for (uint64_t high = 0; high < 4; high++) {
+        struct buf body CLOSED_BY(buf_release) = {0};
+        pb_append_varint(&body, CLUSTER__OP, high / 2 << 32 | RAILGUN__CLUSTER__OP__REPAIR_STREAM);
+        size_t repair = pb_begin(&body, CLUSTER__REPAIR);
+        pb_append_varint(&body, REPAIR__STEP, high % 2 << 32 | RAILGUN__REPAIR__STEP__CHOOSE);
+        pb_end(&body, repair);
+        ck_assert(!repair_only_asks(buf_span(&body)));
+    }
 }

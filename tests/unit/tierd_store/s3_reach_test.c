@@ -73,3 +73,23 @@ TEST(a_proxy_is_named_if_it_is_used_but_not_its_password)
     ck_assert_int_eq(setenv("no_proxy", "127.0.0.1", 1), 0);
     expect_refusal(&service, "proxy", false);
 }
+
+/* As a proxy, the service answers CONNECT with 501. */
+TEST(a_proxy_that_refuses_a_tunnel_is_quoted)
+{
+    struct service service CLOSED_BY(service_end) = {0};
+    struct buf problem CLOSED_BY(buf_release) = {0};
+    struct store *store CLOSED_BY(store_close) = NULL;
+    char address[200];
+    service_begin(&service);
+    (void) snprintf(address, sizeof(address), "s3://bucket/p?endpoint=https://127.0.0.1%s",
+                    strrchr(service.endpoint, ':'));
+    ck_assert_int_eq(setenv("https_proxy", service.endpoint, 1), 0);
+    ck_assert_int_eq(setenv("no_proxy", "other", 1), 0);
+    const struct store_options options = {.address = address, .credentials = &service.credentials};
+    ck_assert_int_eq(store_open(&options, &problem, &store), 0);
+    store_set_deadline(store, timesource_monotonic_ms(timesource_system()) + 20000);
+    ck_assert_int_eq(store_put(store, "a", span_of("x")), ERR_TIER_UNAVAILABLE);
+    ck_assert_msg(strstr(store_problem(store), "refuses the connection with HTTP status 501"), "%s",
+                  store_problem(store));
+}

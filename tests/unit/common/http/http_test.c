@@ -2,9 +2,12 @@
 #include "common/http/http.h"
 
 #include <errno.h>
+#include <net/if.h>
 #include <poll.h>
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -346,4 +349,24 @@ TEST(a_taken_port_is_replaced_by_a_free_one_that_stays)
     ck_assert_str_eq(http_address(second.http), address);
     server_close(&second);
     server_close(&first);
+}
+
+TEST(all_addresses_include_ipv4_whatever_the_system_prefers)
+{
+    struct ifreq loopback = {.ifr_name = "lo", .ifr_flags = IFF_UP | IFF_RUNNING};
+    FILE *file = unshare(CLONE_NEWNET) == 0 ? fopen("/proc/sys/net/ipv6/bindv6only", "we") : NULL;
+    if (file == NULL) {
+        test_skip("needs root and IPv6");
+        return;
+    }
+    ck_assert_int_ge(fputs("1", file), 0);
+    ck_assert_int_eq(fclose(file), 0);
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    ck_assert_int_eq(ioctl(fd, SIOCSIFFLAGS, &loopback), 0);
+    ck_assert_int_eq(close(fd), 0);
+    struct server server = {.loop = loop_new()};
+    (void) snprintf(server.file, sizeof(server.file), "%s/http", test_folder());
+    server_listen_at(&server, "::", 0, 60000);
+    ck_assert_ptr_nonnull(strstr(ask(&server, "GET /hello HTTP/1.0\r\n\r\n"), "hello"));
+    server_close(&server);
 }
