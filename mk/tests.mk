@@ -24,8 +24,9 @@ $(B)/tests/obj/%.o: tests/unit/%.c | $(PB_HDR)
 	$(call say,cc,$<)
 	$(Q)$(CC) $(CFLAGS_ALL) $(TEST_FLAGS) $(WARN) -MMD -MP -c $< -o $@
 
-# Tests compile much faster without optimisation.
+# Tests compile much faster without optimisation. But those that compare with a model need it.
 TEST_FLAGS := -O0 -U_FORTIFY_SOURCE
+$(foreach d,common/store routerd frontd_routes logd_group,$(B)/tests/obj/$(d)/%.o): private TEST_FLAGS := -O1
 $(B)/tests/system/%.o: private CFLAGS_ALL += $(TEST_FLAGS)
 
 define unit_rule

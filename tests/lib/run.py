@@ -6,9 +6,9 @@
 A word is sim, replay, docs or tls, or else a folder, a file or a part of a test's name (choose.py).
 With TLS=1 in the environment, all system tests have encrypted clients with a token.
 
-Most tests wait most of the time. So more are started while a processor has time to spare, up to
-TEST_JOBS. Each job has a network namespace of its own, so that ports never collide; where that is
-not allowed, one job runs at a time. Logs and times stay in BUILD_DIR/tests/log/.
+Most tests wait most of the time. So three jobs run for each processor, and more while one has time
+to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide;
+where that is not allowed, one job runs at a time. Logs and times stay in BUILD_DIR/tests/log/.
 
 A test that fails is run once more, alone. If it then passes, it is listed as flaky.
 """
@@ -172,7 +172,7 @@ class Queue:
     def run(self, jobs: list[Job], most: int) -> None:
         """Run the jobs in their order."""
         waiting = jobs[::-1]
-        least = min(most, PROCESSORS + 1)
+        least = min(most, 3 * PROCESSORS)
         ticks, measured, told = processor_ticks(), time.monotonic(), time.monotonic()
         while waiting or self.running:
             has_room = len(self.running) < least
