@@ -209,8 +209,8 @@ static const char *page_end(const Railgun__AccessOk *page)
                               : page->quotas[page->n_quotas - 1]->namespace_;
 }
 
-int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *what,
-                 Railgun__AccessOk **ret_answer)
+static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const char *what,
+                       Railgun__AccessOk **ret_answer)
 {
     static const struct scan_limits limits = {.depth_max = 8,
                                               .fields_max = 1 << 24,
@@ -237,6 +237,21 @@ int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *wh
         result = what != NULL ? ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot %s", what) : CTL_FAILED;
     }
     buf_release(&pages);
+    return result;
+}
+
+int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *what,
+                 Railgun__AccessOk **ret_answer)
+{
+    /* One answer has the order that scripts know; pages are in the order of names. If the list is
+     * too long for one answer, or the request fails, the pages get it or print the error. */
+    Railgun__Error *refusal = NULL;
+    int result = ctl_connect(ctl);
+    if (result == 0 && ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
+                                   (ProtobufCMessage **) (void *) ret_answer, &refusal) != 0) {
+        result = fetch_pages(ctl, request, what, ret_answer);
+    }
+    SCAN_FREE(&refusal);
     return result;
 }
 

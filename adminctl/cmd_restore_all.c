@@ -690,7 +690,7 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
         "Restore the streams of a lost cluster in an empty one: all records that were uploaded, at "
         "their offsets, and the groups with their positions. Users, quotas and exchanges come "
         "back, too. The records stay in the store, and are read from there when they are needed.\n"
-        "It covers all namespaces, unless you give --namespace. If the command is interrupted, "
+        "It covers all namespaces, unless you give -N. If the command is interrupted, "
         "repeat it: it continues. The exit code is 1 if something is missing, or is a guess."};
     struct options_result args;
     struct uuid ids[OPTION_TEXTS_MAX];

@@ -85,7 +85,7 @@ $(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
 	$(Q)$(CC) $(LDFLAGS_fuzz) -o $@ $(filter %.o,$^) $(filter %/routerd.a %/tierd.a,$^) $(COMMON_LIBS) $(LIBS)
 
 # --- targets for people ---
-RUN    := python3 -B tests/lib/run.py $(B)
+RUN    := python3 -B tests/lib/runner.py $(B)
 CHOOSE := python3 -B tests/lib/choose.py
 check: ## install what is missing, build, run every test; BUILD=asan: with ASan and UBSan
 	@sh tests/lib/deps.sh check

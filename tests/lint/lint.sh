@@ -38,9 +38,9 @@ tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clan
 # SECURITY.md says which tests show that a defence works.
 named_tests() {
     missing=0
-    for name in $(grep -o '`[a-z0-9]*_[a-z0-9_]*`' SECURITY.md | tr -d '`' | sort -u); do
-        git grep -q "[( ]${name}[,)]" -- 'tests/*_test.c' && continue
-        echo "SECURITY.md: there is no test $name"
+    for test in $(grep -o '`[a-z0-9]*_[a-z0-9_]*`' SECURITY.md | tr -d '`' | sort -u); do
+        git grep -q "[( ]${test}[,)]" -- 'tests/*_test.c' && continue
+        echo "SECURITY.md: there is no test $test"
         missing=1
     done
     return $missing

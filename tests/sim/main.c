@@ -194,7 +194,7 @@ int main(int argc, char **argv)
     if (!args.quiet) {
         print_counts(sim, seeds, failed, now_s() - start);
     }
-    /* tests/lib/run.py counts each seed as one check */
+    /* tests/lib/runner.py counts each seed as one check */
     (void) printf("%u%%: Checks: %" PRIu64 ", Failures: %" PRIu64 ", Errors: 0\n",
                   failed == 0 ? 100 : 0, seeds, failed);
     sim_destroy(&sim);

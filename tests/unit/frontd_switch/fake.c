@@ -137,6 +137,7 @@ struct conn *fake_conn(void)
     self->session.outlet = &frames_outlet;
     self->session.namespace_ = span_of("default");
     self->session.publisher = ++publishers;
+    self->session.who.verbs = ACCESS_PUB | ACCESS_SUB;
     list_init(&self->session.requests);
     list_init(&self->session.channels);
     list_init(&self->session.subscriptions);

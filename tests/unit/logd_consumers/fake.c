@@ -31,6 +31,18 @@ uint64_t loop_now_ms(const struct loop *self)
     return fake.now_ms;
 }
 
+uint32_t stream_repairs(const struct stream *self)
+{
+    (void) self;
+    return 0;
+}
+
+uint64_t stream_epochs_above(const struct stream *self)
+{
+    (void) self;
+    return 0;
+}
+
 uint64_t stream_wait_ms(const struct stream *self)
 {
     (void) self;

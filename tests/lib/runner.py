@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""run: run tests from one queue, the longest first, and end with "N passed, N failed".
+"""runner: run tests from one queue, the longest first, and end with "N passed, N failed".
 
-    run.py BUILD_DIR WORD...
+    runner.py BUILD_DIR WORD...
 
 A word is sim, replay, docs or tls, or else a folder, a file or a part of a test's name (choose.py).
 With TLS=1 in the environment, all system tests have encrypted clients with a token.
