@@ -187,7 +187,7 @@ int catalog_restore_state(struct catalog *self, struct span message);
 /* Append the CatalogState to save. */
 void catalog_pack_state(const struct catalog *self, struct buf *out);
 /* At level 3, the state has no users: they are saved as fields of CatalogChanges. Restore these in
- * their order, after the state. */
+ * their order, before the state. */
 int catalog_restore_users(struct catalog *self, struct span changes);
 
 /* Pack all objects, streams before their groups: `put` gets the fields of a CatalogChanges. */

@@ -173,7 +173,7 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
     if (error == 0) {
         error = cluster_mode_read(span_make(message->mode.data, message->mode.len), &self->mode);
     }
-    if (error == 0) {
+    if (error == 0 && message->users.len != 0) { /* at level 3, they were restored before */
         error = users_set(self->users, span_make(message->users.data, message->users.len));
     }
     if (error == 0) {

@@ -18,15 +18,17 @@ enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
     STORE_GROUPS,    /* key -> CatalogGroup */
     STORE_EXCHANGES, /* key -> CatalogExchange */
-    STORE_ENDPOINTS, /* key -> CatalogEndpoint */
-    /* "state" -> CatalogState, with the applied index. At level 3 also "users/N" -> CatalogChanges:
-     * the first has all users, the others have later changes. */
-    STORE_STATE,
+    /* key -> CatalogEndpoint. At level 3 also "/users/N" -> CatalogChanges: the first has all
+     * users, the others have later changes. With a table of their own, each upgrade would rebuild
+     * the database; and version 0.1.0 aborts at a second row beside the state. */
+    STORE_ENDPOINTS,
+    STORE_STATE, /* "state" -> CatalogState, with the applied index */
     STORE_TABLE_COUNT
 };
 static const char *const catalog_store_names[STORE_TABLE_COUNT + 1] = {
     "streams", "groups", "exchanges", "endpoints", "state", NULL};
 static const char CATALOG_STORE_STATE_KEY[] = "state";
+static const char CATALOG_STORE_USERS_KEY[] = "/users/";
 
 struct catalog_store {
     struct bdb *bdb;
@@ -78,7 +80,6 @@ void catalog_store_close(struct catalog_store **self)
 
 struct catalog_store_loading {
     struct catalog_store *store;
-    bool is_state;
     struct catalog *catalog;
     int (*restore)(struct catalog *catalog, struct span message);
     int error;
@@ -87,7 +88,9 @@ struct catalog_store_loading {
 static int catalog_store_load_one(void *ud, struct span key, struct span value)
 {
     struct catalog_store_loading *loading = (struct catalog_store_loading *) ud;
-    if (loading->is_state && !span_is(key, CATALOG_STORE_STATE_KEY)) {
+    size_t prefix = sizeof(CATALOG_STORE_USERS_KEY) - 1;
+    if (loading->restore == catalog_restore_endpoint && key.size > prefix &&
+        span_is(span_make(key.data, prefix), CATALOG_STORE_USERS_KEY)) {
         loading->store->user_rows++;
         loading->store->user_bytes += value.size;
         loading->error = catalog_restore_users(loading->catalog, value);
@@ -104,7 +107,7 @@ int catalog_store_load(struct catalog_store *self, struct catalog *catalog)
         catalog_restore_stream, catalog_restore_group, catalog_restore_exchange,
         catalog_restore_endpoint, catalog_restore_state};
     for (unsigned i = 0; i < STORE_TABLE_COUNT; i++) {
-        struct catalog_store_loading loading = {self, i == STORE_STATE, catalog, restores[i], 0};
+        struct catalog_store_loading loading = {self, catalog, restores[i], 0};
         int error = bdb_walk(self->tables[i], span_of(""), catalog_store_load_one, &loading);
         if (error != 0 || loading.error != 0) {
             return error != 0 ? error : loading.error;
@@ -299,7 +302,7 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
 static struct span catalog_store_users_key(struct catalog_store *self, uint64_t row)
 {
     buf_reset(&self->key);
-    buf_printf(&self->key, "users/%016" PRIx64, row);
+    buf_printf(&self->key, "%s%016" PRIx64, CATALOG_STORE_USERS_KEY, row);
     return buf_span(&self->key);
 }
 
@@ -308,7 +311,7 @@ static struct span catalog_store_users_key(struct catalog_store *self, uint64_t 
 static int catalog_store_save_users(struct catalog_store *self, const struct catalog *catalog)
 {
     const struct users *users = catalog_users(catalog);
-    struct bdb_table *table = self->tables[STORE_STATE];
+    struct bdb_table *table = self->tables[STORE_ENDPOINTS];
     struct buf *row = &self->user_changes;
     bool has_rows = catalog_level(catalog) > CLUSTER_LEVEL_OLDEST && users_size(users) != 0;
     int error = 0;
