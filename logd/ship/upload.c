@@ -113,6 +113,9 @@ static int propose(struct uploader *self, struct stream *stream,
     shipped_put_entry(upload, &entry);
     int error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
     buf_release(&entry);
+    if (error == 0) {
+        loop_wake(self->logd->loop); /* the replicas have had their part of this turn */
+    }
     return error;
 }
 
