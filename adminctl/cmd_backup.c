@@ -186,8 +186,8 @@ static int take_record(struct writing *self, const struct rg_record *record)
     return result;
 }
 
-/* Retention has overtaken the backup, and a stream cannot have a gap. So back up the stream as it is
- * now. What was written to a pipe stays there, but does not count. */
+/* Retention has overtaken the backup, and a stream cannot have a gap. So back up the stream as it
+ * is now. What was written to a pipe stays there, but does not count. */
 static int restart(struct writing *self)
 {
     struct backup before = self->backup;

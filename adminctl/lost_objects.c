@@ -29,8 +29,8 @@ struct lost_objects {
 /* --- the list --- */
 
 /* Is this object newer than the state, which lacks its mark? The next state had it, but is lost, or
- * was never stored. The object must end with the state's last record, or with one that came after the
- * state: others may be of a history that the stream has given up. */
+ * was never stored. The object must end with the state's last record, or with one that came after
+ * the state: others may be of a history that the stream has given up. */
 static bool is_after_state(const struct lost_stream *stream, const struct chunk_object *object)
 {
     uint64_t end = stream->backup.next_offset + stream->missing;

@@ -56,7 +56,8 @@ const char *namespaces_what(const struct ctl *ctl, const char *verb, const char 
 
 /* --- the list --- */
 
-/* A node of version 0.1.0 refuses the request. Other errors are left to the request that follows. */
+/* A node of version 0.1.0 refuses the request. Other errors are left to the request that
+ * follows. */
 static bool is_too_old(struct ctl *ctl)
 {
     Railgun__List request = RAILGUN__LIST__INIT;

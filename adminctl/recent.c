@@ -31,7 +31,8 @@ enum {
     OBJECT_BYTES_MAX = 64 << 20,
     LISTS_MAX = 5,
     NAMED_MAX = 100, /* objects in a message */
-    /* When a request has this much, it is sent. The server's limits are 4 MiB and 65,536 records. */
+    /* When a request has this much, it is sent. The server's limits are 4 MiB and 65,536
+     * records. */
     PIECE_BYTES = 1 << 20,
     PIECE_RECORDS = 32768,
     PIECE_TIMES = 8192,
@@ -323,8 +324,8 @@ struct series {
     uint64_t end; /* they have all wanted records before this offset */
 };
 
-/* The series of the newest part has everything, unless the store has lost an object. Then an earlier
- * one may have more. */
+/* The series of the newest part has everything, unless the store has lost an object. Then an
+ * earlier one may have more. */
 static struct series choose_series(const struct parts *parts, uint64_t from)
 {
     const struct place *places = (const struct place *) (const void *) parts->places.data;

@@ -5,8 +5,8 @@
 
 #include "adminctl/ctl.h"
 
-/* Write `detail` (may be NULL) into `out`, and the store's reason if the node tells it to this user.
- * Prints nothing. */
+/* Write `detail` (may be NULL) into `out`, and the store's reason if the node tells it to this
+ * user. Prints nothing. */
 void store_reason(const struct ctl *ctl, const char *detail, struct buf *out);
 
 #endif

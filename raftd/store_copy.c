@@ -1,6 +1,6 @@
-/* store_copy: see the header. Owns the object that is being written. It has the format of a stream's
- * state, with a key of its own (common/chunk/stream_head.h). Must never count a copy as stored before
- * both names have it. */
+/* store_copy: see the header. Owns the object that is being written. It has the format of a
+ * stream's state, with a key of its own (common/chunk/stream_head.h). Must never count a copy as
+ * stored before both names have it. */
 #include "raftd/store_copy.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
-/* store_copy: keeps a copy of the catalogue in the object store, for `adminctl restore`: all streams
- * and groups, the users, quotas and exchanges. It says which streams are live; their records and
- * positions are in objects that logd makes.
+/* store_copy: keeps a copy of the catalogue in the object store, for `adminctl restore`: all
+ * streams and groups, the users, quotas and exchanges. It says which streams are live; their
+ * records and positions are in objects that logd makes.
  *
  * The copy is written under two names, one after the other. So one request that arrives late, or
  * one lost object, does not hide the newest copy. @thread loop */
@@ -20,7 +20,8 @@ struct store_copy *store_copy_new(struct raftd *raftd, struct object_store *stor
                                   struct loop *loop, uint64_t look_ms);
 void store_copy_destroy(struct store_copy **self); /* accepts NULL */
 
-/* These two do nothing unless this node leads the catalogue, and the cluster may change the store. */
+/* These two do nothing unless this node leads the catalogue, and the cluster may change the
+ * store. */
 /* Check that the store still has the copy, and write it if not. */
 void store_copy_look(struct store_copy *self);
 /* If something has changed, write it without a pause. */

@@ -25,8 +25,8 @@ enum { RECENT_CONTENT_BYTES_MAX = 16 << 20 }; /* of a part, before compression *
 
 /* r/<disk>/<time>-<random>.rgr, hexadecimal. `disk`: that of the node that writes it. */
 void recent_name(const struct uuid *disk, uint64_t now_us, char ret_name[CHUNK_OBJECT_NAME_BYTES]);
-/* Read the ID and the time in such a name, or in that of a head. `ending`: ".rgr" or ".rgh". Returns
- * false for any other name. */
+/* Read the ID and the time in such a name, or in that of a head. `ending`: ".rgr" or ".rgh".
+ * Returns false for any other name. */
 bool recent_parse_name(struct span name, const char *ending, struct uuid *ret_id,
                        uint64_t *ret_time_us);
 
@@ -61,8 +61,8 @@ struct recent_part {
 
 /* Append `count` records that have the same time to the records of a part. */
 void recent_put_batch(struct buf *records, uint64_t ts_us, uint32_t count, struct span batch);
-/* Append a part to an object. `state` is a StateContent. Returns 0, ERR_TOO_LARGE, ERR_NO_MEMORY, or
- * ERR_CORRUPT: what was written could not be read back. */
+/* Append a part to an object. `state` is a StateContent. Returns 0, ERR_TOO_LARGE, ERR_NO_MEMORY,
+ * or ERR_CORRUPT: what was written could not be read back. */
 int recent_put_part(struct buf *object, const struct recent_part *part, const uint8_t *key,
                     struct span state, struct span records);
 /* Append a part of another object. */
@@ -87,8 +87,8 @@ int recent_part_read(struct span stored, struct recent_part *ret_part);
 /* Decrypt a part. `content` is overwritten with a RecentContent. Returns 0, ERR_NO_MEMORY, or
  * ERR_CORRUPT: it is forged, or the key is another one. */
 int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content);
-/* Read the next batch of a RecentContent. *batch is the one before it; at first it is zeroed, except
- * for `base`, which is the part's first offset. Returns false at the end. */
+/* Read the next batch of a RecentContent. *batch is the one before it; at first it is zeroed,
+ * except for `base`, which is the part's first offset. Returns false at the end. */
 bool recent_batch_next(struct span *rest, struct chunk_batch *batch);
 
 #endif

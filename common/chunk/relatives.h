@@ -1,6 +1,6 @@
 /* relatives: a stream that is restored from the object store gets a new ID, which begins with the
- * same 8 bytes as that of its origin. So a stream, the ones that it comes from, and those that drills
- * have made of it follow each other in a list of the store. They share one key. */
+ * same 8 bytes as that of its origin. So a stream, the ones that it comes from, and those that
+ * drills have made of it follow each other in a list of the store. They share one key. */
 #ifndef COMMON_CHUNK_RELATIVES_H
 #define COMMON_CHUNK_RELATIVES_H
 

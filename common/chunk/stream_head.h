@@ -16,8 +16,8 @@
 void stream_head_name(const struct uuid *stream, uint64_t now_us,
                       char ret_name[CHUNK_OBJECT_NAME_BYTES]);
 
-/* raftd's copy of the catalogue has the same format, and two names: catalogue/<cluster>, and the same
- * with `.2`. `number` is 0 or 1. */
+/* raftd's copy of the catalogue has the same format, and two names: catalogue/<cluster>, and the
+ * same with `.2`. `number` is 0 or 1. */
 enum { STREAM_HEAD_COPIES = 2 };
 void stream_head_copy_name(const struct uuid *cluster, unsigned number,
                            char ret_name[CHUNK_OBJECT_NAME_BYTES]);

@@ -1,4 +1,5 @@
-/* aws_address: see the header. Does not check the values: tierd does, as for those that are typed. */
+/* aws_address: see the header. Does not check the values: tierd does, as for those that are
+ * typed. */
 #include "common/run/aws_address.h"
 
 #include <ctype.h>

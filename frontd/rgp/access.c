@@ -248,7 +248,7 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
         buf_printf(out, " in %s", change->namespace_);
     }
     if (change->token != NULL && change->token->token_id != NULL) {
-        /* only its name, even if somebody has given the whole token instead */
+        /* The client may have sent the whole token as its name: log only the name. */
         buf_printf(out, ", token %.*s", TOKEN_ID_SIZE, change->token->token_id);
     }
     for (size_t i = 0; i < change->n_roles + change->n_rules; i++) {

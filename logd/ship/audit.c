@@ -315,7 +315,7 @@ static void begin(struct auditor *self, struct stream *stream)
     stream->ship.check_after_ms = 0;
     self->is_outdated = false;
     if (self->depth == SHIP_CHECK_NAMES && !store_is_readable(self->store)) {
-        fail(self); /* only if somebody waits is it worth asking whether the store is back */
+        fail(self); /* a routine check does not try a store that is down */
     } else {
         prove(self, PROVING, self->depth);
     }

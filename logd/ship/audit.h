@@ -16,7 +16,7 @@ struct auditor;
 struct auditor *auditor_new(struct logd *logd, struct store *store, struct due_queue *due);
 void auditor_destroy(struct auditor **self); /* accepts NULL */
 
-/* Check the stream. Deeper checks than SHIP_CHECK_NAMES go first: somebody waits for them. */
+/* Check the stream. Checks that read objects go first, because a command waits for them. */
 void auditor_check(struct auditor *self, struct stream *stream, enum ship_check depth);
 /* Find the streams that are to be checked again, and all that this node leads if the store has a
  * new address. Call it once a second. */

@@ -1,5 +1,5 @@
-/* evict: see the header. Owns the batch of files that are to be evicted, and what was read for them.
- * Must never evict a record that it has not read in the store for this batch. */
+/* evict: see the header. Owns the batch of files that are to be evicted, and what was read for
+ * them. Must never evict a record that it has not read in the store for this batch. */
 #include "logd/ship/evict.h"
 
 #include <string.h>

@@ -1,8 +1,8 @@
 /* lag: gets each change of a stream into the object store within `store.max_lag`.
  *
  * Three times within this time, the changes of all streams that this node leads go into one object
- * (common/chunk/recent.h). The uploader (upload.h) is asked instead if a stream has many new records,
- * or no head in the store yet. sweep.h deletes these objects again. */
+ * (common/chunk/recent.h). The uploader (upload.h) is asked instead if a stream has many new
+ * records, or no head in the store yet. sweep.h deletes these objects again. */
 #ifndef LOGD_SHIP_LAG_H
 #define LOGD_SHIP_LAG_H
 

@@ -28,7 +28,8 @@ struct writing {
     char name[CHUNK_OBJECT_NAME_BYTES];
     struct slice content;
 };
-/* Write the object `name`, if the store is usable. Takes the content, and leaves `content` empty. */
+/* Write the object `name`, if the store is usable. Takes the content, and leaves `content`
+ * empty. */
 void writing_start(struct writing *self, struct buf *content);
 void writing_release(struct writing *self);
 

@@ -148,8 +148,8 @@ static void end_pauses(const struct store *self)
     }
 }
 
-/* The cluster has taken the store back if its mark does not follow an older one. A copy of its disks
- * may have stored states of the same streams meanwhile: store newer ones. */
+/* The cluster has taken the store back if its mark does not follow an older one. A copy of its
+ * disks may have stored states of the same streams meanwhile: store newer ones. */
 static void take_mark(struct store *self, struct span settings)
 {
     uint64_t before = self->mark;

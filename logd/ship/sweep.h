@@ -3,8 +3,8 @@
  *
  * After each daily round of uploads, a node reads its objects again. It drops a part if the newest
  * head of its stream replaces it, or if the stream has no head any more. It copies the other parts
- * into a new object, and then deletes the old ones. Only what is in the store decides. So it does the
- * same with the objects of other nodes, if they have left them for two days.
+ * into a new object, and then deletes the old ones. Only what is in the store decides. So it does
+ * the same with the objects of other nodes, if they have left them for two days.
  *
  * A node that was restarted does not know when its last round was. So the next one begins when its
  * oldest object is a day old. */

@@ -7,8 +7,8 @@
  *
  * A copy of the data directories has the same ID and mark, but does not know the numbers. If they
  * change, the original is running, and the copy gives up its mark for good. If they stay the same
- * for five such intervals, only this cluster is running. Then it writes a new mark, which older copies do
- * not know. */
+ * for five such intervals, only this cluster is running. Then it writes a new mark, which older
+ * copies do not know. */
 #ifndef RAFTD_CLUSTER_OWNER_H
 #define RAFTD_CLUSTER_OWNER_H
 

@@ -8,8 +8,9 @@
 
 enum { LONG = 280, STEPS = 14 };
 
-/* $A is the cluster in use, $B a second one, $S the store. `lose` replaces a cluster by an empty one.
- * `is TEXT COMMAND...` compares the words of the output; `ends CODE COMMAND...` the exit code. */
+/* $A is the cluster in use, $B a second one, $S the store. `lose` replaces a cluster by an empty
+ * one. `is TEXT COMMAND...` compares the words of the output; `ends CODE COMMAND...` the exit
+ * code. */
 static const char FUNCTIONS[] =
     "set -ex; export RAILGUN_RAFTD_STORE_LOOK_EVERY=${LOOK:-2s}; "
     "A=\"$ctl --timeout 60s --dir $a\"; B=\"$ctl --timeout 60s --dir $b\"; S=$a/store; K=$a/key; "

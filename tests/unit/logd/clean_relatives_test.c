@@ -1,4 +1,4 @@
-/* Cleaning: the objects of a stream's relatives are deleted with it, unless somebody needs them. */
+/* Cleaning: a stream's relatives lose their objects with it, unless a live stream uses them. */
 #include "logd/ship/clean.h"
 
 #include <string.h>
