@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """choose: find the test files that a word or a change refers to. Reads sources only.
 
-    choose.py files WORD...     the test files for folders, files or parts of test names
-    choose.py programs WORD...  the test programs of these files, relative to the build folder
+    choose.py programs WORD...  the test programs for folders, files or parts of test names
     choose.py changed           words for what `git diff HEAD` shows
 
 The word "unsanitized" means the files in which tests check less under a sanitizer.
@@ -76,8 +75,8 @@ def changed() -> list[str]:
 if __name__ == "__main__":
     if sys.argv[1:] == ["changed"]:
         print(*changed())
-    elif sys.argv[1:2] in (["files"], ["programs"]):
+    elif sys.argv[1:2] == ["programs"]:
         files = {file for argument in sys.argv[2:] for file in choose(argument)}
-        print(*sorted(files if sys.argv[1] == "files" else set(map(program_of, files))))
+        print(*sorted(set(map(program_of, files))))
     else:
         sys.exit(__doc__)

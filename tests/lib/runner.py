@@ -232,13 +232,13 @@ def main(build: Path, words: list[str]) -> int:
     """Run the tests. Return 1 if one failed, or none ran."""
     logs = build / "tests/log"
     logs.mkdir(parents=True, exist_ok=True)
-    times_file = logs / "times.json"
-    times: dict[str, list[float]] = json.loads(times_file.read_text()) if times_file.exists() else {}
+    times_file = logs / "seconds.json"
+    times: dict[str, float] = json.loads(times_file.read_text()) if times_file.exists() else {}
     jobs = list({job.name: job for word in words for job in jobs_of(build, word)}.values())
-    jobs.sort(key=lambda job: -times.get(job.name, [job.guess])[0])
+    jobs.sort(key=lambda job: -times.get(job.name, job.guess))
     queue = Queue(logs)
     queue.run(jobs, queue.most)
-    times |= {job.name: [round(job.seconds, 2), round(job.processor_seconds, 2)] for job in jobs}
+    times |= {job.name: round(job.seconds, 2) for job in jobs}
     times_file.write_text(json.dumps(times))
     report, failed, flaky = try_again(queue, jobs)
     print_slowest(jobs)
