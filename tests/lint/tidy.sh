@@ -29,6 +29,8 @@ ban 'TODO|FIXME|\bXXX\b' '^common/base/' 'file an issue'
 ban '^[ 	]*//.*;[ 	]*$' "$none" 'no commented-out code'
 ban '	' "$none" 'four spaces, no tabs'
 ban '[ 	]+$' "$none" 'no blanks at the end of a line'
-long=$(echo "$files" | xargs wc -l | awk '$1 > 900 && $2 != "total" { print $2 ": " $1 " lines" }')
+# The public header may be longer: programs include one file, and it is the library's manual.
+long=$(echo "$files" | xargs wc -l |
+    awk '$1 > ($2 == "client/railgun.h" ? 1100 : 900) && $2 != "total" { print $2 ": " $1 " lines" }')
 [ -z "$long" ] || { echo "$long" | sed 's|$|: split it (one file is one idea, 200-600 lines)|'; bad=1; }
 exit $bad
