@@ -358,7 +358,10 @@ enum rg_group_mode {
      * messages, a nack brings back all later ones. Delivers at most prefetch_messages ahead. */
     RG_MODE_EXCLUSIVE,
     /* One member is active, but each message is acknowledged by itself, as in a shared group. */
-    RG_MODE_EXCLUSIVE_RELAXED
+    RG_MODE_EXCLUSIVE_RELAXED,
+    /* Like a shared group, but a message comes only when all earlier ones with its key are
+     * acknowledged or dead letters. A nack or delay holds back only its key. */
+    RG_MODE_KEYED
 };
 
 /* What to do if the start offset is before the first record. */
@@ -392,6 +395,11 @@ struct rg_consume_options {
  * if another stream has got the name. */
 int rg_consume(struct rg_client *client, const char *stream, const char *group,
                const struct rg_consume_options *options, struct rg_consumer **ret_consumer);
+/* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. With
+ * options->strict, an existing group must have this filter. NULL: any filter. */
+int rg_consume_filtered(struct rg_client *client, const char *stream, const char *group,
+                        const char *filter, const struct rg_consume_options *options,
+                        struct rg_consumer **ret_consumer);
 /* Pull the next message. */
 int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
                      struct rg_record *ret_record);
@@ -696,6 +704,16 @@ struct rg_group_spec {
 /* Like rg_stream_ensure, for a group. */
 int rg_group_ensure(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_group_spec *spec, enum rg_ensure_result *ret_result);
+/* More fields of a group's specification. */
+struct rg_group_keys {
+    /* Up to 16 matchers, separated by commas: "eu.*.paid,us.#". Keys are split at dots; `*` stands
+     * for one word, `#` for any number. Other records count as acknowledged. "": no filter */
+    const char *filter;
+    uint64_t max_waiting; /* keyed groups: unfinished messages that the server keeps in memory */
+};
+int rg_group_ensure_with(struct rg_client *client, const char *stream, const char *group,
+                         const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                         enum rg_ensure_result *ret_result);
 /* Stop or resume delivery to a group. A group that was paused by its dead-letter breaker stays
  * paused until rg_group_resume. Acknowledgements work meanwhile. Durable on return. *ret_changed
  * (may be NULL): false if nothing changed. Pausing an unused group also sets its start position. */
@@ -745,6 +763,26 @@ struct rg_group_info {
 int rg_group_info(struct rg_client *client, const char *stream, const char *group,
                   struct rg_group_info *ret_info);
 void rg_group_info_free(struct rg_group_info *info);
+
+/* A key whose first message is delayed, or has been in flight for more than a second. */
+struct rg_blocked_key {
+    uint8_t key[256]; /* its beginning */
+    size_t key_size;  /* 0: the record cannot be read now */
+    uint64_t offset;  /* of the first message */
+    bool delayed;
+    uint32_t failed;
+    uint64_t waiting; /* later messages, without those that were passed over */
+    uint64_t behind;  /* its messages from this offset on were passed over; 0: none */
+};
+struct rg_keyed_info {
+    uint64_t waiting;           /* messages that wait for an earlier one of their key */
+    uint64_t keys, keys_behind; /* keys with unfinished messages; with some passed over */
+    struct rg_blocked_key blocked[10]; /* those with the most waiting messages */
+    size_t blocked_count;
+};
+/* The keys of a keyed group; all is 0 for other groups. */
+int rg_group_keyed_info(struct rg_client *client, const char *stream, const char *group,
+                        struct rg_keyed_info *ret_info);
 
 /* Consecutive messages in the same state: delivered or given up, but not acknowledged. */
 struct rg_pending_range {

@@ -260,6 +260,11 @@ void group_ack_up_to(struct group *self, struct group_member *member, uint64_t u
     INVARIANT_SLOW(group_invariant(self));
 }
 
+uint64_t group_floor(const struct group *self)
+{
+    return self->is_started ? self->floor : group_state_floor(&self->state);
+}
+
 bool group_is_settled(const struct group *self, uint64_t offset)
 {
     struct range range;

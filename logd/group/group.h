@@ -199,6 +199,8 @@ void group_handle_nack(struct group *self, struct group_member *member,
 /* Acknowledge everything that the member holds up to and including `up_to`. */
 void group_ack_up_to(struct group *self, struct group_member *member, uint64_t up_to);
 
+/* Like group_state_floor, in the leader's memory if there is one. */
+uint64_t group_floor(const struct group *self);
 /* Is the message acknowledged, or a dead letter? */
 bool group_is_settled(const struct group *self, uint64_t offset);
 

@@ -154,6 +154,11 @@ uint64_t group_state_trim(struct group_state *self, uint64_t first_offset)
     return gap;
 }
 
+uint64_t group_state_floor(const struct group_state *self)
+{
+    return self->floor;
+}
+
 /* Is every range of the map delivered and not acknowledged? */
 static bool is_pending(const struct group_state *self, const struct ranges *map)
 {

@@ -67,6 +67,9 @@ void group_state_seek(struct group_state *self, uint64_t floor);
  * gap_records). Replayed dead letters stay pending, because their copies still exist. */
 uint64_t group_state_trim(struct group_state *self, uint64_t first_offset);
 
+/* All messages up to this offset are done. It is lower than `floor` while keys are behind. */
+uint64_t group_state_floor(const struct group_state *self);
+
 /* Append the encoded GroupState. */
 void group_state_encode(const struct group_state *self, struct buf *out);
 /* Initialise from an encoded GroupState: 0, or ERR_BAD_FORMAT with nothing to release. */
