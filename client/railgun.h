@@ -446,6 +446,46 @@ int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms);
 /* Leave at once; other members get what is not acknowledged. Does nothing inside a callback. */
 void rg_consumer_close(struct rg_consumer **consumer);
 
+/* --- transactions --- */
+
+/* Like rg_consume, for a consumer that may call rg_commit. Its acknowledgements are never
+ * cumulative, not even in strict order. RG_ERR_BAD_REQUEST: auto_ack, or an in-memory group.
+ * RG_ERR_UNSUPPORTED: the cluster is not at level 3 (docs/operate/upgrade.md). */
+int rg_consume_transactional(struct rg_client *client, const char *stream, const char *group,
+                             const struct rg_consume_options *options,
+                             struct rg_consumer **ret_consumer);
+
+struct rg_output {
+    const char *stream;
+    const struct rg_message *messages;
+    size_t count;
+};
+struct rg_txn {
+    /* The messages to acknowledge: at least one. Strict order: the oldest ones that you hold. */
+    const uint64_t *offsets;
+    size_t offset_count;
+    /* To at most 16 streams; together at most 65,536 messages and 4 MiB. May be none. */
+    const struct rg_output *outputs;
+    size_t output_count;
+};
+
+/* Acknowledge messages and publish outputs in one step: both happen exactly once, or neither.
+ *   RG_OK           the acknowledgements and all outputs are on stable storage
+ *   RG_ERR_TIMEOUT  unknown: either both happen, or the messages come again
+ *   other errors    neither happened, and the messages come again
+ * Never repeat the call. After every failure except RG_ERR_USAGE the library nacks the messages: at
+ * once if they were taken back, after a second if the error is temporary (a full disk, a quota),
+ * else as failed and with the group's back-off. rg_last_error names the output at fault. */
+int rg_commit(struct rg_consumer *consumer, const struct rg_txn *txn);
+/* Called once for each rg_commit_async, on the I/O thread, with a result as of rg_commit. */
+typedef void rg_committed_fn(void *ud, int result);
+/* Commit in the background. Blocks while the window is full (inside a callback it never does).
+ * `done` (may be NULL) is called only if this returns RG_OK. The library sends several calls as one
+ * transaction, so they may fail together; only the call at fault counts as failed. rg_flush also
+ * waits for commits, and reports their failures. */
+int rg_commit_async(struct rg_consumer *consumer, const struct rg_txn *txn, rg_committed_fn *done,
+                    void *ud);
+
 /* --- ephemeral messages --- */
 
 /* An ephemeral message has a topic and goes to everybody who subscribes to it at that moment: at
@@ -619,6 +659,8 @@ enum rg_watch_event_type {
     RG_WATCH_CORRUPT = 15,
     RG_WATCH_DLQ_ERROR = 16,     /* the dead-letter stream does not accept first..last */
     RG_WATCH_GROUP_DELETED = 17, /* a group was unused for its inactive_ttl, so it was deleted */
+    /* outputs for the inputs first..last wait, or `count` of them were dropped; detail: why */
+    RG_WATCH_OUTPUT_ERROR = 18,
 };
 
 struct rg_watch_event { /* texts are never NULL */

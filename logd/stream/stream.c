@@ -264,6 +264,8 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_BATCH:
     case LOG_KIND_PUBLISH:
+    case LOG_KIND_TXN:
+    case LOG_KIND_FORWARDED:
     default:
         error = ERR_BAD_FORMAT;
         break;
