@@ -395,11 +395,15 @@ struct rg_consume_options {
  * if another stream has got the name. */
 int rg_consume(struct rg_client *client, const char *stream, const char *group,
                const struct rg_consume_options *options, struct rg_consumer **ret_consumer);
+/* The consumer may call rg_commit. Its acknowledgements are never cumulative, not even in strict
+ * order. RG_ERR_BAD_REQUEST: auto_ack, or an in-memory group. */
+#define RG_CONSUME_TRANSACTIONAL 1U
 /* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. With
- * options->strict, an existing group must have this filter. NULL: any filter. */
-int rg_consume_filtered(struct rg_client *client, const char *stream, const char *group,
-                        const char *filter, const struct rg_consume_options *options,
-                        struct rg_consumer **ret_consumer);
+ * options->strict, an existing group must have this filter. NULL: any filter. `flags`: 0 or
+ * RG_CONSUME_TRANSACTIONAL. RG_ERR_UNSUPPORTED: both need level 3 (docs/operate/upgrade.md). */
+int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
+                    const struct rg_consume_options *options, const char *filter, unsigned flags,
+                    struct rg_consumer **ret_consumer);
 /* Pull the next message. */
 int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
                      struct rg_record *ret_record);
@@ -447,13 +451,6 @@ int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms);
 void rg_consumer_close(struct rg_consumer **consumer);
 
 /* --- transactions --- */
-
-/* Like rg_consume, for a consumer that may call rg_commit. Its acknowledgements are never
- * cumulative, not even in strict order. RG_ERR_BAD_REQUEST: auto_ack, or an in-memory group.
- * RG_ERR_UNSUPPORTED: the cluster is not at level 3 (docs/operate/upgrade.md). */
-int rg_consume_transactional(struct rg_client *client, const char *stream, const char *group,
-                             const struct rg_consume_options *options,
-                             struct rg_consumer **ret_consumer);
 
 struct rg_output {
     const char *stream;
