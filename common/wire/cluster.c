@@ -32,6 +32,7 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
     if (!key_read(message->has_public_key, message->public_key, node.public_key) ||
         !text_read(message->name, node.name, sizeof(node.name)) ||
         !text_read(message->host, node.host, sizeof(node.host)) || node.host[0] == '\0' ||
+        (message->zone != NULL && !text_read(message->zone, node.zone, sizeof(node.zone))) ||
         (message->client != NULL &&
          !text_read(message->client, node.client, sizeof(node.client))) ||
         message->cluster_port == 0 || message->cluster_port > UINT16_MAX - CLUSTER_PORTS ||
@@ -46,6 +47,8 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
     node.node = message->node;
     node.port = (uint16_t) message->cluster_port;
     node.joined_us = message->joined_us;
+    node.down_s = message->down_s;
+    node.is_removing = message->removing;
     node.incarnation = message->incarnation;
     node.drained = message->drained;
     *ret_node = node;
@@ -76,6 +79,15 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
     pb_append_bytes(out, CLUSTER_NODE__HOST, span_of(self->host));
     pb_append_varint(out, CLUSTER_NODE__CLUSTER_PORT, self->port);
     pb_append_fixed64(out, CLUSTER_NODE__JOINED_US, self->joined_us);
+    if (self->zone[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE__ZONE, span_of(self->zone));
+    }
+    if (self->down_s != 0) {
+        pb_append_varint(out, CLUSTER_NODE__DOWN_S, self->down_s);
+    }
+    if (self->is_removing) {
+        pb_append_varint(out, CLUSTER_NODE__REMOVING, 1);
+    }
     if (self->incarnation != 0) {
         pb_append_varint(out, CLUSTER_NODE__INCARNATION, self->incarnation);
     }
@@ -96,6 +108,7 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
     return a->node == b->node && a->port == b->port && a->incarnation == b->incarnation &&
            span_equal(uuid_span(&a->disk), uuid_span(&b->disk)) && strcmp(a->name, b->name) == 0 &&
            strcmp(a->client, b->client) == 0 && strcmp(a->host, b->host) == 0 &&
+           strcmp(a->zone, b->zone) == 0 &&
            memcmp(a->public_key, b->public_key, CLUSTER_KEY_SIZE) == 0;
 }
 

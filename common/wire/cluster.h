@@ -17,6 +17,7 @@ enum {
     CLUSTER_KEY_SIZE = 32,
     CLUSTER_NAME_SIZE = 65, /* size with the NUL */
     CLUSTER_HOST_SIZE = 254,
+    CLUSTER_ZONE_SIZE = 64,
     CLUSTER_CLIENT_SIZE = 272, /* size of host:port, with brackets */
     CLUSTER_FOUNDER = 1,       /* number of the founder */
     CLUSTER_PORT_DEFAULT = 7480,
@@ -29,6 +30,9 @@ struct cluster_node {
     uint8_t public_key[CLUSTER_KEY_SIZE];
     char name[CLUSTER_NAME_SIZE];
     char host[CLUSTER_HOST_SIZE];
+    char zone[CLUSTER_ZONE_SIZE]; /* empty: it has none */
+    uint32_t down_s;              /* how long it was down since it was last up for a while */
+    bool is_removing;             /* it is being emptied, and is removed afterwards */
     uint16_t port;
     uint64_t joined_us;
     uint32_t incarnation;             /* number of its copy of the catalogue; 0: no copy */
@@ -70,7 +74,7 @@ struct Railgun__ClusterNode;
 int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster_node *ret_node);
 int cluster_node_read(struct span message, struct cluster_node *ret_node);
 void cluster_node_write(const struct cluster_node *self, struct buf *out);
-/* Are all fields the same, except the time of joining and `drained`? */
+/* Are all fields the same, except the time of joining, `drained`, `down_s` and `is_removing`? */
 bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node *b);
 
 struct Railgun__ClusterToken;

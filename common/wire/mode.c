@@ -22,6 +22,49 @@ static int skipped_read(struct span message, uint32_t number, struct cluster_ski
     return 0;
 }
 
+uint32_t cluster_repair_after_ms(const struct cluster_settings *self)
+{
+    return self->repair_after_ms != 0 ? self->repair_after_ms : CLUSTER_REPAIR_AFTER_MS;
+}
+
+uint32_t cluster_leaves(const struct cluster_settings *self)
+{
+    return self->leaves != 0 ? self->leaves : CLUSTER_LEAVES;
+}
+
+const char *cluster_settings_change(struct cluster_settings *self, struct span message)
+{
+    struct cluster_settings next = *self;
+    struct pb_field field;
+    while (pb_next(&message, &field) == 1) {
+        uint64_t value = field.value;
+        if (field.number == CLUSTER_SETTINGS__REPAIR_AFTER_MS) {
+            if (value < CLUSTER_REPAIR_AFTER_MS_MIN || value > CLUSTER_REPAIR_AFTER_MS_MAX) {
+                return "repair_after: from 1s to 72h";
+            }
+            next.repair_after_ms = (uint32_t) value;
+        } else if (field.number == CLUSTER_SETTINGS__LEAVES) {
+            if (value == 0 || value > CLUSTER_LEAVES_MAX || value % 2 != 0) {
+                return "leaves: an even number from 2 to 1000";
+            }
+            next.leaves = (uint32_t) value;
+        } else if (field.number == CLUSTER_SETTINGS__BALANCE) {
+            next.is_balance_off = value == 0;
+        }
+    }
+    *self = next;
+    return NULL;
+}
+
+void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
+{
+    size_t settings = pb_begin(out, number);
+    pb_append_varint(out, CLUSTER_SETTINGS__REPAIR_AFTER_MS, cluster_repair_after_ms(self));
+    pb_append_varint(out, CLUSTER_SETTINGS__BALANCE, !self->is_balance_off);
+    pb_append_varint(out, CLUSTER_SETTINGS__LEAVES, cluster_leaves(self));
+    pb_end(out, settings);
+}
+
 int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
 {
     struct cluster_mode mode = {.level = CLUSTER_LEVEL_OLDEST};
@@ -31,6 +74,8 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
                         PB_TO(CATALOG_MODE__GENERATION, &mode.generation),
                         PB_TO(CATALOG_MODE__BEGAN_AT, &mode.began_at));
     if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
+        cluster_settings_change(&mode.settings, pb_find_bytes(message, CATALOG_MODE__SETTINGS)) !=
+            NULL ||
         skipped_read(message, CATALOG_MODE__SKIPPED_LOG_GROUPS, &mode.log_groups) != 0 ||
         skipped_read(message, CATALOG_MODE__SKIPPED_GROUP_IDS, &mode.group_ids) != 0) {
         return ERR_BAD_FORMAT;
@@ -52,6 +97,10 @@ static void skipped_write(const struct cluster_skipped *self, uint32_t number, s
 void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
 {
     pb_append_varint(out, CATALOG_MODE__LEVEL, self->level);
+    if (self->settings.repair_after_ms != 0 || self->settings.leaves != 0 ||
+        self->settings.is_balance_off) {
+        cluster_settings_write(&self->settings, CATALOG_MODE__SETTINGS, out);
+    }
     if (self->generation != 0) {
         pb_append_varint(out, CATALOG_MODE__ON_HOLD, self->is_on_hold);
         pb_append_varint(out, CATALOG_MODE__RECOVERIES, self->recoveries);

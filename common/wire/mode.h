@@ -15,6 +15,7 @@
 enum {
     CLUSTER_LEVEL_OLDEST = 2, /* of data and daemons that do not name their level */
     CLUSTER_LEVEL_REPAIR = 3, /* catalogue and streams can begin again without a majority */
+    CLUSTER_LEVEL_PLAN = 3,   /* zones, settings, five replicas; replicas move by themselves */
     CLUSTER_LEVEL_NEWEST = 3, /* the highest one that this version supports */
     CLUSTER_SKIPPED_MAX = 64,
 };
@@ -28,8 +29,24 @@ struct cluster_skipped {
     size_t count;
 };
 
+enum {
+    CLUSTER_REPAIR_AFTER_MS = 15 * 60 * 1000,
+    CLUSTER_REPAIR_AFTER_MS_MIN = 1000,
+    CLUSTER_REPAIR_AFTER_MS_MAX = 72 * 3600 * 1000,
+    CLUSTER_LEAVES = 16,
+    CLUSTER_LEAVES_MAX = 1000, /* the number is even, and at least 2 */
+};
+
+/* What `adminctl cluster set` changes. All zero: the defaults. */
+struct cluster_settings {
+    uint32_t repair_after_ms; /* read it with cluster_repair_after_ms */
+    uint32_t leaves;          /* read it with cluster_leaves */
+    bool is_balance_off;
+};
+
 struct cluster_mode {
     uint32_t level; /* 0: the catalogue was not read yet */
+    struct cluster_settings settings;
     /* After a recovery, until `cluster resume`: new clients are accepted only locally, nothing is
      * moved or reaped, and nothing in the object store is changed. */
     bool is_on_hold;
@@ -46,6 +63,14 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode);
 void cluster_mode_write(const struct cluster_mode *self, struct buf *out);
 /* Take the mode from a CatalogChanges. Returns false if these say nothing about it. */
 bool cluster_mode_learn(struct cluster_mode *self, struct span changes);
+
+uint32_t cluster_repair_after_ms(const struct cluster_settings *self);
+uint32_t cluster_leaves(const struct cluster_settings *self);
+/* Take the settings that are present in a ClusterSettings. Returns NULL; or a text for people that
+ * says which value is not allowed, and then changes nothing. */
+const char *cluster_settings_change(struct cluster_settings *self, struct span message);
+/* Append a ClusterSettings with all values, as the field `number`. */
+void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out);
 
 bool cluster_skipped_has(const struct cluster_skipped *self, uint64_t number);
 /* Add numbers above all present ones. If the list is full, its last range grows. */

@@ -76,7 +76,7 @@ bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *r
         buf_printf(reason, "node %" PRIu32 " has to stay: it is the only node", node);
         return true;
     }
-    if (node == CLUSTER_FOUNDER && others < CATALOG_REPLICAS_MAX &&
+    if (node == CLUSTER_FOUNDER && others < CATALOG_REPLICAS_USUAL &&
         self->mode.level == CLUSTER_LEVEL_OLDEST) {
         buf_append_text(reason,
                         "until `adminctl cluster upgrade`, node 1 has to stay while there "

@@ -14,7 +14,7 @@
 #include "common/wire/catalog.pb-c.h"
 #include "raftd/spec/spec.h"
 
-enum { CATALOG_REPLICAS_MAX = 3, CATALOG_MEMBERS_MAX = 8 };
+enum { CATALOG_REPLICAS_USUAL = 3, CATALOG_REPLICAS_MAX = 5, CATALOG_MEMBERS_MAX = 8 };
 
 /* One copy of a stream. */
 struct catalog_replica {
@@ -48,6 +48,7 @@ struct catalog_placement {
     uint64_t report;      /* number of the newest report about the members */
     uint32_t incarnation; /* highest one given to a replica so far */
     bool is_settled;      /* the members are the wanted ones, and all vote */
+    bool is_manual;       /* an operator chose the nodes, so the stream is not balanced */
     struct catalog_repair repair;
 };
 

@@ -1,7 +1,8 @@
-/* catalog_mode: the level of the cluster, and its hold after a recovery. The level never falls. */
+/* catalog_mode: the cluster's level, which never falls; its settings; its hold after a recovery. */
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/wire/scan.h"
 
 const struct cluster_mode *catalog_mode(const struct catalog *self)
 {
@@ -30,6 +31,13 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
     }
     if (message->level > self->mode.level) {
         self->mode.level = message->level;
+    }
+    if (message->settings != NULL) {
+        struct buf settings = {0};
+        scan_pack(&settings, &message->settings->base);
+        /* the values were checked before the command was proposed */
+        (void) cluster_settings_change(&self->mode.settings, buf_span(&settings));
+        buf_release(&settings);
     }
     if (message->resume) {
         self->mode.is_on_hold = false;

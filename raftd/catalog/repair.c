@@ -62,10 +62,10 @@ unsigned catalog_stream_replicas_due(const struct catalog_stream *self)
 {
     const struct catalog_placement *placement = self->placement;
     if (self->grows) {
-        return CATALOG_REPLICAS_MAX;
+        return CATALOG_REPLICAS_USUAL;
     }
     if (placement == NULL) {
-        return self->founders.count != 0 ? self->founders.count : CATALOG_REPLICAS_MAX;
+        return self->founders.count != 0 ? self->founders.count : CATALOG_REPLICAS_USUAL;
     }
     return placement->wanted.count > placement->repair.replicas ? placement->wanted.count
                                                                 : placement->repair.replicas;

@@ -43,13 +43,13 @@ void placement_choose(const struct cluster_table *nodes, placement_state_fn *sta
                 equals[count++] = &nodes->nodes[i];
             }
         }
-        for (size_t i = 0; i < count && chosen.count < CATALOG_REPLICAS_MAX; i++) {
+        for (size_t i = 0; i < count && chosen.count < CATALOG_REPLICAS_USUAL; i++) {
             /* Each round begins one node later, because the turn also decides who leads. */
             const struct cluster_node *node = equals[(turn + turn / count + i) % count];
             chosen.items[chosen.count++] = (struct catalog_replica){node->node, 1, node->disk};
         }
     }
-    *ret_replicas = chosen.count == CATALOG_REPLICAS_MAX ? chosen : (struct catalog_replicas){0};
+    *ret_replicas = chosen.count == CATALOG_REPLICAS_USUAL ? chosen : (struct catalog_replicas){0};
 }
 
 void placement_choose_one(const struct cluster_table *nodes, placement_state_fn *state, void *ud,

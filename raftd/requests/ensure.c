@@ -155,7 +155,7 @@ static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure
     uint64_t turn = catalog_next_log_group(catalog) + raftd_pending_count(self);
     placement_choose(nodes, state_of, self, turn, &ret_founding->founders);
     bool has_three = ret_founding->founders.count != 0;
-    if (!has_three && wanted == CATALOG_REPLICAS_MAX) {
+    if (!has_three && wanted == CATALOG_REPLICAS_USUAL) {
         buf_append_text(problem, "replicas: 3 given, but logd has not started on three nodes yet; "
                                  "`adminctl cluster status` says where");
         return ERR_NO_QUORUM;
@@ -198,11 +198,11 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     }
     uint64_t wanted = request->wanted.numbers[SPEC_STREAM_REPLICAS];
     size_t count = nodes != NULL ? nodes->node_count : 1;
-    if (wanted == 1 || (wanted == CATALOG_REPLICAS_MAX && count >= CATALOG_REPLICAS_MAX)) {
+    if (wanted == 1 || (wanted == CATALOG_REPLICAS_USUAL && count >= CATALOG_REPLICAS_USUAL)) {
         return 0;
     }
     buf_printf(problem, "replicas: %" PRIu64 " given; only 1 %s possible", wanted,
-               count >= CATALOG_REPLICAS_MAX ? "or 3 are" : "is");
+               count >= CATALOG_REPLICAS_USUAL ? "or 3 are" : "is");
     return ERR_BAD_CONFIG;
 }
 

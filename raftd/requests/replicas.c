@@ -89,7 +89,7 @@ int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ti
     Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     const uint32_t *nodes = request->nodes;
-    if (request->n_nodes != CATALOG_REPLICAS_MAX || nodes[0] == nodes[1] || nodes[0] == nodes[2] ||
+    if (request->n_nodes != CATALOG_REPLICAS_USUAL || nodes[0] == nodes[1] || nodes[0] == nodes[2] ||
         nodes[1] == nodes[2]) {
         buf_printf(detail, "nodes: give three different ones");
         return ERR_BAD_REQUEST;
