@@ -62,6 +62,8 @@
     FROM_SERVER(GROUP_EVENT)                                                                       \
     FROM_SERVER(CANCEL_OK)                                                                         \
     FROM_SERVER(SETTLE_OK)                                                                         \
+    FROM_SERVER(TXN)                                                                               \
+    FROM_SERVER(TXN_OK)                                                                            \
     FROM_SERVER(ENSURE_OK)                                                                         \
     FROM_SERVER(DESCRIBE_OK)                                                                       \
     FROM_SERVER(LIST_OK)                                                                           \
