@@ -308,6 +308,16 @@ struct rg_reader;
 /* Read a stream in order, without a group. The default start is the first record. */
 int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start start,
                    struct rg_reader **ret_reader);
+/* Which records to read. Zeroed fields mean all. An older server gives RG_ERR_UNSUPPORTED. */
+struct rg_read_options {
+    /* Up to 16 matchers with commas between them, of which the key must match one. Keys are words
+     * between dots: "*" stands for one word, "#" for any number, as in "eu.*.paid,us.#". */
+    const char *filter;
+    struct rg_bytes key; /* only records with exactly this key */
+    bool last_per_key;   /* only the newest record of each key; a key that changes comes again */
+};
+int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
+                        const struct rg_read_options *options, struct rg_reader **ret_reader);
 /* RG_ERR_CORRUPT: stored data is damaged; rg_last_error names the range, and the next call
  * continues after it. RG_ERR_STREAM_CHANGED: the stream is deleted and another has got its name.
  * After any other error the next call tries again, also after RG_ERR_STREAM_DELETED: it may have
@@ -321,6 +331,13 @@ uint64_t rg_reader_end(const struct rg_reader *reader);
  * continue there: the name may belong to another stream by then. */
 const uint8_t *rg_reader_stream_id(const struct rg_reader *reader);
 void rg_reader_close(struct rg_reader **reader);
+
+/* Get the newest record with this key. If the stream has none, returns RG_OK and sets *ret_record
+ * to NULL. RG_ERR_CORRUPT: a newer one may be among damaged records. RG_ERR_OVERLOADED: the server
+ * is still collecting the stream's keys. RG_ERR_QUOTA: they do not fit into its memory. */
+int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
+           struct rg_record **ret_record);
+void rg_record_free(struct rg_record **record);
 
 /* --- consuming in groups --- */
 struct rg_consumer;

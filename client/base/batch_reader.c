@@ -32,6 +32,7 @@ static void walk_open(struct walk *self, struct slice *body, const struct hot_de
         .rest = delivery->batch,
         .offset = delivery->base_offset,
         .left = delivery->count,
+        .skips = hot_runs_of(delivery).skips,
         .marks = body->bytes,
         .marks_field = marks_field,
         .redeliveries = body->bytes,
@@ -60,6 +61,11 @@ void walk_close(struct walk *self)
 {
     slice_release(&self->owner);
     *self = (struct walk){0};
+}
+
+struct hot_runs walk_runs(const struct walk *self)
+{
+    return (struct hot_runs){self->offset, self->left, self->skips};
 }
 
 static void walk_attempt(struct walk *self, struct rg_record *record)
@@ -99,7 +105,7 @@ int walk_next(struct walk *self, struct rg_record *ret_record)
         ret_record->epoch = self->epoch;
         walk_attempt(self, ret_record);
     }
-    self->offset++;
+    self->offset += 1 + (self->skips.size != 0 ? hot_skip_take(&self->skips) : 0);
     self->done++;
     self->left--;
     return 1;

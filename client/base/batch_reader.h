@@ -16,6 +16,7 @@ struct walk {
     uint64_t offset;    /* offset of the next record */
     uint32_t left;      /* number of records left */
     uint32_t done;
+    struct span skips; /* of the records after the next one */
     uint64_t epoch;
     /* encoded time marks and redeliveries, in order of offset */
     struct span marks;
@@ -34,6 +35,9 @@ struct walk {
 void walk_open_deliver(struct walk *self, struct slice *body, const struct hot_delivery *delivery);
 void walk_open_read_ok(struct walk *self, struct slice *body, const struct hot_delivery *delivery);
 void walk_close(struct walk *self);
+
+/* The offsets of the records that are left. */
+struct hot_runs walk_runs(const struct walk *self);
 
 /* Returns 1 with *ret_record, 0 at the end, or ERR_PROTOCOL if the batch differs from its
  * description. */

@@ -278,6 +278,34 @@ int batch_next(struct span *rest, struct batch_record *ret_record)
     return 1;
 }
 
+int batch_next_key(struct span *rest, struct span *ret_key)
+{
+    struct span raw;
+    struct span key = {0};
+    int result = raw_next(rest, &raw);
+    if (result != 1) {
+        return result;
+    }
+    /* The usual fields have a tag of one byte, and a length of one or two. */
+    const uint8_t *end = raw.data + raw.size;
+    for (const uint8_t *at = raw.data; at != end;) {
+        size_t left = (size_t) (end - at);
+        size_t head = left >= 2 && at[1] < 0x80 ? 2 : 3;
+        bool is_usual = left >= head && (at[0] & 0x87) == PB_BYTES && at[head - 1] < 0x80;
+        size_t size = !is_usual ? left : head == 2 ? at[1] : (at[1] & 0x7fU) | (size_t) at[2] << 7;
+        if (head + size > left) {
+            key = pb_find_bytes(raw, RECORD__KEY);
+            break;
+        }
+        if (at[0] == PB_TAG(RECORD__KEY, PB_BYTES)) {
+            key = span_make(at + head, size);
+        }
+        at += head + size;
+    }
+    *ret_key = key;
+    return 1;
+}
+
 int batch_header_next(struct span *rest, struct span *ret_name, struct span *ret_value)
 {
     struct span after = *rest;

@@ -50,6 +50,9 @@ int batch_check(struct span batch, const struct batch_limits *limits,
  * fields are skipped and stay in `raw`. */
 int batch_next(struct span *rest, struct batch_record *ret_record);
 
+/* The same, but faster, for a checked batch: read only the key. It is empty if there is none. */
+int batch_next_key(struct span *rest, struct span *ret_key);
+
 /* Walk a record's headers: start with *rest = record->raw. Returns 1 for a header, 0 at the end, or
  * ERR_PROTOCOL. */
 int batch_header_next(struct span *rest, struct span *ret_name, struct span *ret_value);

@@ -301,6 +301,64 @@ static bool batch_take(const struct pb_field *field, bool *has_batch, struct hot
     return true;
 }
 
+/* Take the skips of a delivery, which may appear only once. */
+static bool skips_take(const struct pb_field *field, struct hot_delivery *delivery)
+{
+    bool valid = is_bytes(field) && delivery->skips.size == 0;
+    delivery->skips = field->bytes;
+    return valid;
+}
+
+/* Check the skips, and find the last offset. */
+static int delivery_finish(struct hot_delivery *delivery, struct hot_delivery *ret_delivery)
+{
+    uint64_t last = delivery->base_offset + delivery->count - 1;
+    struct span rest = delivery->skips;
+    for (uint32_t i = 0; delivery->skips.size > 0 && i < delivery->count; i++) {
+        uint64_t skip = 0;
+        if (!pb_take_varint(&rest, &skip) || (i == 0 && skip != 0) || last + skip < last ||
+            last < delivery->base_offset) {
+            return ERR_PROTOCOL;
+        }
+        last += skip;
+    }
+    if (rest.size != 0) {
+        return ERR_PROTOCOL;
+    }
+    delivery->last_offset = last;
+    *ret_delivery = *delivery;
+    return 0;
+}
+
+uint64_t hot_skip_take(struct span *skips)
+{
+    uint64_t skip = 0;
+    return pb_take_varint(skips, &skip) ? skip : 0;
+}
+
+struct hot_runs hot_runs_of(const struct hot_delivery *delivery)
+{
+    struct hot_runs runs = {delivery->base_offset, delivery->count, delivery->skips};
+    (void) hot_skip_take(&runs.skips);
+    return runs;
+}
+
+bool hot_runs_next(struct hot_runs *self, struct hot_range *ret_range)
+{
+    if (self->left == 0) {
+        return false;
+    }
+    uint32_t count = self->skips.size == 0 ? self->left : 1;
+    uint64_t skip = 0;
+    while (count < self->left && (skip = hot_skip_take(&self->skips)) == 0) {
+        count++;
+    }
+    *ret_range = (struct hot_range){self->offset, self->offset + count - 1};
+    self->offset += count + skip;
+    self->left -= count;
+    return true;
+}
+
 int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery)
 {
     struct hot_delivery delivery = {0};
@@ -331,6 +389,9 @@ int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery)
             valid = is_redelivered(&field);
             delivery.has_redelivered = true;
             break;
+        case DELIVER__SKIPS:
+            valid = skips_take(&field, &delivery);
+            break;
         case DELIVER__BATCH:
             valid = batch_take(&field, &has_batch, &delivery);
             break;
@@ -341,10 +402,7 @@ int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery)
             return ERR_PROTOCOL;
         }
     }
-    if (result == 0) {
-        *ret_delivery = delivery;
-    }
-    return result;
+    return result == 0 ? delivery_finish(&delivery, ret_delivery) : result;
 }
 
 int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery)
@@ -380,6 +438,13 @@ int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery)
             valid = is_bytes(&field);
             delivery.stream_id = field.bytes;
             break;
+        case READ_OK__SKIPS:
+            valid = skips_take(&field, &delivery);
+            break;
+        case READ_OK__FILTERED:
+            valid = is_varint(&field);
+            delivery.is_filtered = field.value != 0;
+            break;
         case READ_OK__BATCH:
             valid = batch_take(&field, &has_batch, &delivery);
             break;
@@ -390,10 +455,7 @@ int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery)
             return ERR_PROTOCOL;
         }
     }
-    if (result == 0) {
-        *ret_delivery = delivery;
-    }
-    return result;
+    return result == 0 ? delivery_finish(&delivery, ret_delivery) : result;
 }
 
 /* Read a message whose fields 1 and 2 are uint64: OffsetRange and Credit. */

@@ -8,6 +8,7 @@
  * - a singular sub-message that appears twice (Publish.batch, Publish.expect, Deliver.batch,
  *   ReadOk.batch, Nack.range) is refused. protobuf would merge the two, which is impossible in
  *   place, and no encoder writes it;
+ * - `skips` must be one packed field, with a number for each record, the first of them 0;
  * - a bool must be a varint, where protobuf-c accepts any wire type;
  * - strings must be UTF-8 without a NUL. protobuf-c does not check this, other languages do;
  * - field number 0 or over 2^29-1 and varints over 64 bits are refused (pb_next);
@@ -77,16 +78,22 @@ struct hot_delivery {
     uint64_t epoch; /* Deliver only */
     uint64_t base_offset;
     uint32_t count;
+    uint64_t last_offset; /* of the last record, if there is one */
+    struct span skips;    /* empty: the offsets have no gaps. Read them with hot_skip_take */
     struct span batch;
     bool has_times;       /* read the times with pb_next (Deliver field 4, ReadOk field 6) */
     bool has_redelivered; /* Deliver field 5 */
-    uint64_t next_offset; /* only in ReadOk, like the next two fields */
+    uint64_t next_offset; /* only in ReadOk, like the following fields */
     uint64_t first_offset;
     uint64_t end_offset;
     struct span stream_id;
+    bool is_filtered;
 };
 int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery);
 int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery);
+
+/* Take the next number from the checked `skips` of a delivery; 0 if there are no more. */
+uint64_t hot_skip_take(struct span *skips);
 
 struct hot_time { /* TimeMark */
     uint32_t after;
@@ -99,6 +106,16 @@ struct hot_range {
     uint64_t last;
 };
 int hot_range_read(struct span body, struct hot_range *ret_range); /* OffsetRange */
+
+/* Walks over the offsets of a delivery, as ranges without gaps. */
+struct hot_runs {
+    uint64_t offset;   /* of the next record */
+    uint32_t left;     /* records */
+    struct span skips; /* of the records after the next one */
+};
+struct hot_runs hot_runs_of(const struct hot_delivery *delivery);
+/* Returns false at the end. */
+bool hot_runs_next(struct hot_runs *self, struct hot_range *ret_range);
 
 struct hot_nack {
     struct hot_range range;

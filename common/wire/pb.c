@@ -59,6 +59,19 @@ static const uint8_t *value_read(const uint8_t *at, const uint8_t *end, struct p
     }
 }
 
+bool pb_take_varint(struct span *rest, uint64_t *ret_value)
+{
+    if (rest->size == 0) {
+        return false;
+    }
+    const uint8_t *end = rest->data + rest->size;
+    const uint8_t *at = varint_read(rest->data, end, PB_VARINT_SIZE_MAX, ret_value);
+    if (at != NULL) {
+        *rest = span_make(at, (size_t) (end - at));
+    }
+    return at != NULL;
+}
+
 int pb_next(struct span *rest, struct pb_field *ret_field)
 {
     if (rest->size == 0) {

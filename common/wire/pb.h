@@ -35,6 +35,9 @@ enum {
  * end. Varints may have needless bytes, as in protobuf. */
 int pb_next(struct span *rest, struct pb_field *ret_field);
 
+/* Read one number of a packed field, and advance *rest. Returns false if there is none. */
+bool pb_take_varint(struct span *rest, uint64_t *ret_value);
+
 /* Read fields of a message into variables:
  *
  *     int error = PB_READ(bytes, PB_TO(START__OFFSET, &offset), PB_TO(START__TS_US, &ts_us));

@@ -29,9 +29,8 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);
     credit_delivered(&channel->credit, delivery.count, message->body.bytes.size);
-    uint64_t last = delivery.base_offset + delivery.count - 1;
-    if (last > channel->comeback.delivered_last) {
-        channel->comeback.delivered_last = last;
+    if (delivery.last_offset > channel->comeback.delivered_last) {
+        channel->comeback.delivered_last = delivery.last_offset;
     }
     ++*frontd->counters.deliveries;
     *frontd->counters.delivered_records += delivery.count;

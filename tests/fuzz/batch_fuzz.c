@@ -43,7 +43,10 @@ static void records_compare(struct span batch, const Railgun__RecordBatch *their
     struct span rest = batch;
     for (size_t i = 0; i < theirs->n_records; i++) {
         const Railgun__Record *expected = theirs->records[i];
-        INVARIANT(batch_next(&rest, &record) == 1);
+        struct span after_key = rest;
+        struct span key;
+        INVARIANT(batch_next(&rest, &record) == 1 && batch_next_key(&after_key, &key) == 1);
+        INVARIANT(span_equal(key, record.key) && after_key.size == rest.size);
         INVARIANT(is_same(record.payload, expected->has_payload, expected->payload));
         INVARIANT(is_same(record.id, expected->has_id, expected->id));
         INVARIANT(is_same(record.key, expected->has_key, expected->key));

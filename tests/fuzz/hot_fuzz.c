@@ -118,6 +118,24 @@ static void times_compare(struct span body, uint32_t number, Railgun__TimeMark *
     }
 }
 
+static void offsets_compare(const struct hot_delivery *delivery, const uint64_t *skips,
+                            size_t count)
+{
+    struct hot_runs runs = hot_runs_of(delivery);
+    struct hot_range run;
+    uint64_t offset = delivery->base_offset;
+    size_t at = 0;
+    INVARIANT(count == (delivery->skips.size != 0 ? delivery->count : 0));
+    while (count != 0 && hot_runs_next(&runs, &run)) {
+        for (uint64_t i = 0; i <= run.last - run.first; i++) {
+            INVARIANT(at < count);
+            offset += skips[at++];
+            INVARIANT(offset++ == run.first + i);
+        }
+    }
+    INVARIANT(at == count && (count == 0 || delivery->last_offset == offset - 1));
+}
+
 static int deliver_compare(struct span body, const ProtobufCMessage *message,
                            struct span *ret_batch)
 {
@@ -135,6 +153,7 @@ static int deliver_compare(struct span body, const ProtobufCMessage *message,
     INVARIANT(delivery.count == theirs->count);
     INVARIANT(delivery.has_times == (theirs->n_times != 0));
     INVARIANT(delivery.has_redelivered == (theirs->n_redelivered != 0));
+    offsets_compare(&delivery, theirs->skips, theirs->n_skips);
     times_compare(body, 4, theirs->times, theirs->n_times);
     for (size_t i = 0; i < theirs->n_redelivered; i++) {
         const Railgun__Redelivered *expected = theirs->redelivered[i];
@@ -166,6 +185,8 @@ static int read_ok_compare(struct span body, const ProtobufCMessage *message,
     INVARIANT(delivery.end_offset == theirs->end_offset);
     INVARIANT(delivery.has_times == (theirs->n_times != 0));
     INVARIANT(is_same(delivery.stream_id, theirs->has_stream_id, theirs->stream_id));
+    offsets_compare(&delivery, theirs->skips, theirs->n_skips);
+    INVARIANT(delivery.is_filtered == (theirs->filtered != 0));
     times_compare(body, 6, theirs->times, theirs->n_times);
     return 0;
 }
@@ -258,6 +279,15 @@ static bool batch_is_bad(struct span batch)
     return theirs == NULL;
 }
 
+/* Our reader also checks that the skips fit the records. */
+static bool has_skips(const ProtobufCMessage *message)
+{
+    return (message->descriptor == &railgun__deliver__descriptor &&
+            ((const Railgun__Deliver *) message)->n_skips != 0) ||
+           (message->descriptor == &railgun__read_ok__descriptor &&
+            ((const Railgun__ReadOk *) message)->n_skips != 0);
+}
+
 /* PB_READ finds what protobuf-c finds. It checks no text. */
 static void read_compare(struct span body)
 {
@@ -297,7 +327,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             !strict_reason(body.data, body.size, type, &railgun__record_batch__descriptor, 8));
     } else {
         INVARIANT(result == ERR_PROTOCOL);
-        INVARIANT(message == NULL ||
+        INVARIANT(message == NULL || has_skips(message) ||
                   strict_reason(body.data, body.size, type, &railgun__record_batch__descriptor, 8));
     }
     if (message != NULL) {

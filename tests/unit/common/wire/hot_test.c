@@ -395,3 +395,33 @@ TEST(prefixes_and_changed_bytes_only_ever_give_an_answer)
         buf_release(body);
     }
 }
+
+TEST(skips_give_each_record_its_offset)
+{
+    struct hot_delivery delivery;
+    struct hot_range run;
+    /* five records from offset 10 on: 10, 11, 15, 316, 317 */
+    struct span body = SPAN(0x10, 10, 0x18, 5, 0x32, 6, 0, 0, 3, 0xac, 2, 0);
+    ck_assert_int_eq(hot_deliver_read(body, &delivery), 0);
+    ck_assert_uint_eq(delivery.last_offset, 317);
+    struct hot_runs runs = hot_runs_of(&delivery);
+    ck_assert(hot_runs_next(&runs, &run) && run.first == 10 && run.last == 11);
+    ck_assert(hot_runs_next(&runs, &run) && run.first == 15 && run.last == 15);
+    ck_assert(hot_runs_next(&runs, &run) && run.first == 316 && run.last == 317);
+    ck_assert(!hot_runs_next(&runs, &run));
+
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x10, 10, 0x18, 5), &delivery), 0);
+    runs = hot_runs_of(&delivery);
+    ck_assert(hot_runs_next(&runs, &run) && run.first == 10 && run.last == 14);
+    ck_assert(!hot_runs_next(&runs, &run) && delivery.last_offset == 14);
+}
+
+TEST(skips_that_do_not_fit_the_records_are_refused)
+{
+    struct hot_delivery delivery;
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 2, 0x32, 1, 0), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 1, 0x32, 2, 0, 0), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 1, 0x32, 1, 1), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_read_ok_read(SPAN(0x10, 2, 0x42, 2, 0, 0x80), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_read_ok_read(SPAN(0x10, 1, 0x40, 0), &delivery), ERR_PROTOCOL);
+}

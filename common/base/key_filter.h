@@ -1,0 +1,28 @@
+/* key_filter: chooses records by their keys. A filter is text: up to 16 matchers with commas
+ * between them, of which a key must match one. Spaces around a matcher do not count. Keys and
+ * matchers are split at dots into words of any bytes, also empty ones. In a matcher, `*` stands for
+ * exactly one word and `#` for any number of words. An absent key has no words. `$` is not
+ * special. */
+#ifndef COMMON_BASE_KEY_FILTER_H
+#define COMMON_BASE_KEY_FILTER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/base/span.h"
+
+enum { KEY_FILTER_SIZE_MAX = 1024, KEY_FILTER_MATCHERS_MAX = 16, KEY_MATCHER_WORDS_MAX = 16 };
+
+struct key_filter;
+
+/* Returns NULL if the text is a valid filter or empty, otherwise a short reason for people. */
+const char *key_filter_check(struct span text);
+
+/* The text must be valid; it is copied. If it is empty, the result is NULL: no filter. */
+struct key_filter *key_filter_new(struct span text);
+void key_filter_destroy(struct key_filter **self);
+
+/* NULL matches every key. Each byte of the key is looked at once, whatever the matchers are. */
+bool key_filter_matches(const struct key_filter *self, struct span key);
+
+#endif

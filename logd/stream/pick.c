@@ -1,0 +1,94 @@
+/* pick: see the header. Knows no stream, and allocates nothing for a single record. */
+#include "logd/stream/pick.h"
+
+#include "common/base/err.h"
+#include "common/base/invariant.h"
+#include "common/wire/batch.h"
+#include "common/wire/pb.h"
+
+struct page_walk page_walk_begin(const struct stream_page *page)
+{
+    return (struct page_walk){.page = page, .rest = page->batch.bytes};
+}
+
+bool page_walk_next(struct page_walk *self)
+{
+    const struct stream_page *page = self->page;
+    struct span before = self->rest;
+    if (self->done == page->count) {
+        return false;
+    }
+    /* Batches are checked before they are stored. If one is malformed all the same, its records
+     * have no keys, and the client notices it. */
+    if (batch_next_key(&self->rest, &self->key) != 1) {
+        self->key = (struct span){0};
+    }
+    self->bytes = span_make(before.data, before.size - self->rest.size);
+    self->offset = page->base_offset + self->done;
+    while (self->time_at < page->time_count && page->times[self->time_at].after <= self->done) {
+        self->ts_us = page->times[self->time_at++].ts_us;
+    }
+    self->done++;
+    return true;
+}
+
+bool pick_add(struct pick *self, const struct page_walk *record)
+{
+    struct stream_page *page = &self->page;
+    INVARIANT(page->count == 0 || record->offset > self->last_offset);
+
+    if (page->time_count == 0 || page->times[page->time_count - 1].ts_us != record->ts_us) {
+        if (page->time_count == STREAM_PAGE_TIMES_MAX) {
+            return false;
+        }
+        page->times[page->time_count++] = (struct stream_time){page->count, record->ts_us};
+    }
+    if (page->count == 0) {
+        page->base_offset = record->offset;
+    }
+    uint64_t skip = page->count == 0 ? 0 : record->offset - self->last_offset - 1;
+    uint8_t *room = buf_reserve(&self->skips, PB_VARINT_SIZE_MAX);
+    buf_advance(&self->skips, (size_t) (pb_put_varint(room, skip) - room));
+    buf_append(&self->records, record->bytes);
+    self->last_offset = record->offset;
+    page->count++;
+    return true;
+}
+
+int pick_finish(struct pick *self)
+{
+    slice_release(&self->page.batch);
+    if (self->records.size == 0) {
+        return 0;
+    }
+    struct payload *copy = payload_copy(buf_span(&self->records));
+    if (copy == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    self->page.batch = (struct slice){copy, payload_span(copy)};
+    return 0;
+}
+
+void pick_append_skips(const struct pick *self, struct buf *out, uint32_t number)
+{
+    const struct stream_page *page = &self->page;
+    if (page->count > 0 && self->last_offset - page->base_offset >= page->count) {
+        pb_append_bytes(out, number, buf_span(&self->skips));
+    }
+}
+
+void pick_reset(struct pick *self)
+{
+    slice_release(&self->page.batch);
+    self->page.count = 0;
+    self->page.time_count = 0;
+    buf_reset(&self->records);
+    buf_reset(&self->skips);
+}
+
+void pick_release(struct pick *self)
+{
+    pick_reset(self);
+    buf_release(&self->records);
+    buf_release(&self->skips);
+}
