@@ -104,9 +104,9 @@ BUSY := common/base common/wire common/store common/chunk common/raft routerd/ma
 $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
 
 # The page of the dashboard is compiled into frontd.
-$(B)/frontd/http/page.o: $(wildcard frontd/http/page/*)
+$(B)/frontd/dashboard/page.o: $(wildcard frontd/dashboard/page/*)
 # So are the parts of the OpenAPI description.
-$(call objects,frontd/web) $(call objects,frontd/api) $(call objects,frontd/http): $(wildcard frontd/*/*.json)
+$(call objects,frontd/web) $(call objects,frontd/api) $(call objects,frontd/dashboard): $(wildcard frontd/*/*.json)
 
 define archive_rule
 $(call archive,$(1)): $(call objects,$(1)) $(call modules,$(1)) $(if $(filter common/wire,$(1)),$(PB_OBJ))

@@ -224,7 +224,7 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
     give_back(self, max_u64(offset, batch->first), (struct rg_nack){.uncounted = true});
 }
 
-/* Only a record that has failed alone counts as failed, and so comes closer to being a dead letter. */
+/* Only a record that has failed alone counts as failed, on its way to being a dead letter. */
 static void failed(struct push *self)
 {
     uint64_t count = batch_count(&self->batch);

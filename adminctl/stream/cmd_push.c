@@ -421,14 +421,17 @@ static int push_info(struct ctl *ctl, int argc, char **argv)
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
-/* `is_to_run`: say so if it needs more than `push resume`. */
+/* `is_to_run`: refuse a push that needs more than `push resume`. */
 static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
 {
     Railgun__DescribeOk *answer = NULL;
     int result = describe(ctl, push, &answer);
     const char *state = result == 0 && is_to_run ? answer->group->push_state : NULL;
     if (span_is(text_of(state), "denied") || span_is(text_of(state), "no_secret")) {
-        ctl_note("this push posts nothing while its state is %s: see adminctl push info", state);
+        result = ctl_refuse(span_is(text_of(state), "denied") ? ERR_DENIED : ERR_BAD_CONFIG,
+                            "cannot %s: it posts nothing while its state is %s. For the remedy, "
+                            "see adminctl push info",
+                            push->what, state);
     }
     SCAN_FREE(&answer);
     return result;

@@ -2,9 +2,9 @@
  * at every frontd of this node, because they may share a port.
  *
  * A ticket is random bytes, the encrypted token, and the namespace. The key is in RUN_DIR/tickets,
- * as the text "EXPIRY KEY" of a symbolic link: that is written in one call, and needs no room on the
- * disk. The link's name is the ticket's hash. Whoever removes the link has used the ticket, which
- * from then on tells nothing about the token. Must never store a token. */
+ * as the text "EXPIRY KEY" of a symbolic link: that is written in one call, and needs no room on
+ * the disk. The link's name is the ticket's hash. Whoever removes the link has used the ticket,
+ * which from then on tells nothing about the token. Must never store a token. */
 #include "frontd/api/messaging.h"
 
 #include <assert.h>

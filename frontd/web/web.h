@@ -78,7 +78,7 @@ struct web_events {
 
 struct web_call {
     struct frontd *frontd;
-    struct session *session; /* who asks, and in which namespace */
+    struct session *session; /* the caller, and its namespace */
     void *part;              /* what web_part.open has returned */
     struct span token;       /* from the header or the ticket; empty: none */
     struct span body;        /* the whole body, unless the route has WEB_BODY_IN_PIECES */
@@ -138,7 +138,7 @@ bool web_header_has(const struct web_call *call, const char *name, const char *w
 void web_collect_body(struct web_call *call, uint64_t size_max, const char *setting);
 /* Stop or continue on_body. It also stops while frames wait for the session. */
 void web_pause_body(struct web_call *call, bool is_paused);
-/* The route now keeps this many bytes of the body. Returns false after web_fail: memory is short. */
+/* The route now keeps so many bytes of the body. Returns false after web_fail: memory is short. */
 bool web_keep_body(struct web_call *call, size_t bytes);
 
 /* --- the session --- */

@@ -30,7 +30,7 @@ ELSEWHERE = {
     "client/io": "client/client client/nodes client/repeat",
     "client/topics": "client/ephemeral client/subscription client/request",
     "frontd/base": "frontd/conn frontd/session",
-    "frontd/http": "frontd/dashboard system/monitor/dashboard",
+    "frontd/dashboard": "frontd/dashboard system/monitor/dashboard",
     "frontd/rgp": "frontd/session frontd/consume frontd/hostile",
     "frontd/stream": "frontd/consume frontd/leaders frontd/parts",
     "logd/base": "logd/append logd/read",

@@ -67,7 +67,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
         [ -z "$(only '\.[ch]$')" ] || run clang-format clang-format --dry-run -Werror $(only '\.[ch]$')
         [ -z "$(only '\.sh$')" ] || run shellcheck shellcheck -S warning $(only '\.sh$')
         [ -z "$(only '\.py$')" ] || run pyflakes pyflakes3 $(only '\.py$')
-        [ -z "$(only '^frontd/http/page/')" ] || run tsc tsc -p frontd/http/page
+        [ -z "$(only '^frontd/dashboard/page/')" ] || run tsc tsc -p frontd/dashboard/page
     }
 fi
 case ${LINT_ONLY:-all} in all | fast)
@@ -109,7 +109,7 @@ case ${LINT_ONLY:-all} in all | fast)
         run javascript is_javascript $(git ls-files '*.js' | grep -v "^$here/bad/")
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
-    run tsc tsc -p frontd/http/page
+    run tsc tsc -p frontd/dashboard/page
     run tsc-receiver npm run --silent --prefix examples/receiver check
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;

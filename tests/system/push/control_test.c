@@ -77,6 +77,7 @@ TEST_WITH(site, a_push_reads_only_what_its_maker_may_read_now)
     WAIT_INFO("\"floor\": 2");
     RUN("$A user delete ann --yes ann; $A user add ann --role read; $A pub orders three");
     WAIT_INFO("\"denied\"");
+    RUN("denied $A push resume orders shop");
     ck_assert(!site_has_request(site));
     RUN("$A push rotate orders shop");
     TAKE(3, 4, 1);

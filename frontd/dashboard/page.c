@@ -1,5 +1,5 @@
 /* page: see the header. The files are the same for everybody, and need no login. */
-#include "frontd/http/page.h"
+#include "frontd/dashboard/page.h"
 
 #include <string.h>
 
@@ -22,11 +22,11 @@
     FILE(table, js) FILE(topics, js)
 /* clang-format on */
 
-#define INCLUDE(name, end) WEB_FILE(page_##name, "frontd/http/page/" #name "." #end);
+#define INCLUDE(name, end) WEB_FILE(page_##name, "frontd/dashboard/page/" #name "." #end);
 #define ENTRY(name, end)   {#name "." #end, TYPE_##end, page_##name},
 
 FILES(INCLUDE)
-WEB_FILE(page_forward_js, "frontd/http/page/forward.js");
+WEB_FILE(page_forward_js, "frontd/dashboard/page/forward.js");
 
 static const struct {
     const char *name;

@@ -1,6 +1,6 @@
 /* dashboard: see the header. Each request of the page becomes one connection inside this process:
  * Hello, one request of the client protocol, and its answer, which is returned as JSON. */
-#include "frontd/http/dashboard.h"
+#include "frontd/dashboard/dashboard.h"
 
 #include <errno.h>
 #include <string.h>
@@ -17,7 +17,7 @@
 #include "common/wire/message_json.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "frontd/http/page.h"
+#include "frontd/dashboard/page.h"
 
 enum {
     ANSWER_MS = 8000, /* the HTTP server allows 10 s */

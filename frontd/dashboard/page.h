@@ -1,6 +1,6 @@
 /* page: serves the dashboard. Its files are in the folder `page`, and are built into frontd. */
-#ifndef FRONTD_HTTP_PAGE_H
-#define FRONTD_HTTP_PAGE_H
+#ifndef FRONTD_DASHBOARD_PAGE_H
+#define FRONTD_DASHBOARD_PAGE_H
 
 #include "common/http/http.h"
 

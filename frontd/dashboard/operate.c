@@ -1,6 +1,6 @@
 /* operate: see the header. Each route sends one frame, and answers with the fields of its answer as
  * JSON. Must never decide about rights: the session does, as for adminctl. */
-#include "frontd/http/operate.h"
+#include "frontd/dashboard/operate.h"
 
 #include <string.h>
 
@@ -17,7 +17,7 @@
 
 enum { STATUS_OK = 200, LIMIT_MAX = 10000, CHANNEL = 1 };
 
-WEB_FILE(operate_json, "frontd/http/operate.json");
+WEB_FILE(operate_json, "frontd/dashboard/operate.json");
 
 /* Append the answer as JSON. Returns false if it is malformed. */
 static bool append_json(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body)

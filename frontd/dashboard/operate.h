@@ -1,6 +1,6 @@
 /* operate: the HTTP routes with which an operator looks at the cluster, and controls groups. */
-#ifndef FRONTD_HTTP_OPERATE_H
-#define FRONTD_HTTP_OPERATE_H
+#ifndef FRONTD_DASHBOARD_OPERATE_H
+#define FRONTD_DASHBOARD_OPERATE_H
 
 #include "frontd/web/web.h"
 

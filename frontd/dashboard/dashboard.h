@@ -2,8 +2,8 @@
  * the client port. It can also pause and resume groups and replay dead letters, but removes
  * nothing. It sends all requests through client connections of its own, so it may do what a program
  * on this machine may do without a token (listen.local). */
-#ifndef FRONTD_HTTP_DASHBOARD_H
-#define FRONTD_HTTP_DASHBOARD_H
+#ifndef FRONTD_DASHBOARD_DASHBOARD_H
+#define FRONTD_DASHBOARD_DASHBOARD_H
 
 #include "frontd/conn/listener.h"
 
