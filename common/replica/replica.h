@@ -52,6 +52,8 @@ struct replica_handlers {
     void (*behind)(void *group_ud, uint64_t index);
     /* This round of replica_confirm has ended. Needed only if that function is used. */
     void (*confirmed)(void *group_ud, uint64_t round);
+    /* The node of the founder that is to lead a new group. NULL or 0: its number decides. */
+    uint32_t (*first_node)(void *group_ud);
 };
 
 /* Borrows the journal. The owner calls replica_set_poll when journal_fd is readable. */

@@ -147,6 +147,7 @@ struct logd_callbacks {
     int (*adopt_cluster)(struct logd *self, const struct uuid *cluster);
     bool (*expire_group)(struct logd *self, struct stream *stream, uint64_t group_id,
                          const char *name);
+    void (*load_copy)(struct stream *stream, uint64_t snapshot_at);
 };
 
 struct logd {

@@ -42,6 +42,12 @@ struct stream_clock { /* see clock.c */
     uint64_t marked_us;  /* time of the newest applied mark, if has_open_mark */
 };
 
+struct stream_rate { /* bytes of batches, by the time of their entries: see stream_rate */
+    uint64_t period;
+    uint64_t bytes;
+    uint64_t bytes_before; /* in the period before */
+};
+
 struct stream {
     struct logd *logd;
     uint64_t log_group;
@@ -75,6 +81,7 @@ struct stream {
     /* before this time, this replica does not try to let another one lead */
     uint64_t stays_until_ms;
     uint64_t leads_since_ms; /* loop time when this node became the leader */
+    uint32_t first_node;     /* of the stream's placement; 0: not known */
 
     bool is_lost;         /* the replica on this node cannot be used, or is on another disk */
     bool is_stopped;      /* the replica never votes or leads again: see cluster/stopped.h */
@@ -83,6 +90,9 @@ struct stream {
     bool must_leave;      /* this replica leads, but its group is to go on without it */
     bool is_removed;      /* the replica is not needed, and place_end removes its data */
     uint32_t incarnation; /* 0: the first one */
+    uint32_t holds;       /* copies and chunk jobs that work for the replica: see stream_reset */
+    uint64_t sent_bytes;  /* that other replicas have copied from this one */
+    struct stream_rate rate;
 
     /* deleted in the catalogue, but can be undeleted: no reads, publishes or consumers. This is not
      * in the log */
@@ -147,6 +157,11 @@ struct stream {
 struct stream *stream_new(struct logd *logd, uint64_t log_group);
 /* Call it when nothing is in flight, or when the journal is closed. Accepts NULL. */
 void stream_destroy(struct stream **self);
+/* Make a stream whose replica was removed empty, for a new replica. Its ID and the catalogue's
+ * groups stay. `holds` must be 0: a job of the old replica would store its records in the new one. */
+void stream_reset(struct stream *self);
+/* Bytes that were appended per second, in about the last minute. */
+uint64_t stream_rate(const struct stream *self);
 
 /* --- applying --- */
 /* Apply a committed entry (replica_handlers.apply). */
@@ -248,5 +263,8 @@ uint64_t streams_lost_records(const struct logd *logd);
 /* Open the journal, find the extents of every stream, and replay what Berkeley DB does not contain.
  * Returns 0, or an error that has been logged. */
 int recovery_run(struct logd *logd);
+/* Load the copy for which the stream's replica waits (replica_copy_gap), as recovery would. No
+ * snapshot before the entry `snapshot_at` is needed. If the copy is damaged, the replica is closed. */
+void recovery_load_copy(struct stream *stream, uint64_t snapshot_at);
 
 #endif
