@@ -151,7 +151,7 @@ void changes_tell(struct router *router)
     self->bytes = 0;
     self->is_wanted = false;
     router->counts.changes++;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < router->frontd_count; i++) {
         struct frontd *frontd = &router->frontds[i];
         if (!frontd->is_up) {
             continue;

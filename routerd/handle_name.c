@@ -30,10 +30,10 @@ static int naming_read(struct span rest, struct naming *ret_naming)
 static bool name_make_room(struct router *self)
 {
     unsigned i = 0;
-    while (i < TABLE_FRONTDS_MAX && !names_reap(self->names, i)) {
+    while (i < self->frontd_count && !names_reap(self->names, i)) {
         i++;
     }
-    return i < TABLE_FRONTDS_MAX;
+    return i < self->frontd_count;
 }
 
 int handle_claim(struct router *self, struct frontd *frontd, const struct router_message *message)

@@ -24,18 +24,16 @@ struct names {
     const uint32_t *floors;
     uint64_t names_max;
     struct hash *by_key;
+    unsigned row_count; /* only these rows are initialised */
     struct list rows[TABLE_FRONTDS_MAX];
 };
 
-struct names *names_new(const uint32_t floors[TABLE_FRONTDS_MAX], uint64_t names_max)
+struct names *names_new(const uint32_t *floors, uint64_t names_max)
 {
     struct names *self = MEM_NEW(struct names);
     self->floors = floors;
     self->names_max = names_max;
     self->by_key = hash_new();
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
-        list_init(&self->rows[i]);
-    }
     return self;
 }
 
@@ -51,7 +49,7 @@ void names_destroy(struct names **self)
     if (*self == NULL) {
         return;
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < (*self)->row_count; i++) {
         LIST_FOREACH (&(*self)->rows[i], node) {
             name_remove(*self, LIST_ENTRY(node, struct name, of_row));
         }
@@ -107,6 +105,9 @@ int names_claim(struct names *self, struct span namespace_, struct span name,
     }
     found->owner = *owner;
     found->generation = generation;
+    while (self->row_count <= owner->frontd) {
+        list_init(&self->rows[self->row_count++]);
+    }
     list_remove(&found->of_row);
     list_push_back(&self->rows[owner->frontd], &found->of_row);
     return 0;
@@ -137,7 +138,7 @@ int names_resolve(const struct names *self, struct span namespace_, struct span 
 
 bool names_reap(struct names *self, unsigned frontd)
 {
-    if (list_is_empty(&self->rows[frontd])) {
+    if (frontd >= self->row_count || list_is_empty(&self->rows[frontd])) {
         return false;
     }
     struct name *oldest = LIST_ENTRY(self->rows[frontd].next, struct name, of_row);

@@ -13,7 +13,7 @@
 
 struct names;
 /* Borrows `floors`. */
-struct names *names_new(const uint32_t floors[TABLE_FRONTDS_MAX], uint64_t names_max);
+struct names *names_new(const uint32_t *floors, uint64_t names_max);
 void names_destroy(struct names **self);
 
 struct name_owner {

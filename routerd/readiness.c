@@ -20,7 +20,7 @@ static bool readiness_wants(const struct router *self, const struct frontd *fron
  * registered before is dead. */
 static void readiness_expect_no_more(struct router *self)
 {
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         if (router_is_remote(self, &self->frontds[i])) {
             router_frontd_live(self, i, false);
         }
@@ -33,10 +33,10 @@ void readiness_check(struct router *self)
         return;
     }
     unsigned wanted = 0;
-    while (wanted < TABLE_FRONTDS_MAX && !readiness_wants(self, &self->frontds[wanted])) {
+    while (wanted < self->frontd_count && !readiness_wants(self, &self->frontds[wanted])) {
         wanted++;
     }
-    if (wanted < TABLE_FRONTDS_MAX) {
+    if (wanted < self->frontd_count) {
         if (self->waiting_for != wanted) {
             char reason[64];
             uint32_t name = numbers_name(&self->numbers, wanted);
@@ -61,7 +61,7 @@ void readiness_check(struct router *self)
 void readiness_pause(struct router *self, uint64_t stood_still_ms)
 {
     bool has_sessions = false;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         struct frontd *frontd = &self->frontds[i];
         frontd->quiet_ms = self->now_ms; /* we read nothing while suspended: count from now */
         if (frontd->is_up) {
@@ -81,7 +81,7 @@ void readiness_pause(struct router *self, uint64_t stood_still_ms)
 
 void readiness_check_leases(struct router *self)
 {
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         struct frontd *frontd = &self->frontds[i];
         if (!frontd_is_owing(frontd) || frontd_is_waited_for(self, frontd)) {
             continue;

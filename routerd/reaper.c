@@ -20,7 +20,7 @@ void router_set_floor(struct router *self, struct frontd *frontd, uint32_t gener
 
 bool reap_one(struct router *self)
 {
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         struct subscription *dead = table_first_dead(self->table, i);
         if (dead != NULL) {
             router_unsubscribe(self, dead);

@@ -3,6 +3,7 @@
  * encodes. The work is proportional to what is found. */
 #include "routerd/route.h"
 
+#include "common/base/bits.h"
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -36,8 +37,9 @@ struct touched {
 struct route_maker {
     const struct table *table;
     const struct numbers *numbers;
-    struct ids ids[TABLE_FRONTDS_MAX];
-    uint64_t used; /* one bit for each frontd with IDs */
+    struct ids *ids; /* by frontd */
+    unsigned ids_count;
+    struct bits used; /* the frontds with IDs */
     struct member *members;
     uint32_t member_count;
     size_t member_capacity;
@@ -66,9 +68,11 @@ void route_maker_destroy(struct route_maker **self)
     if (*self == NULL) {
         return;
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < (*self)->ids_count; i++) {
         mem_free((*self)->ids[i].items);
     }
+    mem_free((*self)->ids);
+    bits_release(&(*self)->used);
     mem_free((*self)->members);
     mem_free((*self)->touched);
     buf_release(&(*self)->route);
@@ -80,13 +84,19 @@ void route_maker_destroy(struct route_maker **self)
 
 static void route_put_id(struct route_maker *self, unsigned frontd, uint64_t id)
 {
+    while (self->ids_count <= frontd) {
+        self->ids = mem_resize(self->ids, self->ids_count + 1, sizeof(struct ids));
+        self->ids[self->ids_count++] = (struct ids){0};
+    }
     struct ids *ids = &self->ids[frontd];
     if (!MEM_TRY_GROW(ids->items, ids->count, ids->capacity, 16)) {
         self->is_failed = true;
         return;
     }
+    if (ids->count == 0) {
+        bits_add(&self->used, frontd);
+    }
     ids->items[ids->count++] = id;
-    self->used |= UINT64_C(1) << frontd;
 }
 
 /* The index of this group among those found; UINT32_MAX: no memory. */
@@ -154,8 +164,8 @@ static void route_on_found(void *ud, uint64_t slot)
 /* Append a field with RouteMembers for each frontd that has IDs, and clear them. */
 static void route_write_members(struct route_maker *self, struct buf *out, uint32_t field)
 {
-    while (self->used != 0) {
-        unsigned frontd = (unsigned) __builtin_ctzll(self->used);
+    for (int next = 0; (next = bits_next(&self->used, (unsigned) next)) >= 0;) {
+        unsigned frontd = (unsigned) next;
         struct ids *ids = &self->ids[frontd];
         size_t bytes = 8 * ids->count;
         uint32_t name = numbers_name(self->numbers, frontd);
@@ -177,7 +187,7 @@ static void route_write_members(struct route_maker *self, struct buf *out, uint3
             buf_advance(out, (size_t) (at - begin));
         }
         ids->count = 0;
-        self->used &= self->used - 1;
+        bits_remove(&self->used, frontd);
     }
 }
 
@@ -200,7 +210,7 @@ static void route_give_back(struct route_maker *self)
     if (self->looked_at <= KEEP_MAX) {
         return;
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->ids_count; i++) {
         MEM_FREE(self->ids[i].items);
         self->ids[i].capacity = 0;
     }

@@ -3,6 +3,7 @@
  * because a router that is busy for too long looks dead. */
 #include "routerd/router.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #include "common/base/err.h"
@@ -15,6 +16,7 @@
 #include "routerd/router_private.h"
 
 enum { WORK_MAX_DEFAULT = 30000 };
+static_assert((int) TABLE_FRONTDS_MAX == (int) NUMBERS_MAX, "each number has its record");
 
 struct router *router_new(const struct router_options *options, const struct router_out *out,
                           uint64_t now_ms)
@@ -33,14 +35,20 @@ struct router *router_new(const struct router_options *options, const struct rou
     self->names = names_new(self->floors, options->names_max);
     self->maker = route_maker_new(self->table, &self->numbers);
     changes_init(&self->changes);
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
-        struct frontd *frontd = &self->frontds[i];
-        frontd->instance = i;
+    return self;
+}
+
+static struct frontd *router_frontd(struct router *self, unsigned instance)
+{
+    INVARIANT(instance < TABLE_FRONTDS_MAX);
+    while (self->frontd_count <= instance) {
+        struct frontd *frontd = &self->frontds[self->frontd_count];
+        frontd->instance = self->frontd_count++;
         list_init(&frontd->outbox);
         list_init(&frontd->inbox);
         list_init(&frontd->held);
     }
-    return self;
+    return &self->frontds[instance];
 }
 
 void router_destroy(struct router **self)
@@ -48,13 +56,14 @@ void router_destroy(struct router **self)
     if (*self == NULL) {
         return;
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < (*self)->frontd_count; i++) {
         frontd_reset_session(&(*self)->frontds[i]);
     }
     exchanges_destroy(&(*self)->exchanges);
     names_destroy(&(*self)->names);
     table_destroy(&(*self)->table);
     route_maker_destroy(&(*self)->maker);
+    numbers_clear(&(*self)->numbers);
     buf_release(&(*self)->answer);
     buf_release(&(*self)->set);
     MEM_FREE(*self);
@@ -84,8 +93,7 @@ void router_start(struct router *self)
 
 void router_frontd_live(struct router *self, unsigned instance, bool is_live)
 {
-    INVARIANT(instance < TABLE_FRONTDS_MAX);
-    struct frontd *frontd = &self->frontds[instance];
+    struct frontd *frontd = router_frontd(self, instance);
     if (is_live && !frontd->is_live && !frontd->is_up) {
         frontd->quiet_ms = self->now_ms;
         frontd->is_given_up = false;
@@ -109,7 +117,7 @@ static void router_tell_routerds(struct router *self, struct frontd *frontd)
 void router_routerds(struct router *self, uint64_t mask)
 {
     self->routerds = mask;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         router_tell_routerds(self, &self->frontds[i]);
     }
 }
@@ -128,8 +136,7 @@ void router_expect(struct router *self, unsigned instance)
 
 void router_up(struct router *self, unsigned instance, uint64_t epoch)
 {
-    INVARIANT(instance < TABLE_FRONTDS_MAX);
-    struct frontd *frontd = &self->frontds[instance];
+    struct frontd *frontd = router_frontd(self, instance);
     INVARIANT(!frontd->is_up);
     frontd->generation = (frontd->generation + 1) & TABLE_GENERATION_MASK;
     if (frontd->epoch != epoch) {
@@ -153,8 +160,7 @@ void router_up(struct router *self, unsigned instance, uint64_t epoch)
 
 void router_down(struct router *self, unsigned instance)
 {
-    INVARIANT(instance < TABLE_FRONTDS_MAX);
-    struct frontd *frontd = &self->frontds[instance];
+    struct frontd *frontd = router_frontd(self, instance);
     INVARIANT(frontd->is_up);
     self->counts.held -= frontd->held_count;
     self->counts.held_bytes -= frontd->held_bytes;
@@ -172,7 +178,7 @@ void router_down(struct router *self, unsigned instance)
 
 void router_credit(struct router *self, unsigned instance)
 {
-    frontd_flush(self, &self->frontds[instance]);
+    frontd_flush(self, router_frontd(self, instance));
 }
 
 /* --- messages --- */
@@ -274,8 +280,7 @@ static void router_take(struct router *self, struct frontd *frontd,
 
 bool router_message(struct router *self, unsigned instance, const struct router_message *message)
 {
-    INVARIANT(instance < TABLE_FRONTDS_MAX);
-    struct frontd *frontd = &self->frontds[instance];
+    struct frontd *frontd = router_frontd(self, instance);
     if (!frontd->is_up || frontd->is_closing) {
         return false;
     }
@@ -303,7 +308,7 @@ static bool router_work_off_inboxes(struct router *self)
     bool any = true;
     while (any && !router_has_worked_enough(self)) {
         any = false;
-        for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+        for (unsigned i = 0; i < self->frontd_count; i++) {
             struct frontd *frontd = &self->frontds[i];
             if (list_is_empty(&frontd->inbox) || frontd->is_closing) {
                 continue;
@@ -317,7 +322,7 @@ static bool router_work_off_inboxes(struct router *self)
             any = true;
         }
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         if (!list_is_empty(&self->frontds[i].inbox) && !self->frontds[i].is_closing) {
             return true;
         }
@@ -345,7 +350,7 @@ static bool router_answer_held(struct router *self, struct frontd *frontd, struc
 static bool router_work_off_held(struct router *self)
 {
     bool is_left = false;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         struct frontd *frontd = &self->frontds[i];
         while (!list_is_empty(&frontd->held) && !frontd->is_closing &&
                router_can_answer(self, frontd)) {
@@ -372,11 +377,11 @@ void router_confirm(struct router *self)
         return;
     }
     uint64_t floor = UINT64_MAX;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         uint64_t one = frontd_floor(self, &self->frontds[i]);
         floor = one < floor ? one : floor;
     }
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         struct frontd *frontd = &self->frontds[i];
         if (frontd->is_up && frontd->has_serial) {
             frontd_note(frontd, frontd->serial_last, self->changes.seq);
@@ -432,7 +437,7 @@ void router_count(const struct router *self, struct router_counts *ret_counts)
     ret_counts->frontds = 0;
     ret_counts->unconfirmed = 0;
     ret_counts->outbound_bytes = 0;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         const struct frontd *frontd = &self->frontds[i];
         ret_counts->frontds += frontd->is_up;
         ret_counts->unconfirmed += frontd->waiting_count > 0 || frontd->has_serial;
@@ -443,7 +448,7 @@ void router_count(const struct router *self, struct router_counts *ret_counts)
 bool router_invariant(const struct router *self)
 {
     uint64_t held = 0;
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->frontd_count; i++) {
         const struct frontd *frontd = &self->frontds[i];
         held += frontd->held_count;
         if (!frontd->is_up && (frontd->is_synced || frontd->waiting_count > 0 ||

@@ -26,17 +26,19 @@ struct router {
     bool is_ready;
     /* while not ready: the frontd that on_ready named as missing; TABLE_FRONTDS_MAX: none */
     unsigned waiting_for;
-    uint32_t floors[TABLE_FRONTDS_MAX];
     struct table *table;
     struct exchanges *exchanges;
     struct names *names;
     struct route_maker *maker;
-    struct frontd frontds[TABLE_FRONTDS_MAX];
     struct changes changes;
     struct buf answer; /* scratch */
     struct buf set;
     struct log_limit close_limit;
     struct router_counts counts;
+    /* By the frontd's number. The memory behind the first `frontd_count` is never touched. */
+    unsigned frontd_count;
+    uint32_t floors[TABLE_FRONTDS_MAX];
+    struct frontd frontds[TABLE_FRONTDS_MAX];
 };
 
 /* Is it a frontd of another node? */

@@ -84,8 +84,7 @@ static void serve_now(struct serve *self)
 static void serve_on_presence(void *ud, unsigned instance, bool is_live)
 {
     struct serve *self = (struct serve *) ud;
-    if (instance < TABLE_FRONTDS_MAX &&
-        !numbers_is_remote(router_numbers(self->router), instance)) {
+    if (instance < NUMBERS_REMOTE) {
         serve_now(self);
         router_frontd_live(self->router, instance, is_live);
     }

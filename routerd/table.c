@@ -36,18 +36,16 @@ struct table {
     uint32_t index_size;
     uint64_t seed;
     uint64_t count;
-    struct row rows[TABLE_FRONTDS_MAX];
+    struct row *rows; /* by frontd */
+    unsigned row_count;
 };
 
-struct table *table_new(const uint32_t floors[TABLE_FRONTDS_MAX])
+struct table *table_new(const uint32_t *floors)
 {
     struct table *self = MEM_NEW(struct table);
     self->floors = floors;
     self->seed = entropy_u64();
     list_init(&self->with_room);
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
-        self->rows[i] = (struct row){TABLE_NONE, TABLE_NONE, 0};
-    }
     return self;
 }
 
@@ -61,6 +59,7 @@ void table_destroy(struct table **self)
     }
     mem_free((*self)->chunks);
     mem_free((*self)->index);
+    mem_free((*self)->rows);
     MEM_FREE(*self);
 }
 
@@ -213,6 +212,10 @@ struct subscription *table_add(struct table *self, uint64_t id, unsigned frontd,
                                uint32_t generation)
 {
     INVARIANT(frontd < TABLE_FRONTDS_MAX);
+    while (self->row_count <= frontd) {
+        self->rows = mem_resize(self->rows, self->row_count + 1, sizeof(struct row));
+        self->rows[self->row_count++] = (struct row){TABLE_NONE, TABLE_NONE, 0};
+    }
     /* Keep the index at most three quarters full. */
     if (4 * (self->count + 1) > 3 * (uint64_t) self->index_size &&
         !table_resize_index(self, self->index_size != 0 ? 2 * self->index_size : INDEX_MIN)) {
@@ -278,7 +281,7 @@ bool table_is_dead(const struct table *self, const struct subscription *subscrip
 
 struct subscription *table_first_dead(const struct table *self, unsigned frontd)
 {
-    uint32_t first = self->rows[frontd].first;
+    uint32_t first = frontd < self->row_count ? self->rows[frontd].first : TABLE_NONE;
     if (first == TABLE_NONE) {
         return NULL;
     }
@@ -293,7 +296,7 @@ uint64_t table_count(const struct table *self)
 
 void table_each(struct table *self, void (*call)(struct subscription *subscription))
 {
-    for (unsigned i = 0; i < TABLE_FRONTDS_MAX; i++) {
+    for (unsigned i = 0; i < self->row_count; i++) {
         for (uint32_t slot = self->rows[i].first; slot != TABLE_NONE;) {
             struct subscription *subscription = table_at(self, slot);
             slot = subscription->next;
@@ -305,7 +308,7 @@ void table_each(struct table *self, void (*call)(struct subscription *subscripti
 bool table_invariant(const struct table *self)
 {
     uint64_t found = 0;
-    for (unsigned frontd = 0; frontd < TABLE_FRONTDS_MAX; frontd++) {
+    for (unsigned frontd = 0; frontd < self->row_count; frontd++) {
         const struct row *row = &self->rows[frontd];
         uint32_t previous = TABLE_NONE;
         uint64_t in_row = 0;

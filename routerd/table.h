@@ -14,9 +14,9 @@
 struct home; /* defined in exchange.h */
 
 enum {
-    TABLE_FRONTDS_MAX = 64,
-    TABLE_FRONTD_BITS = 6,
-    TABLE_GENERATION_MASK = (1 << 26) - 1,
+    TABLE_FRONTD_BITS = 14,
+    TABLE_FRONTDS_MAX = 1 << TABLE_FRONTD_BITS,
+    TABLE_GENERATION_MASK = (1 << (32 - TABLE_FRONTD_BITS)) - 1,
 };
 #define TABLE_NONE UINT32_MAX
 
@@ -26,7 +26,7 @@ struct subscription {
     struct home *home; /* the group of the subscription, or its exchange */
     uint32_t next;     /* next in the list of its frontd; for a free slot: the next free one */
     uint32_t previous;
-    uint32_t owner;        /* generation << 6 | frontd */
+    uint32_t owner;        /* generation << TABLE_FRONTD_BITS | frontd */
     uint16_t matcher_size; /* size of all matchers */
 };
 
@@ -49,7 +49,7 @@ static inline bool generation_is_before(uint32_t a, uint32_t b)
 
 struct table;
 /* `floors`: for each frontd the first generation that is not dead; borrowed. */
-struct table *table_new(const uint32_t floors[TABLE_FRONTDS_MAX]);
+struct table *table_new(const uint32_t *floors);
 void table_destroy(struct table **self);
 
 /* Add a subscription with a new ID. Returns NULL if there is no memory. Pointers to subscriptions

@@ -120,7 +120,7 @@ struct bus_peer *bus_connect(struct bus *self, const char *name);
 /* The session with this peer; NULL while there is none. */
 struct bus_link *bus_peer_link(const struct bus_peer *peer);
 const char *bus_peer_name(const struct bus_peer *peer);
-/* Walk the peers: start with NULL; returns NULL at the end. */
+/* Walk the peers that do not rest: start with NULL; returns NULL at the end. */
 const struct bus_peer *bus_peer_next(const struct bus *self, const struct bus_peer *after);
 
 /* Set the cluster when it becomes known. Later HELLOs contain it. */

@@ -244,8 +244,8 @@ static void peer_open(struct bus_peer *peer)
         return;
     }
     const struct bus_known *known = bus_node_find(self, peer->number);
-    if (known == NULL || self->context == NULL) {
-        return; /* bus_know_node or bus_set_identity will open the peer */
+    if (known == NULL || self->context == NULL || peer->is_resting) {
+        return; /* bus_know_node, bus_set_identity or bus_connect_node will open the peer */
     }
     sm_move(&peer->sm, BUS_PEER_CONNECTING);
     peer->stays = false;
@@ -335,6 +335,10 @@ struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *n
     LIST_FOREACH (&self->peers, at) {
         struct bus_peer *known = LIST_ENTRY(at, struct bus_peer, node);
         if (known->number == node && strcmp(known->name, name) == 0) {
+            if (known->is_resting) {
+                known->is_resting = false;
+                bus_peer_wake(known, known->next);
+            }
             return known;
         }
     }
@@ -356,6 +360,31 @@ struct bus_peer *bus_connect(struct bus *self, const char *name)
     return bus_connect_node(self, 0, name);
 }
 
+struct bus_peer *bus_peer_find(const struct bus *self, uint32_t node, const char *name)
+{
+    LIST_FOREACH (&self->peers, at) {
+        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+        if (peer->number == node && !peer->is_resting && strcmp(peer->name, name) == 0) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+void bus_peer_rest(struct bus_peer *peer)
+{
+    if (peer == NULL || peer->is_resting) {
+        return;
+    }
+    INVARIANT(peer->number != 0);
+    peer->is_resting = true;
+    peer->stays = true;
+    if (peer->link != NULL) {
+        bus_link_close(peer->link);
+    }
+    bus_peer_restart(peer, 0);
+}
+
 void bus_peer_free(struct bus_peer *peer)
 {
     peer_close(peer, BUS_LINGER_MS);
@@ -371,6 +400,9 @@ struct bus_link *bus_peer_link(const struct bus_peer *peer)
 const struct bus_peer *bus_peer_next(const struct bus *self, const struct bus_peer *after)
 {
     struct list *next = after != NULL ? after->node.next : self->peers.next;
+    while (next != &self->peers && LIST_ENTRY(next, struct bus_peer, node)->is_resting) {
+        next = next->next;
+    }
     return next != &self->peers ? LIST_ENTRY(next, struct bus_peer, node) : NULL;
 }
 

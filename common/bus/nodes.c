@@ -12,7 +12,12 @@
 #include "common/bus/presence.h"
 #include "common/bus/private.h"
 
-enum { BUS_INSTANCES_MAX = 16 };
+enum {
+    BUS_INSTANCES_MAX = 16,
+    /* A peer takes three sockets, and ZeroMQ's own limit is 1,023. A possible socket costs 12
+     * bytes. */
+    BUS_SOCKETS_MAX = 8192,
+};
 
 uint16_t bus_port(uint16_t cluster_port, const char *daemon)
 {
@@ -94,7 +99,9 @@ int bus_set_identity(struct bus *self, const struct bus_identity *identity)
         return memcmp(&self->identity, identity, sizeof(*identity)) == 0 ? 0 : ERR_IMMUTABLE;
     }
     self->context = zmq_ctx_new();
-    if (self->context == NULL || bus_zap_start(self) < 0) {
+    if (self->context == NULL ||
+        zmq_ctx_set(self->context, ZMQ_MAX_SOCKETS, BUS_SOCKETS_MAX) != 0 ||
+        bus_zap_start(self) < 0) {
         nodes_close_tcp(self);
         return ERR_IO;
     }

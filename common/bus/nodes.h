@@ -68,6 +68,11 @@ uint32_t bus_next_node(const struct bus *self, uint32_t after);
 /* Like bus_connect, to a daemon of any node; 0 is this node. The peer waits until the other node is
  * known and this one has an identity. */
 struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *daemon);
+/* The peer for this daemon of another node. Returns NULL if there is none, or it rests. */
+struct bus_peer *bus_peer_find(const struct bus *self, uint32_t node, const char *daemon);
+/* End the session with this daemon of another node, and do not connect until bus_connect_node is
+ * called for it again. The peer stays valid. Accepts NULL. */
+void bus_peer_rest(struct bus_peer *peer);
 /* Keep a session to this daemon on every node, also on those that become known later. */
 void bus_connect_all(struct bus *self, const char *daemon);
 /* The session that this daemon of another node has opened to us; NULL: there is none. */

@@ -115,6 +115,7 @@ struct bus_peer {
     uint64_t up_ms;
     uint64_t delay_ms; /* pause before the next attempt */
     bool stays;        /* the next attempt uses the same address */
+    bool is_resting;   /* see bus_peer_rest */
     bool restart;      /* replace the socket at the end of the turn */
     struct wheel_timer timer;
 };

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/wire/changes.h"
@@ -76,10 +77,10 @@ void nodes_learn(struct bus *bus, struct span changes)
         return;
     }
     struct cluster_identity identity;
-    struct cluster_table table;
+    struct cluster_table *table = NULL;
     int error = nodes_read_identity(bus_run_dir(bus), &identity);
-    if (error == 0) {
-        error = cluster_table_read(last, &table);
+    if (error == 0 && (table = cluster_table_load(last)) == NULL) {
+        error = ERR_BAD_FORMAT;
     }
     if (error != 0) {
         log_error("the other nodes of the cluster cannot be used",
@@ -94,5 +95,6 @@ void nodes_learn(struct bus *bus, struct span changes)
                   "node with another --cluster-port\"",
                   err_name(error), identity.self.port);
     }
-    nodes_tell(bus, &identity, &table);
+    nodes_tell(bus, &identity, table);
+    mem_free(table);
 }

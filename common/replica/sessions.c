@@ -7,8 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-
-enum { NODES_MAX = 64 };
+#include "common/wire/cluster.h"
 
 /* Send the heartbeats that the sessions ask for, and tell all members when a session begins or
  * ends. */
@@ -44,7 +43,7 @@ void sessions_begin(const struct core *core)
                                           .epoch = set->epoch,
                                           .beat_us = 2 * set->config.heartbeat_us,
                                           .timeout_us = 4 * set->config.heartbeat_us,
-                                          .peers_max = NODES_MAX};
+                                          .peers_max = CLUSTER_NODES_MAX};
         size_t size = raft_node_size(&config);
         int error = raft_node_init(mem_new(size), size, &config, set->now, &set->sessions);
         INVARIANT(error == 0); /* raft_config_check has accepted these times */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/fields.h"
@@ -136,41 +137,48 @@ void cluster_token_write(const struct cluster_token *self, struct buf *out)
     }
 }
 
-int cluster_table_from(const struct Railgun__ClusterTable *message, struct cluster_table *ret_table)
+struct cluster_table *cluster_table_new(void)
 {
-    struct cluster_table table = {.next_node = message->next_node};
-    (void) key_read(message->has_joining_key, message->joining_key,
-                    table.joining_key); /* the key stays zero if there is none */
-    if (message->n_nodes > CLUSTER_NODES_MAX || message->n_tokens > CLUSTER_TOKENS_MAX) {
-        return ERR_BAD_FORMAT;
-    }
-    for (size_t i = 0; i < message->n_nodes; i++) {
-        struct cluster_node *node = &table.nodes[i];
-        if (cluster_node_from(message->nodes[i], node) != 0 || node->node == 0 ||
-            node->node >= table.next_node) {
-            return ERR_BAD_FORMAT;
-        }
-    }
-    for (size_t i = 0; i < message->n_tokens; i++) {
-        if (cluster_token_from(message->tokens[i], &table.tokens[i]) != 0) {
-            return ERR_BAD_FORMAT;
-        }
-    }
-    table.node_count = message->n_nodes;
-    table.token_count = message->n_tokens;
-    *ret_table = table;
-    return 0;
+    struct cluster_table *table = mem_resize(NULL, 1, sizeof(*table));
+    memset(table, 0, offsetof(struct cluster_table, nodes));
+    return table;
 }
 
-int cluster_table_read(struct span bytes, struct cluster_table *ret_table)
+struct cluster_table *cluster_table_from(const struct Railgun__ClusterTable *message)
+{
+    struct cluster_table *table = cluster_table_new();
+    bool is_valid =
+        message->n_nodes <= CLUSTER_NODES_MAX && message->n_tokens <= CLUSTER_TOKENS_MAX;
+    table->next_node = message->next_node;
+    table->node_count = message->n_nodes;
+    table->token_count = message->n_tokens;
+    (void) key_read(message->has_joining_key, message->joining_key,
+                    table->joining_key); /* the key stays zero if there is none */
+    for (size_t i = 0; is_valid && i < message->n_nodes; i++) {
+        const Railgun__ClusterNode *given = message->nodes[i];
+        struct cluster_node *node = &table->nodes[i];
+        is_valid = cluster_node_from(given, node) == 0 && node->node != 0 &&
+                   node->node < table->next_node && given->mesh < CLUSTER_NODES_MAX;
+        node->mesh = given->has_mesh ? given->mesh : (uint32_t) i;
+    }
+    for (size_t i = 0; is_valid && i < message->n_tokens; i++) {
+        is_valid = cluster_token_from(message->tokens[i], &table->tokens[i]) == 0;
+    }
+    if (!is_valid) {
+        MEM_FREE(table);
+    }
+    return table;
+}
+
+struct cluster_table *cluster_table_load(struct span bytes)
 {
     Railgun__ClusterTable *message = NULL;
     if (SCAN_UNPACK(bytes, railgun__cluster_table, &message) != 0) {
-        return ERR_BAD_FORMAT;
+        return NULL;
     }
-    int error = cluster_table_from(message, ret_table);
+    struct cluster_table *table = cluster_table_from(message);
     SCAN_FREE(&message);
-    return error;
+    return table;
 }
 
 void cluster_table_write(const struct cluster_table *self, bool with_tokens, struct buf *out)
@@ -179,6 +187,9 @@ void cluster_table_write(const struct cluster_table *self, bool with_tokens, str
     for (size_t i = 0; i < self->node_count; i++) {
         buf_reset(&part);
         cluster_node_write(&self->nodes[i], &part);
+        if (self->nodes[i].mesh != i) {
+            pb_append_varint(&part, CLUSTER_NODE__MESH, self->nodes[i].mesh);
+        }
         pb_append_bytes(out, CLUSTER_TABLE__NODES, buf_span(&part));
     }
     for (size_t i = 0; with_tokens && i < self->token_count; i++) {

@@ -12,7 +12,7 @@
 #include "common/base/uuid.h"
 
 enum {
-    CLUSTER_NODES_MAX = 64,
+    CLUSTER_NODES_MAX = 1000,
     CLUSTER_TOKENS_MAX = 64,
     CLUSTER_KEY_SIZE = 32,
     CLUSTER_NAME_SIZE = 65, /* size with the NUL */
@@ -33,6 +33,7 @@ struct cluster_node {
     char zone[CLUSTER_ZONE_SIZE]; /* empty: it has none */
     uint32_t down_s;              /* how long it was down since it was last up for a while */
     bool is_removing;             /* it is being emptied, and is removed afterwards */
+    uint32_t mesh;                /* its mesh number: the lowest that was free when it joined */
     uint16_t port;
     uint64_t joined_us;
     uint32_t incarnation;             /* number of its copy of the catalogue; 0: no copy */
@@ -52,13 +53,14 @@ struct cluster_token {
     uint32_t uses_left; /* 0: no limit */
 };
 
+/* Too large for the stack. Nobody touches the nodes behind `node_count`, so they use no memory. */
 struct cluster_table {
-    struct cluster_node nodes[CLUSTER_NODES_MAX];
     size_t node_count;
     struct cluster_token tokens[CLUSTER_TOKENS_MAX];
     size_t token_count;
     uint32_t next_node;                    /* all lower numbers have been assigned */
     uint8_t joining_key[CLUSTER_KEY_SIZE]; /* zero: none */
+    struct cluster_node nodes[CLUSTER_NODES_MAX];
 };
 
 /* The identity of a node. */
@@ -83,9 +85,11 @@ int cluster_token_from(const struct Railgun__ClusterToken *message,
 void cluster_token_write(const struct cluster_token *self, struct buf *out);
 
 struct Railgun__ClusterTable;
-int cluster_table_from(const struct Railgun__ClusterTable *message,
-                       struct cluster_table *ret_table);
-int cluster_table_read(struct span message, struct cluster_table *ret_table);
+/* These three return a table that the caller frees with mem_free: an empty one, or that of the
+ * message; NULL if the message is bad. */
+struct cluster_table *cluster_table_new(void);
+struct cluster_table *cluster_table_from(const struct Railgun__ClusterTable *message);
+struct cluster_table *cluster_table_load(struct span message);
 void cluster_table_write(const struct cluster_table *self, bool with_tokens, struct buf *out);
 /* Returns the node, or NULL. */
 const struct cluster_node *cluster_table_find(const struct cluster_table *self, uint32_t node);

@@ -66,6 +66,11 @@ bool cluster_mode_learn(struct cluster_mode *self, struct span changes);
 
 uint32_t cluster_repair_after_ms(const struct cluster_settings *self);
 uint32_t cluster_leaves(const struct cluster_settings *self);
+/* In a large cluster, daemons connect only to the nodes that they need, not to all. */
+static inline bool cluster_is_large(const struct cluster_mode *self, size_t node_count)
+{
+    return self->level >= CLUSTER_LEVEL_PLAN && node_count > cluster_leaves(&self->settings) + 1;
+}
 /* Take the settings that are present in a ClusterSettings. Returns NULL; or a text for people that
  * says which value is not allowed, and then changes nothing. */
 const char *cluster_settings_change(struct cluster_settings *self, struct span message);

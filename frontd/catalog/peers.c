@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/client_address.h"
 #include "common/wire/fields.h"
@@ -10,20 +11,20 @@
 
 bool peers_learn(struct peers *self, struct span changes, uint64_t node)
 {
-    struct cluster_table table;
     struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
-    if (last.size == 0 || cluster_table_read(last, &table) != 0) {
+    struct cluster_table *table = last.size != 0 ? cluster_table_load(last) : NULL;
+    if (table == NULL) {
         return false;
     }
-    const struct cluster_node *own = cluster_table_find(&table, (uint32_t) node);
+    const struct cluster_node *own = cluster_table_find(table, (uint32_t) node);
     size_t old_count = self->count;
     bool is_changed = false;
     self->count = 0;
     self->closed_count = 0;
     self->are_others_open = false;
-    self->node_count = table.node_count;
-    for (size_t i = 0; i < table.node_count; i++) {
-        const struct cluster_node *other = &table.nodes[i];
+    self->node_count = table->node_count;
+    for (size_t i = 0; i < table->node_count; i++) {
+        const struct cluster_node *other = &table->nodes[i];
         self->nodes[i] = other->node;
         if (client_address_is_loopback(other->client) && self->closed_count < PEERS_MAX) {
             self->closed[self->closed_count++] = other->node;
@@ -31,8 +32,8 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
         self->are_others_open |=
             other != own && other->client[0] != '\0' && !client_address_is_loopback(other->client);
     }
-    for (size_t i = 0; i < table.node_count && self->count < PEERS_MAX; i++) {
-        const struct cluster_node *other = &table.nodes[i];
+    for (size_t i = 0; i < table->node_count && self->count < PEERS_MAX; i++) {
+        const struct cluster_node *other = &table->nodes[i];
         bool is_near = own != NULL && strcmp(own->host, other->host) == 0;
         if (other != own && other->client[0] != '\0' &&
             (is_near || !client_address_is_loopback(other->client))) {
@@ -49,6 +50,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
                  "address=%s remedy=\"set listen.address, or use adminctl up --listen 0.0.0.0\"",
                  own->client);
     }
+    mem_free(table);
     return is_changed || self->count != old_count;
 }
 

@@ -54,15 +54,16 @@ struct neighbours {
     struct neighbours_events events;
     struct presence *presence;
     int own; /* the instance of this frontd */
-    struct neighbour *all[NUMBERS_MAX];
     unsigned up_count;
-    /* Since when a live neighbour has had no session; 0: it has one. */
-    uint64_t away_since_ms[NUMBERS_MAX];
     /* runs while publishers wait for a neighbour without a session */
     struct wheel_timer away_timer;
     uint64_t looked_ms;
     struct list failing; /* list of struct request: they fail, as the neighbour has no session */
     struct wheel_timer failing_timer;
+    /* By number. The memory behind numbers_end is never touched. */
+    struct neighbour *all[NUMBERS_MAX];
+    /* Since when a live neighbour has had no session; 0: it has one. */
+    uint64_t away_since_ms[NUMBERS_MAX];
 };
 
 static void neighbours_turn_end(void *ud);
@@ -132,9 +133,6 @@ static void neighbours_add(struct neighbours *self, unsigned instance)
 static void neighbours_presence(void *ud, unsigned instance, bool is_live)
 {
     struct neighbours *self = ud;
-    if (numbers_get(&self->frontd->frontds, instance) < 0) {
-        return; /* no number is free for another frontd */
-    }
     self->away_since_ms[instance] = 0;
     self->frontd->frontds_live = presence_mask(self->presence);
     self->events.on_room(self->events.ud);
@@ -214,7 +212,7 @@ static void neighbour_forget(struct neighbour *self)
 void neighbours_bus_closed(struct neighbours *self)
 {
     presence_destroy(&self->presence); /* no new neighbours from now on */
-    for (unsigned i = 0; i < NUMBERS_MAX; i++) {
+    for (unsigned i = 0; i < numbers_end(&self->frontd->frontds); i++) {
         if (self->all[i] != NULL) {
             upstream_bus_closed(self->all[i]->upstream);
         }
@@ -232,9 +230,10 @@ void neighbours_destroy(struct neighbours **self)
     failing_fire(&neighbours->failing_timer, neighbours);
     wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->failing_timer);
     wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->away_timer);
-    for (unsigned i = 0; i < NUMBERS_MAX; i++) {
+    for (unsigned i = 0; i < numbers_end(&neighbours->frontd->frontds); i++) {
         neighbour_destroy(&neighbours->all[i]);
     }
+    numbers_clear(&neighbours->frontd->frontds);
     mem_free(neighbours);
 }
 
@@ -318,7 +317,7 @@ unsigned neighbours_count(const struct neighbours *self)
 
 int neighbours_next(const struct neighbours *self, unsigned *cursor)
 {
-    while (*cursor < NUMBERS_MAX) {
+    while (*cursor < numbers_end(&self->frontd->frontds)) {
         unsigned instance = (*cursor)++;
         if (neighbour_at(self, instance) != NULL) {
             return (int) instance;
@@ -407,7 +406,7 @@ static void neighbour_tell_room(struct neighbour *self)
 static void neighbours_turn_end(void *ud)
 {
     struct neighbours *self = ud;
-    for (unsigned i = 0; self->up_count != 0 && i < NUMBERS_MAX; i++) {
+    for (unsigned i = 0; self->up_count != 0 && i < numbers_end(&self->frontd->frontds); i++) {
         struct neighbour *neighbour = neighbour_at(self, i);
         if (neighbour != NULL) {
             neighbour_flush(neighbour);

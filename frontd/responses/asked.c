@@ -58,7 +58,7 @@ struct asked_set *asked_set_new(struct frontd *frontd)
 
 static void asked_free(struct asked *self)
 {
-    mem_free(self->remote_counts);
+    mem_free(self->remotes);
     buf_release(&self->name);
     mem_free(self);
 }
@@ -218,11 +218,10 @@ static struct asked *asked_take(struct asked_set *self)
     struct list *node = list_pop_front(&self->spare);
     struct asked *asked = NULL;
     if (node != NULL) {
-        uint32_t *remote_counts = NULL;
         self->spare_count--;
         asked = LIST_ENTRY(node, struct asked, of_session);
-        remote_counts = asked->remote_counts;
-        *asked = (struct asked){.remote_counts = remote_counts};
+        *asked =
+            (struct asked){.remotes = asked->remotes, .remote_capacity = asked->remote_capacity};
     } else {
         asked = MEM_NEW(struct asked);
     }
@@ -403,32 +402,42 @@ void asked_sent(struct asked *self, uint32_t receivers)
     asked_end_if_alone(self);
 }
 
+struct asked_remote {
+    unsigned neighbour;
+    uint32_t receivers; /* that may still reply */
+};
+
+static struct asked_remote *asked_remote(const struct asked *self, unsigned neighbour)
+{
+    for (size_t i = 0; i < self->remote_count; i++) {
+        if (self->remotes[i].neighbour == neighbour) {
+            return &self->remotes[i];
+        }
+    }
+    return NULL;
+}
+
 void asked_forwarded(struct asked *self, unsigned neighbour, uint32_t receivers)
 {
-    if (neighbour >= PRESENCE_INSTANCES_MAX) {
-        return;
+    struct asked_remote *remote = asked_remote(self, neighbour);
+    if (remote == NULL) {
+        MEM_GROW(self->remotes, self->remote_count, self->remote_capacity, 4);
+        remote = &self->remotes[self->remote_count++];
+        *remote = (struct asked_remote){neighbour, 0};
     }
-    uint64_t bit = UINT64_C(1) << neighbour;
-    if (self->remote_counts == NULL) {
-        self->remote_counts = MEM_NEW_ARRAY(PRESENCE_INSTANCES_MAX, uint32_t);
-    }
-    if ((self->remote_mask & bit) == 0) {
-        self->remote_mask |= bit;
-        self->remote_counts[neighbour] = 0;
-    }
-    self->remote_counts[neighbour] += receivers;
+    remote->receivers += receivers;
     self->remote_left += receivers;
 }
 
 /* Remove up to `count` receivers at this neighbour. Returns how many were removed. */
 static uint32_t asked_take_remote(struct asked *self, unsigned neighbour, uint32_t count)
 {
-    if (neighbour >= PRESENCE_INSTANCES_MAX || (self->remote_mask >> neighbour & 1) == 0) {
+    struct asked_remote *remote = asked_remote(self, neighbour);
+    if (remote == NULL) {
         return 0;
     }
-    uint32_t left = self->remote_counts[neighbour];
-    uint32_t taken = count < left ? count : left;
-    self->remote_counts[neighbour] -= taken;
+    uint32_t taken = count < remote->receivers ? count : remote->receivers;
+    remote->receivers -= taken;
     self->remote_left -= taken;
     return taken;
 }

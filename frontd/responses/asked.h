@@ -50,11 +50,11 @@ struct asked {
     struct wheel_timer timer;
     /* Receivers that may still reply. */
     uint64_t local_left;
-    uint64_t remote_left; /* the sum of remote_counts */
-    uint64_t remote_mask; /* a bit for each frontd to which the request was sent */
-    uint32_t
-        *remote_counts; /* per neighbour; valid only for bits in remote_mask; NULL until needed */
-    uint64_t early;     /* receivers that dropped the request while it was still being sent */
+    uint64_t remote_left;         /* the sum of those in `remotes` */
+    struct asked_remote *remotes; /* the frontds to which the request was sent */
+    size_t remote_count;
+    size_t remote_capacity;
+    uint64_t early; /* receivers that dropped the request while it was still being sent */
     bool is_sending;
     bool is_any_lost; /* a receiver got the request and was lost */
     bool is_claimed;  /* the claim on the name was granted */

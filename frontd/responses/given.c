@@ -3,6 +3,7 @@
  * Must never report the loss of a client before the replies that the client has sent. */
 #include "frontd/responses/given.h"
 
+#include "common/base/bits.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
@@ -32,9 +33,9 @@ struct given_set {
     struct list by_age; /* oldest first */
     struct list spare;
     size_t spare_count;
-    /* a bit for each neighbour with pending reports; while it is not 0, tell_all is scheduled */
-    uint64_t tell_mask;
-    struct tell tells[PRESENCE_INSTANCES_MAX];
+    struct bits to_tell; /* neighbours with pending reports; if there are any, tell_all follows */
+    struct tell *tells;  /* by neighbour */
+    unsigned tell_count;
 };
 
 static void tell_all(void *ud);
@@ -64,10 +65,12 @@ void given_set_destroy(struct given_set **self)
     while ((node = list_pop_front(&set->spare)) != NULL) {
         mem_free(LIST_ENTRY(node, struct given, of_age));
     }
-    for (unsigned i = 0; i < PRESENCE_INSTANCES_MAX; i++) {
+    for (unsigned i = 0; i < set->tell_count; i++) {
         buf_release(&set->tells[i].lost);
         buf_release(&set->tells[i].undelivered);
     }
+    mem_free(set->tells);
+    bits_release(&set->to_tell);
     hash_destroy(&set->by_key);
     mem_free(set);
 }
@@ -187,18 +190,22 @@ static void tell_send(struct given_set *self, unsigned neighbour, struct buf *nu
 static void tell_add(struct given_set *self, uint64_t origin, uint64_t request, uint32_t times,
                      bool is_undelivered)
 {
-    if (origin >= PRESENCE_INSTANCES_MAX) {
+    if (origin >= NUMBERS_MAX) {
         return;
     }
     unsigned neighbour = (unsigned) origin;
+    while (self->tell_count <= neighbour) {
+        self->tells = mem_resize(self->tells, self->tell_count + 1, sizeof(struct tell));
+        self->tells[self->tell_count++] = (struct tell){0};
+    }
     struct buf *numbers =
         is_undelivered ? &self->tells[neighbour].undelivered : &self->tells[neighbour].lost;
     uint8_t number[8];
     bytes_put_u64(number, request);
-    if (self->tell_mask == 0) {
+    if (bits_next(&self->to_tell, 0) < 0) {
         loop_defer(self->frontd->loop, tell_all, self);
     }
-    self->tell_mask |= UINT64_C(1) << neighbour;
+    bits_add(&self->to_tell, neighbour);
     for (uint32_t i = 0; i < times; i++) {
         buf_append(numbers, span_make(number, sizeof(number)));
         if (numbers->size >= TELL_BYTES_MAX) {
@@ -210,9 +217,9 @@ static void tell_add(struct given_set *self, uint64_t origin, uint64_t request, 
 static void tell_all(void *ud)
 {
     struct given_set *self = ud;
-    while (self->tell_mask != 0) {
-        unsigned neighbour = (unsigned) __builtin_ctzll(self->tell_mask);
-        self->tell_mask &= self->tell_mask - 1;
+    for (int next; (next = bits_next(&self->to_tell, 0)) >= 0;) {
+        unsigned neighbour = (unsigned) next;
+        bits_remove(&self->to_tell, neighbour);
         tell_send(self, neighbour, &self->tells[neighbour].undelivered, true);
         tell_send(self, neighbour, &self->tells[neighbour].lost, false);
     }
@@ -276,7 +283,7 @@ void given_neighbour_lost(struct given_set *self, unsigned neighbour)
             given_forget(given);
         }
     }
-    if (neighbour < PRESENCE_INSTANCES_MAX) {
+    if (neighbour < self->tell_count) {
         buf_release(&self->tells[neighbour].lost);
         buf_release(&self->tells[neighbour].undelivered);
     }

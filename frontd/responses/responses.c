@@ -67,7 +67,7 @@ unsigned responses_origin(const struct responses *self, const struct reply_to *a
     if (node == 0 && address->frontd == self->instance) {
         return ROUTE_LOCAL;
     }
-    int number = address->frontd < NUMBERS_MAX
+    int number = address->frontd < NUMBERS_REMOTE
                      ? numbers_find(&self->frontd->frontds, name_make(node, address->frontd))
                      : -1;
     return number >= 0 ? (unsigned) number : NUMBERS_MAX;

@@ -61,9 +61,10 @@ static void put_leads(struct frontd *frontd, struct buf *out)
 /* Append the nodes as this frontd last heard of them. */
 static void put_known_nodes(const struct frontd *frontd, struct buf *out)
 {
-    struct cluster_table *table = MEM_NEW(struct cluster_table);
     struct span message = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
-    if (message.size == 0 || cluster_table_read(message, table) != 0) {
+    struct cluster_table *table = message.size != 0 ? cluster_table_load(message) : NULL;
+    if (table == NULL) {
+        table = cluster_table_new();
         table->nodes[0] = (struct cluster_node){.node = (uint32_t) frontd->node};
         table->node_count = frontd->node != 0;
     }

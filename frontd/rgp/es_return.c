@@ -71,7 +71,7 @@ static int return_one(struct session *session, struct exchange *exchange, struct
         switch_to_group(frontd, exchange, route, group, &run, &result);
         run_release(&run);
     }
-    if (run.request != 0 && (result.receivers == 0 || result.remote_frontds != 0)) {
+    if (run.request != 0 && (result.receivers == 0 || result.is_forwarded)) {
         responses_gone_from_here(frontd->responses, &run);
     }
     return 0;

@@ -24,7 +24,7 @@ static void claim_ask(struct claim *self, struct router *router)
     request->done = claim_done;
     request->number = self->id;
     request->is_session_bound = true;
-    self->asked |= router_bit(router);
+    bits_add(&self->asked, router->index);
     upstream_ask(router->upstream, request, &out, frontd->settings->request_timeout_ms);
 }
 
@@ -34,7 +34,7 @@ static void claim_give_back(struct routers *self, struct claim *claim)
 {
     for (unsigned i = 0; i < self->known_count; i++) {
         struct router *router = self->known[i];
-        if (((claim->asked | claim->granted) & router_bit(router)) != 0 && router_is_up(router)) {
+        if ((bits_has(&claim->asked, i) || bits_has(&claim->granted, i)) && router_is_up(router)) {
             struct request *request = request_take(self->frontd->requests);
             struct bus_outgoing out = {
                 .type = RAILGUN__BUS_TYPE__BUS_ROUTE_RELEASE,
@@ -44,8 +44,8 @@ static void claim_give_back(struct routers *self, struct claim *claim)
             upstream_tell(router->upstream, request, &out);
         }
     }
-    claim->asked = 0;
-    claim->granted = 0;
+    bits_release(&claim->asked);
+    bits_release(&claim->granted);
 }
 
 /* Report the result. The owner may release the claim in the callback. */
@@ -84,13 +84,13 @@ static struct router *claim_next(const struct routers *self, const struct claim 
                                  uint64_t now_ms, bool *ret_is_whole)
 {
     struct router *next = NULL;
-    bool is_whole = claim->granted != 0;
+    bool is_whole = bits_next(&claim->granted, 0) >= 0;
     for (unsigned i = 0; i < self->known_count; i++) {
         struct router *router = self->known[i];
         if (!router_is_up(router) && !router->is_live) {
             continue; /* this routerd has ended, and nothing that it granted counts any more */
         }
-        if (router_is_given_up(router, now_ms) || (claim->granted & router_bit(router)) != 0) {
+        if (router_is_given_up(router, now_ms) || bits_has(&claim->granted, i)) {
             continue;
         }
         is_whole = false;
@@ -99,7 +99,7 @@ static struct router *claim_next(const struct routers *self, const struct claim 
         }
     }
     *ret_is_whole = is_whole;
-    if (next != NULL && (next->sm.state < ROUTER_TOLD || (claim->asked & router_bit(next)) != 0)) {
+    if (next != NULL && (next->sm.state < ROUTER_TOLD || bits_has(&claim->asked, next->index))) {
         next = NULL;
     }
     return next;
@@ -141,9 +141,10 @@ static void claim_done(struct request *request, enum bus_outcome outcome,
     }
     for (unsigned i = 0; i < self->known_count; i++) {
         if (self->known[i]->upstream == request->upstream) {
-            claim->asked &= ~router_bit(self->known[i]);
-            claim->granted |=
-                outcome == BUS_OK && reply->status == 0 ? router_bit(self->known[i]) : 0;
+            bits_remove(&claim->asked, i);
+            if (outcome == BUS_OK && reply->status == 0) {
+                bits_add(&claim->granted, i);
+            }
         }
     }
     routers_defer(self);
@@ -169,19 +170,19 @@ void router_renew_claims(struct router *self)
     }
 }
 
-static void claims_forget(struct list *claims, uint64_t bit)
+static void claims_forget(struct list *claims, unsigned index)
 {
     LIST_FOREACH (claims, node) {
         struct claim *claim = LIST_ENTRY(node, struct claim, of_claims);
-        claim->asked &= ~bit;
-        claim->granted &= ~bit;
+        bits_remove(&claim->asked, index);
+        bits_remove(&claim->granted, index);
     }
 }
 
 void router_forget_claims(struct router *self)
 {
-    claims_forget(&self->routers->claims_open, router_bit(self));
-    claims_forget(&self->routers->claims_held, router_bit(self));
+    claims_forget(&self->routers->claims_open, self->index);
+    claims_forget(&self->routers->claims_held, self->index);
 }
 
 /* --- the owner --- */
@@ -210,6 +211,8 @@ static void claim_free(struct routers *self, struct claim *claim)
 {
     list_remove(&claim->of_claims);
     (void) hash64_remove(self->claims_by_id, claim->id);
+    bits_release(&claim->asked);
+    bits_release(&claim->granted);
     buf_release(&claim->meta);
     mem_free(claim);
 }

@@ -19,6 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/bits.h"
 #include "common/base/buf.h"
 #include "common/base/hash.h"
 #include "common/base/list.h"
@@ -85,8 +86,8 @@ struct claim {
     void (*done)(void *ud, int result);
     void (*on_lost)(void *ud);
     void *ud;
-    uint64_t asked;   /* a bit for each routerd that was asked and has not answered */
-    uint64_t granted; /* a bit for each routerd that has granted the name */
+    struct bits asked;   /* indexes of the routerds that were asked and have not answered */
+    struct bits granted; /* and of those that have granted the name */
     uint64_t deadline_ms;
     bool is_done;
     int result; /* the outcome; valid when `is_done` */
@@ -108,7 +109,7 @@ struct routers {
     struct routers_events events;
     struct presence *presence;
     /* all routerds, in the order in which they were first seen */
-    struct router *known[PRESENCE_INSTANCES_MAX];
+    struct router **known;
     unsigned known_count;
     struct wheel_timer timer;
     bool has_others; /* the cluster has other nodes */
@@ -147,10 +148,6 @@ void routers_defer(struct routers *self);
 static inline bool router_is_up(const struct router *self)
 {
     return self->link != NULL;
-}
-static inline uint64_t router_bit(const struct router *self)
-{
-    return UINT64_C(1) << self->index;
 }
 /* Returns a routerd that can be asked, or NULL. They take turns, but a silent one is chosen only if
  * there is no other. */

@@ -90,6 +90,7 @@ void routers_destroy(struct routers **self)
     routers_claims_destroy(routers);
     routers_resolves_destroy(routers);
     hash64_destroy(&routers->by_id);
+    mem_free(routers->known);
     mem_free(routers);
 }
 
@@ -151,39 +152,23 @@ static void router_destroy(struct router **self)
     MEM_FREE(*self);
 }
 
-/* Returns the index for one more routerd: a new one, or else that of the oldest removed node;
- * PRESENCE_INSTANCES_MAX: there is none. */
+/* Returns the index for one more routerd: that of one whose node was removed, or a new one. */
 static unsigned routers_make_room(struct routers *self)
 {
-    unsigned index = self->known_count;
-    if (index < PRESENCE_INSTANCES_MAX) {
-        return self->known_count++;
-    }
     for (unsigned i = 0; i < self->known_count; i++) {
-        const struct router *router = self->known[i];
-        if (router->is_removed && router->link == NULL &&
-            (index == self->known_count || router->node < self->known[index]->node)) {
-            index = i;
+        if (self->known[i]->is_removed && upstream_is_idle(self->known[i]->upstream)) {
+            router_destroy(&self->known[i]);
+            return i;
         }
     }
-    if (index < self->known_count) {
-        router_destroy(&self->known[index]);
-    }
-    return index;
+    self->known = mem_resize(self->known, self->known_count + 1, sizeof(struct router *));
+    return self->known_count++;
 }
 
-/* Returns NULL if there are too many routerds. */
 static struct router *routers_meet(struct routers *self, uint32_t node, unsigned instance)
 {
     struct frontd *frontd = self->frontd;
     unsigned index = routers_make_room(self);
-    if (index == PRESENCE_INSTANCES_MAX) {
-        log_error("too many routerds were seen",
-                  "node=%" PRIu32 " max=%u action=\"its clients' messages do not reach ours\" "
-                  "remedy=\"restart this frontd\"",
-                  node, (unsigned) PRESENCE_INSTANCES_MAX);
-        return NULL;
-    }
     struct router *router = MEM_NEW(struct router);
     router->routers = self;
     router->index = index;

@@ -172,9 +172,10 @@ static void removal_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct removal *self = ud;
     const struct frontd *frontd = self->frontd;
-    struct cluster_table table;
     struct span nodes = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
-    if (frontd->node == 0 || nodes.size == 0 || cluster_table_read(nodes, &table) != 0) {
+    struct cluster_table *table =
+        frontd->node != 0 && nodes.size != 0 ? cluster_table_load(nodes) : NULL;
+    if (table == NULL) {
         return;
     }
     if (!self->is_file_read) {
@@ -182,11 +183,12 @@ static void removal_on_timer(struct wheel_timer *timer, void *ud)
         file_read(self);
     }
     /* A list from before this node joined lacks it, too. */
-    bool is_missing = frontd->node < table.next_node &&
-                      cluster_table_find(&table, (uint32_t) frontd->node) == NULL;
-    if (weigh(self, &table) || self->witness != 0) {
+    bool is_missing = frontd->node < table->next_node &&
+                      cluster_table_find(table, (uint32_t) frontd->node) == NULL;
+    if (weigh(self, table) || self->witness != 0) {
         loop_timer_start(frontd->loop, timer, LOOK_MS);
     }
+    mem_free(table);
     removal_apply(self, is_missing || self->witness != 0);
 }
 

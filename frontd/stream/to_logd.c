@@ -114,14 +114,13 @@ static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
 
 void to_logd_learn(struct to_logd *self, struct span changes)
 {
-    struct cluster_table table;
     struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
-    if (last.size == 0 || self->frontd->node == 0 || cluster_table_read(last, &table) != 0) {
-        return;
+    struct cluster_table *table =
+        last.size != 0 && self->frontd->node != 0 ? cluster_table_load(last) : NULL;
+    for (size_t i = 0; table != NULL && i < table->node_count; i++) {
+        (void) to_logd_at(self, table->nodes[i].node); /* connects */
     }
-    for (size_t i = 0; i < table.node_count; i++) {
-        (void) to_logd_at(self, table.nodes[i].node); /* connects */
-    }
+    mem_free(table);
 }
 
 struct upstream *to_logd_next(const struct to_logd *self, size_t *cursor)

@@ -130,7 +130,7 @@ static uint32_t give(struct frontd *frontd, const struct switch_pick *pick, stru
     } else if (neighbours_forward(frontd->neighbours, pick->frontd, &pick->id, 1, run->count, true,
                                   run->request, run->timeout_ms, run->messages)) {
         taken = run->count;
-        result->remote_frontds |= UINT64_C(1) << (pick->frontd & 63);
+        result->is_forwarded = true;
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, pick->frontd, 1);
         }

@@ -48,7 +48,7 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
                            run->count, false, run->request, run->timeout_ms, run->messages)) {
         result->receivers += members->count;
         result->outputs++;
-        result->remote_frontds |= UINT64_C(1) << (members->frontd & 63);
+        result->is_forwarded = true;
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, members->frontd,
                                                  members->count);

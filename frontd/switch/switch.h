@@ -23,7 +23,7 @@ enum { ROUTE_LOCAL = UINT32_MAX };
 struct switch_result {
     uint32_t receivers; /* local subscriptions that took the run, and remote ones it was sent to */
     uint32_t outputs;   /* copies that were sent, which count towards the publisher's es.turn */
-    uint64_t remote_frontds; /* a bit for each frontd that got the request */
+    bool is_forwarded;  /* another frontd got it */
 };
 
 /* Can a run be sent along this route now? If not, a neighbour has no room and the publisher

@@ -102,12 +102,10 @@ bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *r
     return count != 0;
 }
 
-void catalog_set_nodes(struct catalog *self, const struct cluster_table *table)
+void catalog_set_nodes(struct catalog *self, struct cluster_table *table)
 {
-    if (self->nodes == NULL) {
-        self->nodes = MEM_NEW(struct cluster_table);
-    }
-    *self->nodes = *table;
+    mem_free(self->nodes);
+    self->nodes = table;
 }
 
 static void tell_nodes(const struct catalog *self)
@@ -183,6 +181,19 @@ static struct cluster_node *node_of(struct cluster_table *table, uint32_t number
     return (struct cluster_node *) (uintptr_t) cluster_table_find(table, number);
 }
 
+static uint32_t free_mesh_number(const struct cluster_table *table)
+{
+    bool is_used[CLUSTER_NODES_MAX] = {false};
+    uint32_t number = 0;
+    for (size_t i = 0; i < table->node_count; i++) {
+        is_used[table->nodes[i].mesh] = true;
+    }
+    while (is_used[number]) {
+        number++;
+    }
+    return number;
+}
+
 /* Add a node with its number, or replace what is known of it. */
 static int put_node(struct cluster_table *table, const struct cluster_node *node)
 {
@@ -190,6 +201,7 @@ static int put_node(struct cluster_table *table, const struct cluster_node *node
     if (known == NULL && table->node_count == CLUSTER_NODES_MAX) {
         return ERR_QUOTA;
     }
+    uint32_t mesh = known != NULL ? known->mesh : free_mesh_number(table);
     if (known == NULL) {
         known = &table->nodes[table->node_count++];
         *known = (struct cluster_node){0};
@@ -197,6 +209,7 @@ static int put_node(struct cluster_table *table, const struct cluster_node *node
     struct uuid first_disk = uuid_is_nil(&known->first_disk) ? node->disk : known->first_disk;
     *known = *node;
     known->first_disk = first_disk;
+    known->mesh = mesh;
     if (node->node >= table->next_node) {
         table->next_node = node->node + 1;
     }
@@ -221,13 +234,16 @@ static int join(struct catalog *self, struct cluster_node *node, uint64_t token,
     return error;
 }
 
-static int remove_node(struct cluster_table *table, uint32_t number)
+static int remove_node(struct cluster_table *table, uint32_t number, uint32_t level)
 {
     struct cluster_node *node = node_of(table, number);
     if (node == NULL) {
         return ERR_NOT_FOUND;
     }
     *node = table->nodes[--table->node_count];
+    if (level == CLUSTER_LEVEL_OLDEST) { /* an older release stores no mesh numbers */
+        node->mesh = (uint32_t) (node - table->nodes);
+    }
     return 0;
 }
 
@@ -263,7 +279,8 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
         return ERR_BAD_FORMAT;
     }
     if (self->nodes == NULL) {
-        catalog_set_nodes(self, &(struct cluster_table){.next_node = CLUSTER_FOUNDER + 1});
+        self->nodes = cluster_table_new();
+        self->nodes->next_node = CLUSTER_FOUNDER + 1;
     }
     if (message->add_token != NULL) {
         return add_token(self->nodes, message, now_us, &outcome->error);
@@ -284,7 +301,7 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
         outcome->error = drain_node(self->nodes, node.node, message->drained);
     } else {
         node.node = message->remove_node;
-        outcome->error = remove_node(self->nodes, message->remove_node);
+        outcome->error = remove_node(self->nodes, message->remove_node, self->mode.level);
     }
     outcome->node = node.node;
     if (outcome->error == 0) {

@@ -4,6 +4,7 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -73,7 +74,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
 {
     bool is_snapshot;
     Railgun__CatalogState *state = NULL;
-    struct cluster_table nodes;
+    struct cluster_table *nodes = NULL;
     struct uuid cluster;
     int error =
         SCAN_UNPACK(pb_find_bytes(copy, CATALOG_COPY__STATE), railgun__catalog_state, &state);
@@ -82,7 +83,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
          state->next_group_id < CATALOG_GROUP_ID_FIRST || state->node == NULL ||
          uuid_from_bytes(span_make(state->node->cluster.data, state->node->cluster.len),
                          &cluster) != 0 ||
-         (state->cluster != NULL && cluster_table_from(state->cluster, &nodes) != 0))) {
+         (state->cluster != NULL && (nodes = cluster_table_from(state->cluster)) == NULL))) {
         error = ERR_BAD_FORMAT;
     }
     self->follows = true;
@@ -91,7 +92,8 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     }
     if (error == 0) {
         if (state->cluster != NULL) {
-            catalog_set_nodes(self, &nodes); /* set the nodes again, now with the tokens */
+            catalog_set_nodes(self, nodes); /* set the nodes again, now with the tokens */
+            nodes = NULL;
         }
         self->cluster = cluster;
         self->next_log_group = state->next_log_group;
@@ -106,6 +108,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
         }
         *ret_base = pb_find_bytes(copy, CATALOG_COPY__LOG);
     }
+    mem_free(nodes);
     SCAN_FREE(&state);
     return error != 0 ? ERR_BAD_FORMAT : 0;
 }

@@ -183,13 +183,13 @@ static int follow_endpoint(struct catalog *self, struct span bytes)
 
 static int follow_nodes(struct catalog *self, struct span bytes)
 {
-    struct cluster_table table;
-    int error = cluster_table_read(bytes, &table);
-    if (error == 0) {
-        catalog_set_nodes(self, &table);
-        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_NODES_CHANGED});
+    struct cluster_table *table = cluster_table_load(bytes);
+    if (table == NULL) {
+        return ERR_BAD_FORMAT;
     }
-    return error;
+    catalog_set_nodes(self, table);
+    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_NODES_CHANGED});
+    return 0;
 }
 
 static int follow_users(struct catalog *self, struct span bytes)

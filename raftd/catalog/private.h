@@ -44,8 +44,8 @@ struct catalog_group *catalog_group_of(const struct catalog *self,
 struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct span namespace_,
                                              struct span name);
 
-/* Replace the nodes and tokens. */
-void catalog_set_nodes(struct catalog *self, const struct cluster_table *table);
+/* Replace the nodes and tokens. Takes ownership of the table. */
+void catalog_set_nodes(struct catalog *self, struct cluster_table *table);
 
 void catalog_tell(const struct catalog *self, const struct catalog_change *change);
 void catalog_tell_mode(const struct catalog *self);

@@ -168,20 +168,17 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
         message->next_group_id >= CATALOG_GROUP_ID_FIRST) {
         error = catalog_apply_bootstrap(self, message->node);
     }
-    struct cluster_table nodes;
-    if (error == 0 && message->cluster != NULL) {
-        error = cluster_table_from(message->cluster, &nodes);
-    }
     if (error == 0) {
         error = cluster_mode_read(span_make(message->mode.data, message->mode.len), &self->mode);
     }
     if (error == 0 && message->users.len != 0) { /* at level 3, they were restored before */
         error = users_set(self->users, span_make(message->users.data, message->users.len));
     }
+    if (error == 0 && message->cluster != NULL) {
+        catalog_set_nodes(self, cluster_table_from(message->cluster));
+        error = self->nodes != NULL ? 0 : ERR_BAD_FORMAT;
+    }
     if (error == 0) {
-        if (message->cluster != NULL) {
-            catalog_set_nodes(self, &nodes);
-        }
         self->applied = message->applied_index;
         self->next_log_group = message->next_log_group;
         self->next_group_id = message->next_group_id;

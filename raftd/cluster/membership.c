@@ -259,10 +259,13 @@ void membership_greet(struct membership *self, struct bus_link *link)
 
 void membership_on_greeting(struct membership *self, struct span changes)
 {
-    struct cluster_table table;
-    if (pb_find_varint(changes, CATALOG_CHANGES__REVISION) > catalog_revision(catalog_of(self)) &&
-        cluster_table_read(pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER), &table) == 0) {
-        know_nodes(self, &table);
+    if (pb_find_varint(changes, CATALOG_CHANGES__REVISION) > catalog_revision(catalog_of(self))) {
+        struct cluster_table *table =
+            cluster_table_load(pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER));
+        if (table != NULL) {
+            know_nodes(self, table);
+        }
+        mem_free(table);
     }
 }
 
@@ -335,7 +338,10 @@ static int membership_resume(struct membership *self)
         return error;
     }
     if (contact->node != 0) { /* begin with the contact, because the catalogue may be empty */
-        know_nodes(self, &(struct cluster_table){.nodes = {*contact}, .node_count = 1});
+        struct cluster_table *table = cluster_table_new();
+        table->nodes[table->node_count++] = *contact;
+        know_nodes(self, table);
+        mem_free(table);
     }
     membership_nodes_changed(self);
     loop_timer_start(self->options.loop, &self->look, 0);

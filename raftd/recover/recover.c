@@ -69,6 +69,7 @@ static void finish(struct command *self, int error)
     buf_release(&self->recovery);
     buf_release(&self->detail);
     SCAN_FREE(&self->request);
+    mem_free(self->survivors.items);
     mem_free(self);
 }
 
@@ -230,6 +231,7 @@ static void begin_command(struct raftd *raftd, const struct bus_message *message
     for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
         add_node(self, bus_link_node(link));
     }
+    self->survivors.items = MEM_NEW_ARRAY(self->node_count, struct survivor);
     start_step(self);
     proceed(self);
 }

@@ -23,7 +23,7 @@ int survivor_read(struct span message, uint32_t node, struct survivor *ret_survi
 bool survivor_lists(const struct survivor *self, uint32_t node);
 
 struct survivors {
-    struct survivor items[CLUSTER_NODES_MAX];
+    struct survivor *items; /* borrowed */
     size_t count;
 };
 

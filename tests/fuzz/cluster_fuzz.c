@@ -3,6 +3,7 @@
  * Input: a byte that selects the kind of message, then the message. */
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/mem.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/invitation.h"
 #include "common/wire/scan.h"
@@ -42,16 +43,19 @@ static void fuzz_question(struct span bytes)
 
 static void fuzz_table(struct span bytes)
 {
-    struct cluster_table table;
+    struct cluster_table *table = cluster_table_load(bytes);
     struct buf written = {0};
     struct buf again = {0};
-    if (cluster_table_read(bytes, &table) == 0) {
-        cluster_table_write(&table, true, &written);
-        INVARIANT(cluster_table_read(buf_span(&written), &table) == 0);
-        cluster_table_write(&table, true, &again);
+    if (table != NULL) {
+        cluster_table_write(table, true, &written);
+        mem_free(table);
+        table = cluster_table_load(buf_span(&written));
+        INVARIANT(table != NULL);
+        cluster_table_write(table, true, &again);
         INVARIANT(span_equal(buf_span(&written), buf_span(&again)));
         buf_release(&written);
         buf_release(&again);
+        mem_free(table);
     }
 }
 

@@ -9,7 +9,9 @@
 /* Nodes 1 and 2 of four have answered; both have committed all their ten entries. */
 static struct survivors two_of_four(void)
 {
-    struct survivors all = {.count = 2};
+    static struct survivor items[4];
+    memset(items, 0, sizeof(items));
+    struct survivors all = {items, 2};
     for (uint32_t i = 0; i < all.count; i++) {
         all.items[i] = (struct survivor){.node = i + 1,
                                          .revision = 10,

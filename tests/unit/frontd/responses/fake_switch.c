@@ -158,7 +158,7 @@ void switch_run(struct frontd *frontd, struct exchange *of, const struct route *
             event->status = receiver->fate == FATE_DELIVERED ? 0 : ERR_AGAIN;
             buf_append(&event->bytes, run->messages);
             ret_result->receivers++;
-            ret_result->remote_frontds |= UINT64_C(1) << there;
+            ret_result->is_forwarded = true;
             responses_forwarded(frontd->responses, run->request, there, 1);
         }
     }

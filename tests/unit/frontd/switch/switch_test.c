@@ -148,7 +148,7 @@ TEST(remote_members_get_messages_only_without_credit_at_local_ones)
     (void) pass(&f, 5, 0);
     ck_assert_uint_eq(fake.neighbours[1].forwards.size, 0);
     struct switch_result result = pass(&f, 10, 0);
-    ck_assert_uint_eq(result.remote_frontds, 1 << 1);
+    ck_assert(result.is_forwarded);
     struct span rest = buf_span(&fake.neighbours[1].forwards);
     struct es_block block;
     uint32_t count = 0;
