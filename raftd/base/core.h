@@ -8,11 +8,13 @@
 #include "raftd/base/conf.h"
 #include "raftd/base/raftd.h"
 #include "raftd/catalog/recovery.h"
+#include "raftd/catalog/release.h"
 
 struct raftd {
     struct daemon_context *context;
     const struct raftd_conf *conf;
     struct recovery parts; /* catalogue, database and log */
+    struct catalog_release release;
     struct watch *watch;
     struct asks *asks;
     struct barrier *barrier;

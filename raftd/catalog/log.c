@@ -23,6 +23,7 @@ struct catalog_log {
     struct raft_id id;
     struct replica_found found; /* what was found in the journal, until it is replayed */
     int found_error;
+    uint64_t applied_position;
     bool is_tail_damaged; /* there is a damaged range behind the last entry */
     bool is_disordered;   /* entries are not in order of index: several replicas wrote this log */
 };
@@ -74,9 +75,9 @@ static struct span command_of(const struct journal_entry *entry)
 static void catalog_log_on_apply(void *ud, const struct journal_entry *entry, uint64_t position,
                                  uint32_t frame_bytes)
 {
-    (void) position;
     (void) frame_bytes;
     struct catalog_log *self = (struct catalog_log *) ud;
+    self->applied_position = position;
     self->handlers.apply(self->handlers.ud, entry->index, command_of(entry));
 }
 
@@ -396,6 +397,16 @@ int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t 
 uint64_t catalog_log_position(const struct catalog_log *self)
 {
     return journal_written_upto(self->journal);
+}
+
+struct journal *catalog_log_journal(const struct catalog_log *self)
+{
+    return self->journal;
+}
+
+uint64_t catalog_log_applied_position(const struct catalog_log *self)
+{
+    return self->applied_position;
 }
 
 int catalog_log_fd(const struct catalog_log *self)

@@ -69,6 +69,10 @@ int catalog_log_first(struct catalog_log *self, struct buf *out);
 /* Like replica_propose, for one command. */
 int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t *ret_index);
 
+struct journal *catalog_log_journal(const struct catalog_log *self);
+/* Where the last applied entry is in the journal; 0: none was applied since the replay. */
+uint64_t catalog_log_applied_position(const struct catalog_log *self);
+
 /* These call the functions of the journal with the same names. */
 uint64_t catalog_log_position(const struct catalog_log *self); /* journal_written_upto */
 int catalog_log_fd(const struct catalog_log *self);

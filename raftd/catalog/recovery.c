@@ -14,6 +14,8 @@
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/identity.h"
 #include "raftd/catalog/replace.h"
@@ -152,7 +154,8 @@ static int recovery_take_copy(struct recovery *self, struct span copy)
     struct span log;
     struct uuid cluster = {{0}}; /* the copy of the catalogue has the cluster ID */
     uint64_t node = self->joined != NULL ? self->joined->self.node : RECOVERY_NODE;
-    if (catalog_copy_revision(copy) < catalog_revision(self->catalog)) {
+    if (catalog_copy_revision(copy) < catalog_revision(self->catalog) &&
+        uuid_equal(catalog_cluster(self->catalog), &self->copy_cluster)) {
         return 0;
     }
     recovery_new_catalog(self);
@@ -171,6 +174,11 @@ static int recovery_load_copy(struct recovery *self)
     struct buf copy = {0};
     int error = fs_load(self->data_dir, REPLACE_COPY_FILE, REPLACE_COPY_MAX, &copy);
     if (error == 0) {
+        struct span state = pb_find_bytes(buf_span(&copy), CATALOG_COPY__STATE);
+        /* without an ID, the copy is refused when it is taken */
+        (void) uuid_from_bytes(
+            pb_find_bytes(pb_find_bytes(state, CATALOG_STATE__NODE), CATALOG_NODE__CLUSTER),
+            &self->copy_cluster);
         error = recovery_take_copy(self, buf_span(&copy));
     } else if (error == ERR_NOT_FOUND) {
         error = 0; /* without a copy, the log is complete */
@@ -420,8 +428,11 @@ static int recovery_join_parts(struct recovery *self, const struct identity *ide
 {
     struct recovery_owner owner;
     int error = recovery_read_owner(self, &owner);
-    if (error == ERR_CORRUPT && identity->has_cluster && identity->has_node &&
-        catalog_revision(self->catalog) != 0) { /* the database has what the first entry says */
+    if (error == ERR_CORRUPT && !uuid_is_nil(&self->copy_cluster)) { /* the entry was released */
+        owner = (struct recovery_owner){self->copy_cluster, RECOVERY_NODE};
+        error = 0;
+    } else if (error == ERR_CORRUPT && identity->has_cluster && identity->has_node &&
+               catalog_revision(self->catalog) != 0) { /* the database has what the entry says */
         owner.cluster = *catalog_cluster(self->catalog);
         owner.node = catalog_node(self->catalog);
         error = 0;

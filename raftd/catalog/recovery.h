@@ -28,6 +28,7 @@ struct recovery {
     struct catalog *catalog;
     struct catalog_store *store; /* NULL: running without the database */
     struct catalog_log *log;
+    struct uuid copy_cluster; /* of the saved copy of the catalogue; nil: there is none */
 };
 
 /* Returns 0, or an error after logging the reason. Call recovery_release in both cases. */

@@ -650,17 +650,26 @@ static void note_answer(struct client *self, void *ud)
     mem_free(asked);
 }
 
-static void send_numbered(struct client *client, struct ledger *ledger, unsigned number)
+static void send_described(struct client *client, struct ledger *ledger, unsigned number,
+                           char *description)
 {
     char name[NAME_MAX_];
     (void) snprintf(name, sizeof(name), "s%u", number);
     Railgun__Ensure stream = ensure_of_stream(name);
+    Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
     struct buf meta CLOSED_BY(buf_release) = {0};
+    spec.description = description;
+    stream.stream = &spec;
     pack_ensure(&meta, &stream);
     struct asked *asked = MEM_NEW(struct asked);
     asked->ledger = ledger;
     asked->number = number;
     client_send(client, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta), asked);
+}
+
+static void send_numbered(struct client *client, struct ledger *ledger, unsigned number)
+{
+    send_described(client, ledger, number, NULL);
 }
 
 static void check_ledger(const struct client *client, const struct ledger *ledger, unsigned asked)
@@ -735,6 +744,49 @@ TEST_WITHIN(acknowledged_changes_of_raftd_survive_kill_9_and_the_loss_of_its_dat
     ck_assert_uint_gt(ledger->unknown, 0); /* otherwise the kill interrupted nothing */
     unsigned kept = ledger->acked;
     ck_assert_uint_ge(kept, 200);
+    client_close(&client);
+    raftd_process_stop(&server);
+    mem_free(ledger);
+}
+
+static bool has_file(const struct raftd_process *server, const char *name)
+{
+    char path[300];
+    (void) snprintf(path, sizeof(path), "%s/data/%s", server->folder, name);
+    return access(path, F_OK) == 0;
+}
+
+TEST_WITHIN(raftd_releases_its_journal_and_still_survives_the_loss_of_its_database, 120)
+{
+    static char description[1000];
+    struct raftd_process server = raftd_process_new();
+    struct ledger *ledger = MEM_NEW(struct ledger);
+    struct client client;
+    client_open(&client, &server, true);
+    client.on_answer = note_answer;
+    unsigned asked = 0;
+    memset(description, 'd', sizeof(description) - 1);
+    while (has_file(&server, "journal/0000000001.jnl")) {
+        ck_assert_uint_lt(asked, 4000);
+        for (unsigned i = 0; i < 100; i++) {
+            send_described(&client, ledger, asked++, description);
+        }
+        client_run(&client, has_answers, &asked);
+    }
+    for (unsigned round = 0; round < 2; round++) {
+        raftd_process_kill(&server);
+        client_run(&client, is_down, NULL);
+        if (round == 1) {
+            raftd_process_remove_database(&server);
+        }
+        raftd_process_start(&server);
+        client_run(&client, is_up, NULL);
+        send_numbered(&client, ledger, asked++);
+        client_run(&client, has_answers, &asked);
+        hear_of_last_answer(&client);
+        ck_assert_uint_eq(ledger->acked, asked);
+        check_ledger(&client, ledger, asked);
+    }
     client_close(&client);
     raftd_process_stop(&server);
     mem_free(ledger);
