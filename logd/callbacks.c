@@ -5,13 +5,14 @@
 #include "logd/base/core.h"
 #include "logd/catalog/client.h"
 #include "logd/consumers/groups.h"
-#include "logd/stream/listeners.h"
+#include "logd/stream/body.h"
 
 static const struct logd_callbacks CALLBACKS = {
     .dispatch = logd_dispatch,
     .became_ready = logd_became_ready,
     .adopt_cluster = logd_adopt_cluster,
     .expire_group = catalog_client_expire_group,
+    .load_copy = recovery_load_copy,
 };
 
 static const struct stream_listeners LISTENERS = {

@@ -2,12 +2,14 @@
 #include "logd/report.h"
 
 #include <inttypes.h>
+#include <sys/statvfs.h>
 
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/clocks.h"
+#include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
 #include "logd/ship/lag.h"
 #include "logd/stream/body.h"
@@ -29,6 +31,44 @@ static bool is_silent(struct span ask, uint32_t node)
         }
     }
     return false;
+}
+
+/* A number that changes whenever a replica that is behind has got more. */
+static uint64_t read_progress(const struct stream *stream)
+{
+    struct raft_id id;
+    uint64_t lacks;
+    bool is_down;
+    uint64_t progress = stream->sent_bytes;
+    struct raft_members members;
+    (void) replica_members(stream->replica, &members); /* they need not be committed */
+    for (unsigned i = 0; replica_behind(stream->replica, i, &id, &lacks, &is_down); i++) {
+        const struct raft_member *member = raft_members_find(&members, id);
+        if (member != NULL && (member->set & RAFT_LEARNER) != 0) {
+            progress += replica_last_index(stream->replica) - lacks;
+        }
+    }
+    return progress;
+}
+
+/* What the reconciler needs. */
+static void put_load(const struct stream *stream, struct buf *out)
+{
+    pb_append_varint(out, STREAM_REPORT__BYTES,
+                     chunks_local_bytes(stream->logd->chunks, &stream->id) +
+                         extents_live_bytes(&stream->extents));
+    pb_append_varint(out, STREAM_REPORT__RATE, stream_rate(stream));
+    pb_append_varint(out, STREAM_REPORT__PROGRESS, read_progress(stream));
+}
+
+static void put_disk(const struct logd *logd, struct buf *out)
+{
+    struct statvfs disk;
+    if (fstatvfs(logd->dir_fd, &disk) == 0) { /* as df: blocks that are reserved do not count */
+        uint64_t used = disk.f_blocks - disk.f_bfree;
+        pb_append_varint(out, DAEMON_REPORT__DISK_BYTES, (used + disk.f_bavail) * disk.f_frsize);
+        pb_append_varint(out, DAEMON_REPORT__DISK_USED, used * disk.f_frsize);
+    }
 }
 
 static void put_stream(const struct stream *stream, struct span ask, struct buf *out)
@@ -53,6 +93,8 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     }
     if (!leads) {
         pb_append_varint(out, STREAM_REPORT__LEADER, leader.node);
+    } else {
+        put_load(stream, out);
     }
     pb_end(out, item);
 }
@@ -102,6 +144,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
                           lag_overdue_s(logd->lag));
     uint64_t stopped = 0;
     put_missing(logd, out);
+    put_disk(logd, out);
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
         stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);

@@ -139,9 +139,7 @@ static void logd_take_no_work(struct logd *self)
 
 static void logd_check_drained(struct logd *self)
 {
-    if (self->must_restart && !self->leaving && handover_has_left(self->handover)) {
-        logd_fail(self, "restart", "a stream that was on this node before has to be loaded anew");
-    } else if (self->leaving && !self->draining && handover_has_left(self->handover)) {
+    if (self->leaving && !self->draining && handover_has_left(self->handover)) {
         logd_take_no_work(self);
     } else if (self->draining && !self->drained && append_open_count(self->append) == 0 &&
                journal_queued_bytes(self->journal) == 0) {

@@ -447,8 +447,9 @@ int replica_open_member(struct replica_set *set, uint64_t group, struct raft_id 
     if (error == 0 && founders != NULL && raft_bootstrap(self->raft, founders) == 0) {
         struct raft_entry first = {.term = 1, .type = RAFT_ENTRY_CONFIG, .members = founders};
         error = put_own(self, 1, &first);
-        /* One founder, chosen by the group's number, need not wait for its election timeout. */
-        if (raft_id_equal(founders->member[group % founders->count].id, id)) {
+        /* One founder need not wait for its election timeout. */
+        uint32_t node = set->handlers.first_node != NULL ? set->handlers.first_node(group_ud) : 0;
+        if (id.node == (node != 0 ? node : founders->member[group % founders->count].id.node)) {
             (void) raft_campaign(self->raft);
         }
     }

@@ -146,9 +146,14 @@ bool core_copy_done(struct core *self, const struct journal_done *done)
     if (copy->wseq != done->wseq) {
         return false;
     }
+    struct replica_found *found = &self->after_gap;
     if (!self->copy_has_gap) {
         self->replica->set->handlers.apply(self->replica->ud, &copy->entry, done->position,
                                            done->frame_bytes);
+    } else if (found->count == 0 || !extent_add(&found->extents[found->count - 1], &copy->entry,
+                                                done->position, done->frame_bytes)) {
+        struct extent extent = extent_of(&copy->entry, done->position, done->frame_bytes);
+        replica_found_extent(found, &extent);
     }
     copy_free(copy);
     return true;
@@ -159,12 +164,13 @@ void core_copy_drop(struct core *self)
     while (!list_is_empty(&self->copies)) {
         copy_free(LIST_ENTRY(self->copies.next, struct core_copy, link));
     }
+    replica_found_release(&self->after_gap);
 }
 
 int replica_copy_end(struct replica *self, bool is_complete)
 {
     struct core *core = self->core;
-    if (core->must_reopen) {
+    if (core->must_load) {
         return 0;
     }
     if (is_busy(core) || !list_is_empty(&core->copies)) {
@@ -173,12 +179,25 @@ int replica_copy_end(struct replica *self, bool is_complete)
     if (core->copy_has_gap && !is_complete) { /* the copy is void: the next own entry replaces it */
         core->is_copying = false;
         core->copy_has_gap = false;
+        replica_found_release(&core->after_gap);
     }
     int error = core->is_copying ? core_restart(core, &core->copied) : 0;
-    return error == 0 && core->copy_has_gap ? ERR_AGAIN : error; /* see replica_must_reopen */
+    return error == 0 && core->copy_has_gap ? ERR_AGAIN : error; /* see replica_copy_gap */
 }
 
-bool replica_must_reopen(const struct replica *self)
+const struct replica_found *replica_copy_gap(const struct replica *self)
 {
-    return self->core != NULL && self->core->must_reopen;
+    return self->core != NULL && self->core->must_load ? &self->core->after_gap : NULL;
+}
+
+void replica_copy_resume(struct replica *self)
+{
+    struct core *core = self->core;
+    INVARIANT(core->must_load);
+    core->must_load = false;
+    core->copy_has_gap = false;
+    replica_found_release(&core->after_gap);
+    if (core_begin(core, 0, core->hard.commit) != 0) {
+        replica_set_poison(self->set);
+    }
 }

@@ -140,12 +140,15 @@ void core_done(struct core *self, const struct journal_done *done)
         return; /* this frame was written before the replica was opened */
     }
     if (self->begin_wseq != 0 && self->copy_has_gap) {
-        self->must_reopen = self->must_reopen || done->wseq == self->begin_wseq;
+        self->must_load = self->must_load || done->wseq == self->begin_wseq;
         return;
     }
     if (self->begin_wseq != 0) {
         if (done->wseq == self->begin_wseq && core_begin(self, 0, self->hard.commit) != 0) {
             replica_set_poison(self->replica->set);
+        }
+        if (self->begin_wseq == 0 && done->wseq == self->hard_wseq) {
+            note_needs(self, done->position);
         }
         return;
     }
@@ -156,7 +159,8 @@ void core_done(struct core *self, const struct journal_done *done)
         entry->place = done->position;
         entry->place_bytes = done->frame_bytes;
     }
-    if (done->wseq == self->hard_wseq) {
+    /* Only this keeps the entries after a gap in the journal: the owner does not know them yet. */
+    if (done->wseq == self->hard_wseq && !self->copy_has_gap) {
         note_needs(self, done->position);
     }
     while (self->write_count != 0 && self->writes[self->write_first].journal_wseq <= done->wseq) {

@@ -85,9 +85,10 @@ struct core { /* the Raft core of a member, and its other data */
     struct replica_hard copied; /* the hard state after the last copied entry */
     bool is_copying;            /* `copied` is ahead of the core's log */
     bool copy_has_gap;
-    bool must_reopen;        /* see replica_must_reopen */
-    struct raft_write write; /* a write that the journal has not completely accepted yet */
-    uint32_t write_left;     /* the flags of this write that are still to be done */
+    struct replica_found after_gap; /* where the copied entries after the gap are */
+    bool must_load;                 /* see replica_copy_gap */
+    struct raft_write write;        /* a write that the journal has not completely accepted yet */
+    uint32_t write_left;            /* the flags of this write that are still to be done */
     raft_index write_next;
     struct heap_node timer;
     raft_time deadline;

@@ -175,7 +175,7 @@ uint64_t replica_copy_begin(struct replica *self, uint64_t applied);
  * this call. If `apply` is called again later for the same entry, ignore that call.
  *
  * Entries that the source has released are missing in the copy. Entries after such a gap are
- * stored, but not applied: see replica_must_reopen.
+ * stored, but not applied: see replica_copy_gap.
  *
  * During the copy, the replica votes, but takes no entries from the leader. After a crash, it keeps
  * the copied entries before the first gap, and the copy continues after them.
@@ -188,9 +188,11 @@ int replica_copy(struct replica *self, const struct journal_entry *entry);
  * during a long copy, to save memory: a restart loads all entries that were copied since the last
  * call. Returns 0, ERR_AGAIN, or an error of journal_append. */
 int replica_copy_end(struct replica *self, bool is_complete);
-/* Has a copy ended, but some indexes are missing (see replica_copy)? Then the replica does nothing
- * until the state machine was rebuilt from the journal and the replica is opened again. */
-bool replica_must_reopen(const struct replica *self);
+/* Has a copy ended in which some indexes are missing (see replica_copy)? Then returns where its
+ * entries after the first gap are; else NULL. They are committed and on disk. The replica does
+ * nothing until the owner has rebuilt its state from them, and calls replica_copy_resume. */
+const struct replica_found *replica_copy_gap(const struct replica *self);
+void replica_copy_resume(struct replica *self);
 
 /* Get *ret_base, which another replica needs in addition to a copy of this replica's state. Call
  * this at the moment when the state is copied. `applied`: the last entry in the state; after a

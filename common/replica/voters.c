@@ -8,7 +8,7 @@ enum { LAG_ENTRIES_MAX = 4096 };
 static bool is_caught_up(const struct replica *self, const struct raft_progress *progress)
 {
     if (raft_id_equal(progress->member.id, self->core->id)) {
-        return !self->core->is_copying && !self->core->must_reopen;
+        return !self->core->is_copying && !self->core->must_load;
     }
     if (!replica_leads(self) || progress->state != RAFT_REPLICATE ||
         core_follower_is_stalled(self->core, progress)) {

@@ -182,7 +182,6 @@ struct logd {
     struct survivors *survivors;
     struct hash64 *removed; /* see cluster/removed.h */
     bool has_removed;       /* this list has changed since it was written */
-    bool must_restart;      /* a removed replica has to be replaced by a new one */
     struct state *state;
     /* struct stream by log group; never removed while the daemon runs */
     struct hash64 *streams;

@@ -32,7 +32,7 @@
 #include "logd/repair/survivor.h"
 #include "logd/stream/body.h"
 
-enum { CATALOG_WATCH_TIMEOUT_MS = 10000, CATALOG_RETRY_MS = 500 };
+enum { CATALOG_WATCH_TIMEOUT_MS = 10000, CATALOG_RETRY_MS = 500, CATALOG_LATER_MS = 20 };
 
 struct catalog_client {
     struct logd *logd;
@@ -54,9 +54,21 @@ struct catalog_client {
     struct hash64 *named_streams; /* a set of log groups */
     struct hash64 *named_groups;
     struct wheel_timer retry;
+    /* struct buf by log group: the newest CatalogStream of replicas that cannot be opened yet */
+    struct hash64 *later;
+    struct wheel_timer later_timer;
 };
 
 static void catalog_watch(struct catalog_client *self);
+static void catalog_on_later(struct wheel_timer *timer, void *ud);
+
+static void later_free(struct buf *told)
+{
+    if (told != NULL) {
+        buf_release(told);
+        mem_free(told);
+    }
+}
 
 static void catalog_on_retry(struct wheel_timer *timer, void *ud)
 {
@@ -86,6 +98,8 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
     self->logd = logd;
     self->progress = &logd->catalog_progress;
     wheel_timer_init(&self->retry, catalog_on_retry, self);
+    wheel_timer_init(&self->later_timer, catalog_on_later, self);
+    self->later = hash64_new();
     logd->freshness = freshness_new(&(struct freshness_options){
         .loop = logd->loop,
         .bus = logd->bus,
@@ -109,6 +123,12 @@ void catalog_client_destroy(struct catalog_client **self)
         bus_request_cancel(client->logd->bus, client->request);
     }
     wheel_cancel(loop_wheel(client->logd->loop), &client->retry);
+    wheel_cancel(loop_wheel(client->logd->loop), &client->later_timer);
+    struct buf *told;
+    for (size_t at = 0; (told = hash64_next(client->later, &at)) != NULL;) {
+        later_free(told);
+    }
+    hash64_destroy(&client->later);
     deleted_destroy(&client->deleted);
     freshness_destroy(&client->logd->freshness);
     hash64_destroy(&client->named_streams);
@@ -346,14 +366,21 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         (void) hash64_put(self->named_streams, told.log_group, self); /* the set needs no value */
     }
     enum place place = place_of(bytes, self->node);
-    bool may_open = place_leave(logd, bytes, told.log_group, self->node);
+    enum place_next next = place_leave(logd, bytes, told.log_group, self->node);
+    later_free(hash64_remove(self->later, told.log_group));
+    if (next == PLACE_OPENS_LATER) {
+        struct buf *copy = MEM_NEW(struct buf);
+        buf_append(copy, bytes);
+        (void) hash64_put(self->later, told.log_group, copy); /* it was just removed */
+        loop_timer_start(logd->loop, &self->later_timer, CATALOG_LATER_MS);
+    }
     if (place != PLACE_ALONE) {
         elsewhere_put(deadletter_elsewheres(logd->deadletter), told.log_group, told.path, bytes,
                       self->node);
     } else {
         elsewhere_remove(deadletter_elsewheres(logd->deadletter), told.log_group);
     }
-    if (!may_open || place == PLACE_ELSEWHERE) {
+    if (next != PLACE_OPENS || place == PLACE_ELSEWHERE) {
         if (place == PLACE_ELSEWHERE) {
             place_clean(logd, told.id, told.log_group);
         }
@@ -401,8 +428,30 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     }
 }
 
+static void catalog_on_later(struct wheel_timer *timer, void *ud)
+{
+    struct catalog_client *self = ud;
+    struct hash64 *later = self->later;
+    struct buf *told;
+    if (self->progress->in_snapshot || self->logd->failed) { /* the snapshot has newer ones */
+        loop_timer_start(self->logd->loop, timer, CATALOG_RETRY_MS);
+        return;
+    }
+    size_t count = hash64_count(later);
+    self->later = hash64_new();
+    for (size_t at = 0; (told = hash64_next(later, &at)) != NULL;) {
+        catalog_take_stream(self, buf_span(told));
+        later_free(told);
+    }
+    hash64_destroy(&later);
+    if (hash64_count(self->later) != count) { /* replicas have begun */
+        place_end(self->logd);
+    }
+}
+
 static void catalog_delete_stream(struct catalog_client *self, uint64_t log_group)
 {
+    later_free(hash64_remove(self->later, log_group));
     elsewhere_remove(deadletter_elsewheres(self->logd->deadletter), log_group);
     struct stream *stream = streams_find(self->logd, log_group);
     if (stream != NULL) {

@@ -353,6 +353,20 @@ uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream)
     return list != NULL ? list->bytes - list->removed : 0;
 }
 
+uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream)
+{
+    const struct place_list *list = places_get(self, stream);
+    double bytes = 0;
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        const struct chunk_place *place = &list->places[i];
+        const struct chunk_file *file = place->file;
+        if (!file->is_evicted && file->raw_bytes != 0) {
+            bytes += (double) file->bytes * (double) place->raw_bytes / (double) file->raw_bytes;
+        }
+    }
+    return (uint64_t) bytes;
+}
+
 uint64_t chunks_offset_after(const struct chunks *self, const struct uuid *stream, uint64_t *bytes)
 {
     const struct place_list *list = places_get(self, stream);

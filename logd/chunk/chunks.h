@@ -75,6 +75,8 @@ int chunks_read_block(const struct chunks *self, const struct chunk_place *place
 
 /* The size of the stream's records in chunks, before compression. */
 uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream);
+/* About how much of the disk they take. */
+uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream);
 /* Skip this many bytes of the stream's records in chunks, from the first one on. Returns the offset
  * after them; or 0 if there are fewer bytes, and *bytes is how many are left to skip. */
 uint64_t chunks_offset_after(const struct chunks *self, const struct uuid *stream, uint64_t *bytes);

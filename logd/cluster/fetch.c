@@ -6,15 +6,18 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
+#include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
+#include "logd/base/kinds.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/piece.h"
 #include "logd/ids/copy.h"
 #include "logd/stream/body.h"
+#include "logd/stream/snapshot_part.h"
 
 enum {
     PIECE_BYTES = 1 << 20,
@@ -25,13 +28,21 @@ enum {
     /* call replica_copy_end after this many bytes: a restart reads all entries since the last call
      * into memory */
     CLOSE_BYTES = 32 << 20,
+    /* Loading a copy stops the whole daemon. If it would have to read more than this, the leader
+     * is asked for a newer snapshot, and for all message IDs. */
+    LOAD_BYTES = 16 << 20,
+    SILENT_US = 1000000, /* a former leader that does not answer for this long is not waited for */
 };
 
 struct fetch {
     struct list link;
     struct fetcher *fetcher;
+    struct stream *stream; /* with a hold */
     uint64_t log_group;
     uint64_t request;   /* 0: none */
+    uint32_t asked;     /* the node that got the request, */
+    uint64_t asked_us;  /* and when */
+    bool may_wait;      /* as in LogFetchOk */
     uint64_t next_us;   /* no request for this stream before this time */
     uint64_t last;      /* index of the last entry that was copied */
     struct slice piece; /* the part of the last answer that is still to be copied */
@@ -44,15 +55,19 @@ struct fetch {
     /* The other node no longer has some entries before the copied ones. This is the index of the
      * last missing entry; 0: none is missing. */
     uint64_t lacks;
-    struct fill fill;     /* the records of the missing entries */
-    uint64_t records;     /* ask for records from this offset on; 0: do not */
-    uint64_t lost_upto;   /* no node that was asked can read the records up to here; 0: some can */
-    bool is_waiting;      /* for other streams that are copied, or for the disk */
-    bool lacks_ids;       /* message IDs of the missing records are still to be copied */
-    uint32_t ids_node;    /* the node that sends them; 0: not chosen yet */
-    struct ids_place ids; /* the next IDs to copy */
-    uint64_t closed_us;   /* time of the last replica_copy_end */
-    int error;            /* the copy has failed, and must be ended */
+    uint64_t snapshot_at;  /* the first entry of the newest complete snapshot; 0: none */
+    uint64_t part_at;      /* the same for one that may be incomplete */
+    uint64_t replay_bytes; /* copied since the newest complete snapshot */
+    bool wants_snapshot;   /* a newer one was asked for */
+    struct fill fill;      /* the records of the missing entries */
+    uint64_t records;      /* ask for records from this offset on; 0: do not */
+    uint64_t lost_upto;    /* no node that was asked can read the records up to here; 0: some can */
+    bool is_waiting;       /* for other streams that are copied, or for the disk */
+    bool lacks_ids;        /* message IDs of the missing records are still to be copied */
+    uint32_t ids_node;     /* the node that sends them; 0: not chosen yet */
+    struct ids_place ids;  /* the next IDs to copy */
+    uint64_t closed_us;    /* time of the last replica_copy_end */
+    int error;             /* the copy has failed, and must be ended */
     uint64_t open_bytes;
     uint64_t bytes;
 };
@@ -62,7 +77,8 @@ struct fetcher {
     struct list fetches;
     struct filler *filler;
     struct wheel_timer timer;
-    uint64_t next_us; /* no request before this time */
+    uint64_t next_us;      /* no request before this time */
+    uint64_t next_slow_us; /* the same for copies that may wait */
 };
 
 static void fetch_end(struct fetch *self)
@@ -85,7 +101,9 @@ static void count_bytes(struct fetch *self, const struct bus_message *reply)
     struct fetcher *fetcher = self->fetcher;
     size_t bytes = reply->body.bytes.size;
     self->bytes += bytes;
-    fetcher->next_us += bytes * 1000000 / FETCH_BYTES_PER_S;
+    uint64_t takes_us = bytes * 1000000 / FETCH_BYTES_PER_S;
+    fetcher->next_us += takes_us;
+    fetcher->next_slow_us += self->may_wait ? 2 * takes_us : 0;
     if (bytes == 0) { /* the other node is not ready yet */
         self->next_us = loop_now_us(fetcher->logd->loop) + PAUSE_US;
     }
@@ -118,6 +136,9 @@ static void on_piece(void *ud, enum bus_outcome outcome, const struct bus_messag
         self->error = error;
         return;
     }
+    if (self->other == 0) {
+        self->may_wait = pb_find_varint(reply->meta, LOG_FETCH_OK__MAY_WAIT) != 0;
+    }
     count_bytes(self, reply);
     self->piece = slice_ref(&reply->body);
     /* only the leader knows how far the log goes */
@@ -125,6 +146,7 @@ static void on_piece(void *ud, enum bus_outcome outcome, const struct bus_messag
     self->skips_lost = self->skips_lost && reply->body.bytes.size == 0;
     if (self->other == 0) {
         fill_take_stream(&self->fill, reply->meta);
+        stream_take_id(self->stream, &self->fill.stream); /* its chunks go when the replica goes */
     }
     self->other = 0;
     self->is_unsure = false;
@@ -136,6 +158,9 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     struct fetch *self = ud;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     self->request = 0;
+    if (self->stream->replica == NULL) {
+        return; /* it was removed */
+    }
     uint64_t damaged = error == 0 ? pb_find_varint(reply->meta, LOG_FETCH_OK__DAMAGED) : 0;
     if (damaged != 0) {
         self->lost_upto =
@@ -157,8 +182,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     self->is_unsure = false;
     self->lost_upto = 0;
     if (pb_find_varint(reply->meta, LOG_FETCH_OK__HEADS) != 0) {
-        const struct stream *stream = streams_find(self->fetcher->logd, self->log_group);
-        self->error = fill_take_heads(&self->fill, stream, self->records, reply->body.bytes);
+        self->error = fill_take_heads(&self->fill, self->stream, self->records, reply->body.bytes);
         return;
     }
     self->error = filler_add(self->fetcher->filler, &self->fill, self->log_group, &reply->body);
@@ -204,6 +228,7 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     uint32_t leader = replica_leader(stream->replica).node;
     bool wants_ids = self->is_last && self->records == 0;
     if (self->is_waiting || now_us < fetcher->next_us || now_us < self->next_us ||
+        (self->may_wait && now_us < fetcher->next_slow_us) ||
         (wants_ids && journal_is_full(logd->journal))) { /* IDs need space, too */
         return 0;
     }
@@ -215,12 +240,18 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
         return may_wait ? 0 : ERR_NOT_LEADER;
     }
     fetcher->next_us = now_us;
+    fetcher->next_slow_us = self->may_wait ? now_us : fetcher->next_slow_us;
     uint32_t node = self->other != 0 ? self->other : leader;
     if (wants_ids) {
         /* Each node has divided the IDs into runs in its own way, so copy all from one node. */
         self->ids_node = self->ids_node != 0 ? self->ids_node : leader;
         node = self->ids_node;
+        if (self->ids.below == 0 && self->open_bytes > LOAD_BYTES) {
+            self->ids.below = self->fill.end;
+        }
     }
+    self->asked = node;
+    self->asked_us = now_us;
     struct buf meta = {0};
     pb_append_varint(&meta, LOG_FETCH__AFTER, self->last);
     pb_append_varint(&meta, LOG_FETCH__LACKS, self->lacks);
@@ -245,6 +276,22 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     return error == ERR_AGAIN ? 0 : error;
 }
 
+/* Note where the newest snapshot is, and how much follows it. */
+static void note_entry(struct fetch *self, const struct journal_entry *entry)
+{
+    struct snapshot_part part;
+    self->replay_bytes += entry->payload.bytes.size;
+    if (entry->kind == LOG_KIND_STATE && snapshot_part_read(entry->payload.bytes, &part) == 0) {
+        self->part_at = part.part == 0 ? entry->index : self->part_at;
+        if (part.part + 1 == part.parts) {
+            self->snapshot_at = self->part_at;
+            self->replay_bytes = 0;
+        }
+    }
+    fill_note(&self->fill, entry);
+    self->last = entry->index;
+}
+
 /* Copy what is left of the piece. Returns ERR_AGAIN if it must be called again later. */
 static int fetch_copy(struct fetch *self, const struct stream *stream)
 {
@@ -265,8 +312,7 @@ static int fetch_copy(struct fetch *self, const struct stream *stream)
             self->lacks_ids = true;
             self->ids.below = 0;
         }
-        fill_note(&self->fill, &entry);
-        self->last = entry.index;
+        note_entry(self, &entry);
         self->piece.bytes = rest.bytes;
     }
 }
@@ -279,6 +325,12 @@ static int fetch_fill(struct fetch *self, const struct stream *stream)
     self->records = 0;
     self->is_waiting = false;
     if (self->lacks == 0 || !self->is_last) {
+        return 0;
+    }
+    if (self->replay_bytes > LOAD_BYTES && !self->wants_snapshot) {
+        self->wants_snapshot = true;
+        self->lacks = self->last;
+        self->is_last = false;
         return 0;
     }
     uint64_t next = fill_next(&self->fill, stream);
@@ -297,21 +349,43 @@ static int fetch_fill(struct fetch *self, const struct stream *stream)
     return error;
 }
 
+/* If the leader hangs, continue with its successor. */
+static void leave_silent(struct fetch *self)
+{
+    struct logd *logd = self->fetcher->logd;
+    uint32_t leader = replica_leader(self->stream->replica).node;
+    if (self->other != 0 || leader == 0 || leader == self->asked ||
+        loop_now_us(logd->loop) < self->asked_us + SILENT_US) {
+        return;
+    }
+    bus_request_cancel(logd->bus, self->request);
+    self->request = 0;
+    if (self->ids_node != 0 && self->lacks_ids) {
+        self->ids_node = 0;
+        self->ids = (struct ids_place){0};
+        self->error = ids_copy_drop(logd->ids, self->log_group);
+    }
+}
+
 /* Returns 0 if there is more to do, ERR_ALREADY when it is done, or another error if it has
  * failed. */
 static int fetch_step(struct fetch *self)
 {
-    const struct stream *stream = streams_find(self->fetcher->logd, self->log_group);
-    if (stream == NULL || stream->replica == NULL || stream_leads(stream)) {
-        return ERR_ALREADY;
-    }
+    struct stream *stream = self->stream;
     if (self->request != 0) {
+        leave_silent(self);
         return 0;
+    }
+    if (replica_copy_gap(stream->replica) != NULL) {
+        stream->logd->callbacks->load_copy(stream, self->snapshot_at);
+        return ERR_ALREADY;
     }
     if (!self->has_begun) {
         self->has_begun = true;
         self->last = replica_copy_begin(stream->replica, stream->applied_index);
         self->error = ids_copy_drop(stream->logd->ids, self->log_group);
+        log_info("a replica of a stream copies entries", "log_group=%" PRIu64 " after=%" PRIu64,
+                 self->log_group, self->last);
     }
     int error = self->error == 0 ? fetch_copy(self, stream) : 0;
     int filled = error == 0 && self->error == 0 ? fetch_fill(self, stream) : ERR_AGAIN;
@@ -341,22 +415,6 @@ static int fetch_step(struct fetch *self)
     return 0;
 }
 
-/* If a copy has gaps, because the leader had released entries, only recovery can load the stream.
- * So end the process, which is then started again. */
-static void restart_if_due(struct fetcher *self)
-{
-    struct logd *logd = self->logd;
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
-        if (stream->replica != NULL && replica_must_reopen(stream->replica)) {
-            logd_fail(logd, "restart",
-                      "streams were copied from other nodes and have to be loaded");
-            return;
-        }
-    }
-}
-
 static const char *describe_end(const struct fetch *self, int error)
 {
     if (error == ERR_ALREADY) {
@@ -374,27 +432,33 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct fetcher *self = ud;
     unsigned active = 0;
+    if (self->logd->failed || self->logd->bus == NULL) {
+        return;
+    }
     LIST_FOREACH (&self->fetches, node) {
         struct fetch *fetch = LIST_ENTRY(node, struct fetch, link);
-        int error = fetch->is_waiting || active < ACTIVE_MAX ? fetch_step(fetch) : 0;
+        int error = fetch->stream->replica == NULL || stream_leads(fetch->stream) ? ERR_CLOSED
+                    : fetch->is_waiting || active < ACTIVE_MAX ? fetch_step(fetch)
+                                                               : 0;
         active += !fetch->is_waiting;
         if (error != 0) {
             log_info(describe_end(fetch, error),
                      "log_group=%" PRIu64 " index=%" PRIu64 " bytes=%" PRIu64 " error=%s",
                      fetch->log_group, fetch->last, fetch->bytes,
                      error == ERR_ALREADY ? "none" : err_name(error));
+            /* IDs that were not loaded; after an error, the daemon ends */
+            (void) ids_copy_drop(self->logd->ids, fetch->log_group);
+            fetch->stream->holds--;
             fetch_end(fetch);
         }
     }
     filler_turn(self->filler);
-    if (!list_is_empty(&self->fetches)) {
+    if (!list_is_empty(&self->fetches) || filler_is_busy(self->filler)) {
         loop_timer_start(self->logd->loop, timer, STEP_MS);
-    } else {
-        restart_if_due(self);
     }
 }
 
-void fetch_begin(struct fetcher *self, const struct stream *stream)
+void fetch_begin(struct fetcher *self, struct stream *stream)
 {
     LIST_FOREACH (&self->fetches, node) {
         if (LIST_ENTRY(node, struct fetch, link)->log_group == stream->log_group) {
@@ -403,6 +467,8 @@ void fetch_begin(struct fetcher *self, const struct stream *stream)
     }
     struct fetch *fetch = MEM_NEW(struct fetch);
     fetch->fetcher = self;
+    fetch->stream = stream;
+    stream->holds++;
     fetch->log_group = stream->log_group;
     fetch->last = stream->applied_index;
     list_init(&fetch->link);
@@ -517,6 +583,11 @@ static int read_piece(struct stream *stream, struct span ask, struct buf *meta, 
                                                       : pb_find_varint(ask, LOG_FETCH__LACKS);
         is_last = is_last && !needs_snapshot(stream, lacks);
     }
+    struct replica_voters voters;
+    replica_voters_read(stream->replica, &voters);
+    stream->sent_bytes += out->size;
+    pb_append_varint(meta, LOG_FETCH_OK__MAY_WAIT,
+                     voters.count >= 3 && voters.caught_up + 1 == UINT32_C(1) << voters.count);
     pb_append_varint(meta, LOG_FETCH_OK__LAST, is_last);
     pb_append_bytes(meta, LOG_FETCH_OK__STREAM_ID, uuid_span(&stream->id));
     pb_append_varint(meta, LOG_FETCH_OK__FIRST_OFFSET, stream->first_offset);

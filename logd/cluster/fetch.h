@@ -5,8 +5,10 @@
  * part of the log.
  *
  * If the leader's journal has released some of these entries, the copy also needs a snapshot and
- * the message IDs of the released records (ids/copy.h). Then it counts only as a whole, and logd
- * restarts after it. */
+ * the message IDs of the released records (ids/copy.h). Then it counts only as a whole, and is
+ * loaded at its end, as recovery would load it.
+ *
+ * Copies for streams that lack no replica, as when they are balanced, get half of the rate. */
 #ifndef LOGD_CLUSTER_FETCH_H
 #define LOGD_CLUSTER_FETCH_H
 
@@ -21,7 +23,7 @@ struct fetcher *fetcher_new(struct logd *logd);
 void fetcher_destroy(struct fetcher **self); /* accepts NULL */
 
 /* The stream's replica lacks entries (replica_handlers.behind). */
-void fetch_begin(struct fetcher *self, const struct stream *stream);
+void fetch_begin(struct fetcher *self, struct stream *stream);
 
 /* This node's journal could release entries if the stream had a newer snapshot: let the leader write
  * one. Ask again if none comes. */

@@ -15,6 +15,7 @@
 #include "logd/cluster/piece.h"
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
+#include "logd/stream/trim.h"
 
 enum { FILE_BYTES = 32 << 20 }; /* of records, before compression */
 
@@ -114,6 +115,7 @@ struct filler {
     bool is_running;
     const struct fill *writer; /* NULL: nobody writes */
     bool is_wanted;            /* another stream waits for the writer to end */
+    struct buf held;           /* log groups of the job's streams, each with a hold */
     uint64_t failed;           /* number of the last file that could not be stored */
     int error;                 /* and why */
 };
@@ -130,6 +132,7 @@ void filler_destroy(struct filler **self)
 {
     if (*self != NULL) {
         job_destroy(&(*self)->job);
+        buf_release(&(*self)->held);
         MEM_FREE(*self);
     }
 }
@@ -166,6 +169,10 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
         if (entry.count == 0 || entry.base == 0) {
             return ERR_BAD_FORMAT;
         }
+        if (fill->file != self->number) {
+            streams_find(self->logd, log_group)->holds++;
+            buf_append(&self->held, span_make(&log_group, sizeof(log_group)));
+        }
         job_add(self->job, entry.base, entry.count, entry.ts_us, entry.payload.bytes);
         has_add(fill, entry.base, entry.count);
         fill->file = self->number;
@@ -195,6 +202,21 @@ static void end_file(struct filler *self, int error)
     self->number++;
     self->is_running = false;
     job_destroy(&self->job);
+    for (size_t at = 0; at < self->held.size; at += sizeof(uint64_t)) {
+        uint64_t log_group;
+        memcpy(&log_group, self->held.data + at, sizeof(log_group));
+        struct stream *stream = streams_find(self->logd, log_group);
+        stream->holds--;
+        if (stream->deleted || (stream->is_removed && stream->replica == NULL)) {
+            trim_chunks(stream);
+        }
+    }
+    buf_reset(&self->held);
+}
+
+bool filler_is_busy(const struct filler *self)
+{
+    return self->held.size != 0;
 }
 
 void filler_turn(struct filler *self)

@@ -55,7 +55,9 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
 /* Returns 0 if all records of `fill` are on stable storage, ERR_AGAIN if some are still being
  * written, or the error that has prevented it. */
 int filler_result(const struct filler *self, const struct fill *fill);
-/* Call it again and again. */
+/* Call it again and again, at least while filler_is_busy. The records of replicas that were removed
+ * meanwhile are deleted. */
 void filler_turn(struct filler *self);
+bool filler_is_busy(const struct filler *self);
 
 #endif

@@ -84,15 +84,33 @@ static unsigned against_other(const struct handover *self, uint32_t node)
     return against(self, node, fitness_problems_of(fitness, node), fitness_rests_of(fitness, node));
 }
 
-static const struct raft_member *in_order(const struct stream *stream,
-                                          const struct raft_members *members, unsigned i)
+uint32_t handover_first_node(void *group_ud)
 {
-    return &members->member[(stream->log_group + i) % members->count];
+    const struct stream *stream = group_ud;
+    /* Older releases go by the stream's number, and would hand the stream back. */
+    return stream->logd->mode.level > CLUSTER_LEVEL_OLDEST ? stream->first_node : 0;
+}
+
+/* The members in the order in which they should lead. */
+static const struct raft_member *in_order(struct stream *stream, const struct raft_members *members,
+                                          unsigned i)
+{
+    uint64_t first = stream->log_group;
+    for (unsigned at = 0; at < members->count; at++) {
+        if (members->member[at].id.node == handover_first_node(stream)) {
+            /* The others follow in an order that differs between streams, so that they share the
+             * streams of a drained node. */
+            unsigned others = members->count - 1;
+            unsigned after = i == 0 ? 0 : 1 + (unsigned) ((first + i) % others);
+            return &members->member[(at + after) % members->count];
+        }
+    }
+    return &members->member[(first + i) % members->count];
 }
 
 /* This replica should not lead. Choose the voter with the least against it, if that is less than
  * against this one. So a stream never goes back and forth between nodes with problems. */
-static struct raft_id choose_better(struct handover *self, const struct stream *stream,
+static struct raft_id choose_better(struct handover *self, struct stream *stream,
                                     const struct raft_members *members, unsigned least)
 {
     struct raft_id own = replica_id(stream->replica);
@@ -122,7 +140,7 @@ static bool is_back(const struct handover *self, const struct stream *stream, ui
 
 /* The member that should lead the stream now. If this one may, that is the first one in the
  * stream's order that has nothing against it. */
-static struct raft_id choose(struct handover *self, const struct stream *stream, unsigned least)
+static struct raft_id choose(struct handover *self, struct stream *stream, unsigned least)
 {
     struct raft_members members;
     struct raft_id own = replica_id(stream->replica);

@@ -5,12 +5,13 @@
  * - when this logd has a problem (fitness.h) and another has a lesser one. Publishers do not wait
  *   for consumers then, so messages that these hold are delivered again;
  * - when the stream moves to other nodes;
- * - when the node that should lead the stream is back. The number of the stream decides which of
- *   its nodes this is, so that all nodes lead about the same number of streams. */
+ * - when the node that should lead the stream is back, or the catalogue names another one. This is
+ *   the first node of its placement. At level 2, the number of the stream decides. */
 #ifndef LOGD_CLUSTER_HANDOVER_H
 #define LOGD_CLUSTER_HANDOVER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/base/span.h"
 
@@ -19,6 +20,9 @@ struct logd;
 
 struct handover *handover_new(struct logd *logd);
 void handover_destroy(struct handover **self); /* accepts NULL */
+
+/* The node that should lead this stream (replica_handlers.first_node). */
+uint32_t handover_first_node(void *group_ud);
 
 /* The catalogue says which nodes are drained. `nodes` is a ClusterTable. */
 void handover_take_nodes(struct handover *self, struct span nodes);

@@ -308,7 +308,7 @@ static void on_cut(void *group_ud, uint64_t from)
 static void on_behind(void *group_ud, uint64_t index)
 {
     (void) index;
-    const struct stream *stream = group_ud;
+    struct stream *stream = group_ud;
     fetch_begin(stream->logd->fetcher, stream);
 }
 
@@ -320,6 +320,7 @@ void neighbours_handlers(struct replica_handlers *handlers)
     handlers->cut = on_cut;
     handlers->behind = on_behind;
     handlers->confirmed = read_index_done;
+    handlers->first_node = handover_first_node;
 }
 
 void neighbours_begin(struct neighbours *self)

@@ -19,9 +19,8 @@ enum {
     STEP_MS = 20,
     TELL_MS = 20000,
     PAUSE_MS = 100,
-    BLOCKED_MS = 1000,       /* see is_blocked */
-    RESTART_QUIET_MS = 3000, /* see on_restart */
-    RESTART_LATEST_MS = 60000,
+    BLOCKED_MS = 1000, /* see is_blocked */
+    MEMBERS_MAX = 8,   /* that the catalogue lists */
 };
 
 struct change {
@@ -42,9 +41,6 @@ struct regroup {
     struct hash64 *changes; /* struct change by log group */
     uint32_t reports;       /* number of reports since the start */
     struct wheel_timer timer;
-    struct wheel_timer restart;
-    uint64_t first_wish_ms; /* when a restart was first asked for; 0: never */
-    uint64_t last_wish_ms;
 };
 
 /* --- telling the catalogue --- */
@@ -116,6 +112,18 @@ static struct raft_members without_learners(const struct raft_members *now,
         }
     }
     return rest;
+}
+
+/* The wanted replicas to add now. If they do not all fit beside the others, the rest follows when
+ * some of those have left. */
+static struct raft_members next_to_add(const struct placed *placed, const struct raft_members *now)
+{
+    struct raft_members missing = without(&placed->wanted, now);
+    struct raft_members unlisted = without(&missing, &placed->members);
+    while (unlisted.count != 0 && placed->members.count + unlisted.count > MEMBERS_MAX) {
+        raft_members_remove(&missing, unlisted.member[--unlisted.count].id);
+    }
+    return missing;
 }
 
 /* Does the catalogue name replicas that have left the group? */
@@ -215,7 +223,7 @@ static void set_members(struct change *self, struct stream *stream, const struct
 {
     const struct raft_members *wanted = &self->placed.wanted;
     struct replica *replica = stream->replica;
-    struct raft_members missing = without(wanted, now);
+    struct raft_members missing = next_to_add(&self->placed, now);
     struct raft_members next = *now;
     struct raft_id leaves = next_to_leave(self, replica, now);
     for (unsigned i = 0; i < missing.count; i++) {
@@ -250,7 +258,7 @@ static void change_members(struct change *self, struct stream *stream)
     if (!replica_members(replica, &now) || raft_members_is_joint(&now)) {
         return; /* a step is under way */
     }
-    struct raft_members missing = without(&placed->wanted, &now);
+    struct raft_members missing = next_to_add(placed, &now);
     struct raft_members useful = without_learners(&now, &placed->wanted);
     raft_term term = replica_term(replica);
     if (useful.count != now.count) { /* the catalogue lists only a limited number of members */
@@ -333,7 +341,6 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     while ((change = hash64_next(self->changes, &cursor)) != NULL) {
         if (!step(change)) {
             change_end(change);
-            cursor = 0; /* the table has changed */
         }
     }
     if (hash64_count(self->changes) != 0) {
@@ -359,42 +366,6 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
     }
 }
 
-/* --- restarting --- */
-
-static bool has_stopped_replicas(const struct logd *logd)
-{
-    const struct stream *stream;
-    size_t cursor = 0;
-    do {
-        stream = hash64_next(logd->streams, &cursor);
-    } while (stream != NULL && (!stream->is_stopped || stream->is_removed));
-    return stream != NULL;
-}
-
-/* Stopped replicas are replaced a few at a time. One restart is enough for many of them. */
-static void on_restart(struct wheel_timer *timer, void *ud)
-{
-    struct regroup *self = ud;
-    struct logd *logd = self->logd;
-    uint64_t now_ms = loop_now_ms(logd->loop);
-    if (now_ms < self->last_wish_ms + RESTART_QUIET_MS &&
-        now_ms < self->first_wish_ms + RESTART_LATEST_MS && has_stopped_replicas(logd)) {
-        loop_timer_start(logd->loop, timer, PAUSE_MS);
-        return;
-    }
-    logd->must_restart = true;
-    place_end(logd);
-}
-
-void regroup_restart(struct regroup *self)
-{
-    self->last_wish_ms = loop_now_ms(self->logd->loop);
-    if (self->first_wish_ms == 0) {
-        self->first_wish_ms = self->last_wish_ms;
-        loop_timer_start(self->logd->loop, &self->restart, 0);
-    }
-}
-
 /* --- life --- */
 
 struct regroup *regroup_new(struct logd *logd)
@@ -406,7 +377,6 @@ struct regroup *regroup_new(struct logd *logd)
         self->raftd = bus_connect(logd->bus, logd->options.catalog);
     }
     wheel_timer_init(&self->timer, on_timer, self);
-    wheel_timer_init(&self->restart, on_restart, self);
     return self;
 }
 
@@ -423,6 +393,5 @@ void regroup_destroy(struct regroup **self)
     }
     hash64_destroy(&(*self)->changes);
     wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->restart);
     MEM_FREE(*self);
 }

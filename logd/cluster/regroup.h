@@ -18,7 +18,5 @@ void regroup_destroy(struct regroup **self); /* accepts NULL */
 
 /* Take what the catalogue says about a stream that has, or had, a replica here. */
 void regroup_take(struct regroup *self, uint64_t log_group, const struct placed *placed);
-/* A new replica is to take the place of a removed one. Only a start can load it: restart soon. */
-void regroup_restart(struct regroup *self);
 
 #endif

@@ -290,7 +290,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     if (self->log_group == 0 && loop_now_ms(self->logd->loop) >= self->pause_until_ms) {
         self->logd->has_damage = begin(self);
     }
-    if (self->log_group != 0) {
+    if (self->log_group != 0 || filler_is_busy(self->filler)) {
         loop_timer_start(self->logd->loop, timer, STEP_MS);
     }
 }

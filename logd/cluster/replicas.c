@@ -19,10 +19,12 @@
 #include "logd/cluster/regroup.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/stopped.h"
+#include "logd/consumers/groups.h"
 #include "logd/ids/cold.h"
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/trim.h"
 
 enum { DISK_FILE_MAX = 64, FIRST_INCARNATION = 1 };
 
@@ -139,6 +141,13 @@ static void take_replica(struct placed *self, struct raft_members *list, struct 
     }
 }
 
+static void take_first(struct placed *self, struct span replica, bool is_first)
+{
+    if (is_first) {
+        self->first_node = (uint32_t) pb_find_varint(replica, CATALOG_REPLICA__NODE);
+    }
+}
+
 static void take_repair(struct placed_repair *self, struct span bytes)
 {
     /* neither can fail: raftd has checked and packed it */
@@ -158,9 +167,12 @@ void placed_read(struct span told, uint32_t node, const struct uuid *disk,
     memset(ret_placed, 0, sizeof(*ret_placed));
     while (pb_next(&told, &field) == 1) {
         if (field.number == CATALOG_STREAM__FOUNDERS && field.type == PB_BYTES) {
+            take_first(ret_placed, field.bytes,
+                       !ret_placed->is_changed && ret_placed->founders.count == 0);
             take_replica(ret_placed, &ret_placed->founders, field.bytes, node, disk);
         } else if (field.number == CATALOG_STREAM__PLACEMENT && field.type == PB_BYTES) {
             ret_placed->own = ret_placed->is_changed ? ret_placed->own : (struct raft_id){0, 0};
+            take_first(ret_placed, field.bytes, !ret_placed->is_changed);
             ret_placed->is_changed = true; /* the founders have no say any more */
             take_replica(ret_placed, &ret_placed->wanted, field.bytes, node, disk);
         } else if (field.number == CATALOG_STREAM__MEMBERS && field.type == PB_BYTES) {
@@ -284,7 +296,7 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
 }
 
 /* The journal may release the replica's entries now. The rest of the stream stays in memory,
- * unused, until the next start. */
+ * unused, until a new replica takes its place. */
 static void remove_replica(struct stream *stream)
 {
     struct logd *logd = stream->logd;
@@ -302,8 +314,11 @@ static void remove_replica(struct stream *stream)
     tail_drop(logd->tail, &stream->tail);
     cold_drop(logd->cold, stream->log_group);
     extents_release(&stream->extents);
-    chunks_trim(logd->chunks, &stream->id, UINT64_MAX);
+    trim_chunks(stream);
     ranges_destroy(&stream->corrupt);
+    if (stream->groups != NULL) {
+        groups_unload(stream->groups);
+    }
     if (stream->ids != NULL) {
         ids_cold_drop_all(stream->ids);
         ids_destroy(&stream->ids);
@@ -311,7 +326,7 @@ static void remove_replica(struct stream *stream)
     logd->look_for_unused_files = true;
 }
 
-bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node)
+enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node)
 {
     struct stream *stream = streams_find(logd, log_group);
     struct placed placed;
@@ -325,12 +340,18 @@ bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32
         stream->is_removed = true;
     }
     uint32_t removed = removed_upto(logd, log_group);
-    bool may_open = removed == 0 || placed.own.incarnation > removed;
-    if (may_open && stream != NULL && stream->is_removed) {
-        regroup_restart(logd->regroup);
-        return false;
+    if (removed != 0 && placed.own.incarnation <= removed) {
+        return PLACE_STAYS_CLOSED;
     }
-    return may_open;
+    if (stream != NULL && stream->is_removed) {
+        if (stream->replica != NULL || stream->is_damaged || stream->holds != 0) {
+            return PLACE_OPENS_LATER;
+        }
+        if (!stream->deleted && !stream->deleting) {
+            stream_reset(stream);
+        }
+    }
+    return PLACE_OPENS;
 }
 
 void place_clean(struct logd *logd, struct span id, uint64_t log_group)
@@ -380,9 +401,6 @@ void place_end(struct logd *logd)
         }
     }
     logd->has_removed = must_wait;
-    if (logd->must_restart) {
-        handover_leave(logd->handover); /* logd_check_drained ends the process after that */
-    }
 }
 
 /* --- opening a replica --- */
@@ -432,6 +450,11 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
     struct placed placed;
     placed_read(told, node, &logd->disk, &placed);
     stream->is_only_copy = placed.members.count <= 1 && placed.repair.incarnation == 0;
+    if (stream->first_node != placed.first_node) {
+        stream->first_node = placed.first_node;
+        stream->stays_until_ms = 0;
+        handover_look(logd->handover);
+    }
     if (placed.is_changed) {
         regroup_take(logd->regroup, stream->log_group, &placed);
     }

@@ -49,6 +49,7 @@ struct placed {
     bool is_changed;              /* the replicas were changed since it began */
     bool is_settled;              /* the members are the wanted ones, and all vote */
     uint32_t incarnation;         /* the highest one that was given */
+    uint32_t first_node;          /* of the wanted ones, in the catalogue's order; 0: none */
     struct raft_id own;           /* the replica that belongs to this disk; node 0: none */
     struct placed_repair repair;
 };
@@ -78,10 +79,14 @@ void place_begin(struct stream *stream, struct span told, uint32_t node);
 bool place_refuse(const struct stream *stream, uint64_t ticket);
 /* If the stream no longer needs its replica on this disk, mark the replica for removal. Call
  * place_leave for each stream, before place_begin. After all streams of a message, call place_end,
- * which removes the marked replicas. place_leave returns true if a replica may be opened; false if
- * the catalogue is older than a removal, or if logd has to restart first. While the cluster is on
- * hold, only a repair removes a stopped replica. */
-bool place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node);
+ * which removes the marked replicas. While the cluster is on hold, only a repair removes a stopped
+ * replica. */
+enum place_next {
+    PLACE_OPENS,        /* a replica may be opened */
+    PLACE_OPENS_LATER,  /* the old replica is still in the way of the new one: call it again */
+    PLACE_STAYS_CLOSED, /* the catalogue has no replica for this disk that is newer than a removal */
+};
+enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node);
 void place_end(struct logd *logd);
 /* For PLACE_ELSEWHERE: delete chunks that the removal of a replica has left, because it was
  * interrupted or the disk failed. The list of removed replicas on this disk decides; the catalogue

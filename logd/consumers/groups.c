@@ -446,6 +446,18 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud)
     return 0;
 }
 
+void groups_unload(struct groups *self)
+{
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        hosted_empty(hosted, 0);
+        groups_unhost(self, hosted);
+    }
+    ranges_destroy(&self->drops_unsaved);
+    self->acks_applied = 0;
+    self->acks_proposed = 0;
+}
+
 int groups_load(struct groups *self, struct span bytes)
 {
     struct group_state state;

@@ -3,6 +3,8 @@
  * the run's head; then follow the pieces of the filter, and the blocks. */
 #include "logd/ids/copy.h"
 
+#include <string.h>
+
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -131,6 +133,7 @@ static struct ids_run *copied_add(struct ids_pool *pool, uint64_t log_group, str
         ids_run_free(run);
         return NULL;
     }
+    run->filter = mem_new(run->filter_bytes);
     run->log_group = log_group;
     run->number = pool->next_copied++;
     list_push_back(&pool->copied, &run->link);
@@ -155,6 +158,13 @@ static int row_write(struct ids_pool *pool, struct bdb_txn *txn, uint64_t log_gr
     }
     uint32_t pieces = ids_filter_pieces(run);
     bool is_block = part > pieces;
+    if (part != 0 && !is_block) {
+        struct span piece = ids_filter_piece(run, part - 1);
+        if (value.size != piece.size) {
+            return ERR_BAD_FORMAT;
+        }
+        memcpy(run->filter + (piece.data - run->filter), value.data, value.size);
+    }
     uint8_t key[IDS_RUN_KEY_SIZE];
     return bdb_put(is_block ? pool->blocks : pool->runs, txn,
                    ids_run_key(key, log_group, run->number, is_block ? part - pieces - 1 : part),
@@ -246,6 +256,8 @@ int ids_copy_take(struct ids *ids)
             ids_run_add(ids, run);
         }
     }
+    /* the stream numbers its next runs after these, so later copies begin far above */
+    pool->next_copied = ((pool->next_copied >> 32) + 1) << 32;
     ids_account(ids);
     return 0;
 }

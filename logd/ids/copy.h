@@ -2,9 +2,9 @@
  * because their records were removed. All these IDs are in runs in the database (cold.h), which are
  * copied as they are.
  *
- * The other node keeps the copied runs apart until it restarts. If recovery then loads a snapshot
- * of the stream, the copy was complete, and the copied runs replace the stream's own runs.
- * Otherwise they are dropped. @thread loop */
+ * The other node keeps the copied runs apart. If it then loads a snapshot of the stream, also after
+ * a restart, the copy was complete, and the copied runs replace the stream's own runs. Otherwise
+ * they are dropped. @thread loop */
 #ifndef LOGD_IDS_COPY_H
 #define LOGD_IDS_COPY_H
 
@@ -43,7 +43,7 @@ int ids_copy_write(struct ids_pool *pool, uint64_t log_group, struct span rows);
 int ids_copy_save(struct ids_pool *pool);
 /* Drop the copied runs of this log group; 0: of all. */
 int ids_copy_drop(struct ids_pool *pool, uint64_t log_group);
-/* During recovery, when a snapshot was loaded: let the copied runs replace the stream's own, if
+/* When a snapshot was loaded: let the copied runs replace the stream's own, if
  * there are any. */
 int ids_copy_take(struct ids *ids);
 

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
@@ -139,6 +140,8 @@ void ids_destroy(struct ids **self)
     ids_forget_asks(ids);
     ids_spill_cancel(ids);
     ids_cold_release(ids);
+    /* a new replica of the stream must not use the numbers of runs that are being deleted */
+    ids->pool->first_run = max_u64(ids->pool->first_run, ids->next_run);
     list_remove(&ids->pool_link);
     ids->pool->memory -= ids->counted;
     ids_hot_destroy(&ids->hot);

@@ -128,6 +128,8 @@ void ids_forget_below(struct ids *self, uint64_t offset);
 uint64_t ids_from(struct ids *self);
 uint64_t ids_forgotten_below(const struct ids *self);
 void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below);
+/* Forget the IDs in memory, as a restart would, before ids_recover is called again. */
+void ids_unload(struct ids *self);
 /* After control entries were replayed: rebuild the IDs in memory from the journal. Returns 0, or an
  * error that has been logged. */
 int ids_recover(struct ids *self);

@@ -11,6 +11,7 @@
 #include "logd/records/cold.h"
 #include "logd/ids/private.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/run.h"
 #include "logd/base/core.h"
 #include "logd/base/kinds.h"
 #include "logd/base/origin.h"
@@ -156,6 +157,16 @@ void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below)
 {
     self->load_from = from;
     self->forgotten_below = forgotten_below;
+}
+
+void ids_unload(struct ids *self)
+{
+    self->load_from = ids_from(self);
+    ids_spill_cancel(self);
+    ids_hot_clear(self->hot);
+    self->keep_target = 0;
+    self->settled_end = ids_hot_end(self->hot);
+    ids_account(self);
 }
 
 struct ids_walk {

@@ -264,19 +264,24 @@ uint64_t founds_end_offset(const struct founds *self, const struct stream *strea
     return found != NULL && found->is_sent_again ? found->end_offset : stream->next_offset;
 }
 
+void founds_give_up(struct stream *stream)
+{
+    stream->is_lost = true;
+    stream->is_damaged = true;
+    stream_follow(stream); /* a leader without a replica would make a new, empty one */
+    log_error("a replica of a stream is damaged",
+              "log_group=%" PRIu64 " action=\"not used; the other nodes serve the stream\"",
+              stream->log_group);
+}
+
 int founds_open(const struct founds *self, struct stream *stream, bool is_damaged)
 {
     const struct found *found = founds_get(self, stream);
     uint32_t incarnation = found != NULL ? found->found.hard.id.incarnation : 0;
     if (incarnation == 0 || incarnation < stream->incarnation || found->is_damaged || is_damaged ||
         founds_is_damaged(self, stream)) {
-        stream->is_lost = true;
-        stream->is_damaged = true;
-        stream_follow(stream); /* a leader without a replica would make a new, empty one */
         stream->incarnation = incarnation > stream->incarnation ? incarnation : stream->incarnation;
-        log_error("a replica of a stream is damaged",
-                  "log_group=%" PRIu64 " action=\"not used; the other nodes serve the stream\"",
-                  stream->log_group);
+        founds_give_up(stream);
         return 0;
     }
     if (replica_found_is_new(&found->found)) {

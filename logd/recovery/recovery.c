@@ -6,7 +6,9 @@
  * record. There are two signs of that: the offset is missing between two extents; or it is above
  * the last extent, and the database or the header of a damaged frame shows that it was assigned.
  * New offsets and indexes begin above the highest that can ever have been assigned. Never truncates
- * or removes a stream. */
+ * or removes a stream.
+ *
+ * A replica that has copied a log with gaps is loaded by the same steps while logd runs. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -357,6 +359,39 @@ static void recovery_add_chunks(struct stream *stream)
     }
 }
 
+/* What recovery_apply has met. */
+struct applied {
+    uint64_t known; /* the entries up to this one were in the database or in a snapshot */
+    bool has_snapshot;
+    bool is_damaged;
+};
+
+/* Bring the stream from the state of stream->applied_saved to that of the entry `last_index`.
+ * Returns 0, or an error that has been logged. */
+static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapshot_at,
+                          uint64_t last_index, struct applied *ret_applied)
+{
+    bool found = false;
+    bool is_damaged = false;
+    uint64_t from = max_u64(snapshot_at, stream->applied_saved + 1);
+    int error = recovery_has_gap(stream) ? snapshot_recover(stream, from, &found) : 0;
+    if (error != 0) {
+        log_error("a snapshot in a stream's log cannot be read",
+                  "log_group=%" PRIu64 " error=%s action=\"not started\"", stream->log_group,
+                  err_name(error));
+    } else if (found && stream->ids != NULL) {
+        error = ids_copy_take(stream->ids);
+    }
+    bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
+    *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
+    error = error == 0 ? recovery_replay(stream, is_member, &is_damaged) : error;
+    ret_applied->is_damaged = is_damaged || lacks_beginning;
+    if (!is_member) {
+        recovery_add_chunks(stream);
+    }
+    return error == 0 && stream->ids != NULL ? ids_recover(stream->ids) : error;
+}
+
 static int recovery_finish_stream(struct recovery *self, struct stream *stream)
 {
     if (stream->applied_saved == 0 && removed_upto(self->logd, stream->log_group) != 0) {
@@ -381,37 +416,13 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
     uint64_t saved_next = stream->next_offset;
     uint64_t last_index = recovery_find_end(self, stream);
     recovery_drop_damaged(stream);
-    bool found = false;
-    bool is_damaged;
-    if (recovery_has_gap(stream)) {
-        error = snapshot_recover(stream, &found);
-        if (error != 0) {
-            log_error("a snapshot in a stream's log cannot be read",
-                      "log_group=%" PRIu64 " error=%s action=\"not started\"", stream->log_group,
-                      err_name(error));
-            return error;
-        }
-    }
-    if (found && stream->ids != NULL) {
-        error = ids_copy_take(stream->ids);
-        if (error != 0) {
-            return error;
-        }
-    }
-    uint64_t known = stream->applied_index;
-    bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
-    error = recovery_replay(stream, is_member, &is_damaged);
-    is_damaged = is_damaged || lacks_beginning;
-    if (!is_member) {
-        recovery_add_chunks(stream);
-    }
-    if (error == 0 && stream->ids != NULL) {
-        error = ids_recover(stream->ids);
-    }
+    struct applied applied;
+    error = recovery_apply(stream, is_member, 0, last_index, &applied);
     if (error != 0) {
         return error;
     }
-    last_index = recovery_settle(self, stream, known, last_index);
+    bool found = applied.has_snapshot;
+    last_index = recovery_settle(self, stream, applied.known, last_index);
     if (stream->deleted) { /* the stream was saved as deleted, but its extents were found again */
         extents_release(&stream->extents);
         stream->first_offset = stream->next_offset;
@@ -426,13 +437,71 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
         stream_mark_unsaved(stream, found ? STREAM_UNSAVED_CONTROL : STREAM_UNSAVED_OFFSETS);
     }
     if (is_member || stream->incarnation != 0) {
-        return founds_open(self->founds, stream, is_damaged);
+        return founds_open(self->founds, stream, applied.is_damaged);
     }
     uint64_t term = 1;
     stream->replica =
         replica_open(self->logd->replicas, stream->log_group, term, last_index, stream);
     return 0;
 }
+
+/* --- a copy, while logd runs --- */
+
+/* Let the stream look as if it had been saved now, and read again with the copy in the journal. */
+static int recovery_unload(struct stream *stream, const struct replica_found *copy)
+{
+    struct logd *logd = stream->logd;
+    int error = 0;
+    tail_drop(logd->tail, &stream->tail);
+    cold_drop(logd->cold, stream->log_group);
+    ranges_destroy(&stream->corrupt);
+    if (stream->ids != NULL) {
+        ids_unload(stream->ids);
+    }
+    for (size_t i = 0; i < copy->count && error == 0 && !stream->deleted; i++) {
+        const struct extent *extent = &copy->extents[i];
+        error = extents_push(&stream->extents, extent);
+        logd->applied_position = max_u64(logd->applied_position, extent->position + extent->bytes);
+    }
+    stream->applied_saved = stream->applied_index;
+    stream->next_offset = max_u64(stream->next_offset, extents_end_offset(&stream->extents));
+    return error;
+}
+
+void recovery_load_copy(struct stream *stream, uint64_t snapshot_at)
+{
+    struct replica *replica = stream->replica;
+    const struct replica_found *copy = replica_copy_gap(replica);
+    uint64_t last_index = replica_found_last(copy);
+    struct applied applied = {0};
+    stream->replica = NULL; /* so entries are applied as during recovery */
+    int error = recovery_unload(stream, copy);
+    error = error == 0 ? recovery_apply(stream, true, snapshot_at, last_index, &applied) : error;
+    if (error == 0 && !stream->deleted) {
+        const struct extent *last = &stream->extents.items[stream->extents.count - 1];
+        stream->last_ts_us = max_u64(stream->last_ts_us, last->last_ts_us);
+        stream->ts_us = max_u64(stream->ts_us, stream->last_ts_us);
+        recovery_note_holes(stream, stream->next_offset, true);
+    }
+    stream->replica = replica;
+    stream->applied_index = max_u64(stream->applied_index, last_index);
+    stream->next_proposed = stream->next_offset;
+    if (error != 0) {
+        logd_fail(stream->logd, "a copied replica cannot be loaded", err_name(error));
+    } else if (applied.is_damaged) {
+        replica_close(&stream->replica);
+        founds_give_up(stream);
+    } else {
+        trim_extents(stream);
+        trim_chunks(stream);
+        stream_doubt_corrupt(stream);
+        stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+        stream->logd->look_for_unused_files = true;
+        replica_copy_resume(replica);
+    }
+}
+
+/* --- the start --- */
 
 static void recovery_on_poisoned(void *set_ud)
 {

@@ -221,7 +221,7 @@ static uint64_t look_for_replicas(const struct release *self, uint64_t upto)
         uint64_t needed =
             stream->replica != NULL ? seq_of(replica_needs(stream->replica)) : UINT64_MAX;
         if (needed <= upto && replica_renew(stream->replica) != 0) {
-            return needed; /* the journal is busy */
+            return 0; /* it is busy, and those after it were not asked */
         }
         oldest = min_u64(oldest, needed);
     }

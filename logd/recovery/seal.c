@@ -109,6 +109,7 @@ static void add_due(struct sealer *self, struct due due)
 {
     self->due = mem_resize(self->due, self->count + 1, sizeof(*self->due));
     self->due[self->count++] = due;
+    due.stream->holds++;
 }
 
 /* Records of a file that is to be joined with others. */
@@ -151,7 +152,6 @@ void sealer_look(struct sealer *self)
     size_t cursor = 0;
     struct stream *stream;
     struct plan plan;
-    self->count = 0;
     while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
         uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
         if (due != 0 && can_seal(stream) && plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
@@ -278,6 +278,9 @@ static void on_done(void *ud)
 static void end_round(struct sealer *self)
 {
     struct logd *logd = self->logd;
+    while (self->count != 0) {
+        self->due[--self->count].stream->holds--;
+    }
     self->was_full = self->error == ERR_STORAGE_FULL && logd->needs_room && !self->was_full;
     if (self->was_full) {
         self->error = 0; /* publishers were faster: the next upload makes room */

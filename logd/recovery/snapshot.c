@@ -157,32 +157,33 @@ static int snapshot_load(struct stream *stream, struct span content, uint64_t ap
 {
     uint64_t next_offset = stream->next_offset;
     int error = content_check(content);
-    groups_destroy(&stream->groups);
-    stream->groups = groups_new(stream);
+    groups_unload(stream->groups);
     stream->groups_replaced = true;
     struct pb_field field;
     while (error == 0 && pb_next(&content, &field) == 1) {
         if (field.number == STATE_CONTENT__STREAM) {
             error = state_decode_stream(stream, field.bytes);
-        } else if (field.number == STATE_CONTENT__GROUPS) {
+        } else if (field.number == STATE_CONTENT__GROUPS && stream->groups != NULL) {
             error = content_load_group(stream, field.bytes);
         }
     }
     if (error != 0) {
         return error;
     }
-    groups_mark_unsaved(stream->groups);
+    if (stream->groups != NULL) {
+        groups_mark_unsaved(stream->groups);
+    }
     stream->applied_index = applied_index;
     stream->state_index = applied_index;
     stream->next_offset = next_offset > stream->next_offset ? next_offset : stream->next_offset;
     return 0;
 }
 
-int snapshot_recover(struct stream *stream, bool *ret_found)
+int snapshot_recover(struct stream *stream, uint64_t from, bool *ret_found)
 {
     struct snapshot_search search = {.applied = stream->applied_saved};
     int error = 0;
-    size_t i = extents_find_index(&stream->extents, stream->applied_saved + 1);
+    size_t i = extents_find_index(&stream->extents, from);
     for (; i < stream->extents.count && error == 0; i++) {
         bool damaged = false;
         if (stream->extents.items[i].has_control) {
@@ -190,10 +191,10 @@ int snapshot_recover(struct stream *stream, bool *ret_found)
                               &search, &damaged);
         }
     }
-    if (error == 0 && search.found_index != 0) {
+    if (error == 0 && search.found_index != 0 && !stream->deleted) {
         error = snapshot_load(stream, buf_span(&search.found), search.found_index);
     }
-    *ret_found = error == 0 && search.found_index != 0;
+    *ret_found = error == 0 && search.found_index != 0 && !stream->deleted;
     buf_release(&search.found);
     buf_release(&search.growing);
     return error;

@@ -1,6 +1,6 @@
 /* snapshot: the state of a stream, written into its own log (EntryState). The journal can then
  * release the control entries that led to this state. Normally the state is read from Berkeley DB.
- * Snapshots are read only to rebuild a lost database. A snapshot names the last entry that it
+ * Snapshots are read to rebuild a lost database, and by new replicas. A snapshot names the last entry that it
  * includes. Later entries are applied on top of the snapshot. */
 #ifndef LOGD_RECOVERY_SNAPSHOT_H
 #define LOGD_RECOVERY_SNAPSHOT_H
@@ -31,9 +31,9 @@ void snapshot_add_unused_groups(struct snapshot *self);
 int snapshot_go_on(struct snapshot *self);
 void snapshot_drop(struct snapshot *self);
 
-/* During recovery, if entries after those in the database are missing: load the newest complete
- * snapshot. *ret_found: there was one, and the stream is in the state of stream->applied_index.
- * Returns 0, ERR_IO, ERR_BAD_FORMAT or ERR_NO_MEMORY. */
-int snapshot_recover(struct stream *stream, bool *ret_found);
+/* If entries after stream->applied_saved are missing: load the newest complete snapshot from the
+ * entry `from` on. *ret_found: there was one, and the stream is in the state of
+ * stream->applied_index. Returns 0, ERR_IO, ERR_BAD_FORMAT or ERR_NO_MEMORY. */
+int snapshot_recover(struct stream *stream, uint64_t from, bool *ret_found);
 
 #endif

@@ -160,7 +160,9 @@ void stream_destroy(struct stream **self);
 /* Make a stream whose replica was removed empty, for a new replica. Its ID and the catalogue's
  * groups stay. `holds` must be 0: a job of the old replica would store its records in the new one. */
 void stream_reset(struct stream *self);
-/* Bytes that were appended per second, in about the last minute. */
+/* Set the stream's ID, unless it has one. */
+void stream_take_id(struct stream *self, const struct uuid *id);
+/* Bytes that were appended per second, in the last 30 s. */
 uint64_t stream_rate(const struct stream *self);
 
 /* --- applying --- */

@@ -134,13 +134,18 @@ static void stream_take_sender(struct stream *self, const struct uuid *sender_id
     }
 }
 
-static void stream_take_fields(struct stream *self, const struct config_fields *fields)
+void stream_take_id(struct stream *self, const struct uuid *id)
 {
-    if (uuid_is_nil(&self->id) && !uuid_is_nil(&fields->id)) {
-        self->id = fields->id; /* the ID never changes again */
+    if (uuid_is_nil(&self->id) && !uuid_is_nil(id)) {
+        self->id = *id; /* the ID never changes again */
         (void) hash_put(self->logd->stream_ids, uuid_span(&self->id),
                         self); /* cannot fail: the stream was not in the table */
     }
+}
+
+static void stream_take_fields(struct stream *self, const struct config_fields *fields)
+{
+    stream_take_id(self, &fields->id);
     stream_take_sender(self, &fields->sender_id);
     self->repairs = fields->repairs;
     self->version = fields->version;

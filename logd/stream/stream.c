@@ -22,9 +22,10 @@
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 
-struct stream *stream_new(struct logd *logd, uint64_t log_group)
+enum { RATE_PERIOD_US = 30000000 };
+
+static void stream_init(struct stream *self, struct logd *logd, uint64_t log_group)
 {
-    struct stream *self = MEM_NEW(struct stream);
     self->logd = logd;
     self->log_group = log_group;
     self->first_offset = 1;
@@ -40,25 +41,27 @@ struct stream *stream_new(struct logd *logd, uint64_t log_group)
     list_init(&self->restores);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
+}
+
+struct stream *stream_new(struct logd *logd, uint64_t log_group)
+{
+    struct stream *self = MEM_NEW(struct stream);
+    stream_init(self, logd, log_group);
     list_init(&self->ship.due_link);
     list_init(&self->ship.check_link);
     self->groups = self->logd->listeners->groups_new(self);
     return self;
 }
 
-void stream_destroy(struct stream **self)
+/* Release everything but the groups. */
+static void stream_release(struct stream *stream)
 {
-    struct stream *stream = *self;
-    if (stream == NULL) {
-        return;
-    }
     stream->logd->listeners->append_forget(stream);
     readers_forget(stream);
     list_remove(&stream->pace_link);
     purge_refuse(stream, 0, 0);
     restore_refuse(stream, 0, 0);
     retention_forget(stream->logd->retention, stream);
-    stream->logd->listeners->groups_destroy(&stream->groups);
     ids_destroy(&stream->ids);
     origins_destroy(&stream->origins);
     replica_close(&stream->replica);
@@ -78,7 +81,53 @@ void stream_destroy(struct stream **self)
     if (stream->flush.node.position != 0) {
         heap_remove(&stream->logd->flushes, &stream->flush.node);
     }
-    MEM_FREE(*self);
+}
+
+void stream_destroy(struct stream **self)
+{
+    if (*self != NULL) {
+        (*self)->logd->listeners->groups_destroy(&(*self)->groups);
+        stream_release(*self);
+        MEM_FREE(*self);
+    }
+}
+
+void stream_reset(struct stream *self)
+{
+    INVARIANT(self->replica == NULL && self->holds == 0 && !self->deleted);
+    stream_release(self);
+    const struct stream old = *self;
+    /* Tables and queues refer to the stream, its IDs and its links, so their addresses stay. */
+    *self = (struct stream){
+        .id = old.id,
+        .sender_id = old.sender_id,
+        .groups = old.groups,
+        .groups_known = old.groups_known,
+        .groups_version = old.groups_version,
+        .groups_replaced = true,
+        .follows = true,
+        .ship = {.due_link = old.ship.due_link, .check_link = old.ship.check_link},
+    };
+    stream_init(self, old.logd, old.log_group);
+}
+
+static void stream_count_bytes(struct stream_rate *rate, uint64_t ts_us, uint64_t bytes)
+{
+    uint64_t period = ts_us / RATE_PERIOD_US;
+    if (period != rate->period) {
+        *rate = (struct stream_rate){period, 0, period == rate->period + 1 ? rate->bytes : 0};
+    }
+    rate->bytes += bytes;
+}
+
+uint64_t stream_rate(const struct stream *self)
+{
+    struct stream_rate rate = self->rate;
+    uint64_t now_us = stream_now_us(self);
+    stream_count_bytes(&rate, now_us, 0);
+    uint64_t left_ms = (RATE_PERIOD_US - now_us % RATE_PERIOD_US) / 1000;
+    uint64_t period_ms = RATE_PERIOD_US / 1000;
+    return (rate.bytes + rate.bytes_before * left_ms / period_ms) * 1000 / period_ms;
 }
 
 uint64_t stream_log_group(const struct stream *self)
@@ -331,6 +380,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     }
     INVARIANT(self->next_proposed >= self->next_offset);
     restore_applied(self, entry->index);
+    stream_count_bytes(&self->rate, entry->ts_us, entry->payload.bytes.size);
     self->has_fresh = true;
     pace_note_new(self->logd->pace, entry->payload.bytes.size);
     if (self->retained != NULL) {

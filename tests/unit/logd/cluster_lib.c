@@ -518,9 +518,3 @@ void trio_restart(struct trio *trio, unsigned number)
     trio_tell(trio, number);
     node_run_until(&trio->nodes[number].node, node_is_ready, &trio->nodes[number].node);
 }
-
-bool trio_third_has_failed(void *ud)
-{
-    const struct trio *trio = ud;
-    return trio->nodes[2].node.failed;
-}

@@ -82,6 +82,4 @@ void trio_agree(struct trio *self);
 /* Start the node again, with a raftd that knows what the catalogue says now. */
 void trio_restart(struct trio *trio, unsigned number);
 
-bool trio_third_has_failed(void *ud);
-
 #endif

@@ -64,18 +64,6 @@ static uint64_t publish_and_seal(struct trio *trio, uint64_t count)
     return count;
 }
 
-/* Start nodes again whose logd has ended because it has copied streams. */
-static void restart_ended(struct trio *trio)
-{
-    for (unsigned i = 0; i < TRIO; i++) {
-        if (trio->nodes[i].runs && node_of(trio, i)->failed) {
-            trio_kill(trio, i, 0);
-            trio_start(trio, i);
-        }
-    }
-    trio_turn(trio);
-}
-
 /* Read the records from this node's own disk, also if it does not lead. */
 static void check_records(struct stream *stream, uint64_t count)
 {
@@ -101,7 +89,7 @@ static struct stream *wait_for_all(struct trio *trio, unsigned number, uint64_t 
 {
     struct stream *stream = node_stream(node_of(trio, number), TRIO_STREAM);
     while (stream->next_offset < count + 1) {
-        restart_ended(trio);
+        trio_turn(trio);
         stream = node_stream(node_of(trio, number), TRIO_STREAM);
     }
     return stream;
@@ -138,7 +126,7 @@ TEST_WITHIN(a_stream_with_chunks_grows_to_three_replicas, 60)
     uint64_t count = publish_and_seal(&trio, 0);
     trio_place(&trio, (const uint32_t[]){1, 2, 3});
     while (!trio.replicas.is_settled) {
-        restart_ended(&trio);
+        trio_turn(&trio);
     }
     for (unsigned i = 0; i < TRIO; i++) {
         check_node(&trio, i, count);
@@ -163,7 +151,7 @@ static uint64_t count_lost(struct trio *trio, unsigned number, uint64_t count)
             lost += last + 1 - offset;
             offset = last + 1;
         } else {
-            restart_ended(trio);
+            trio_turn(trio);
         }
     }
     return lost;
@@ -179,7 +167,7 @@ TEST_WITHIN(a_new_replica_does_without_records_that_are_lost, 120)
     cold_drop(node_of(&trio, 0)->logd->cold, TRIO_STREAM);
     trio_place(&trio, (const uint32_t[]){1, 2, 0});
     while (!trio.replicas.is_settled) {
-        restart_ended(&trio);
+        trio_turn(&trio);
     }
     (void) wait_for_all(&trio, 1, count);
     uint64_t lost = count_lost(&trio, 1, count);
@@ -343,7 +331,7 @@ static void grow_with_lost_records(bool is_last)
     trio_start(&trio, 0);
     trio_place(&trio, (const uint32_t[]){1, 2, 3});
     while (!trio.replicas.is_settled) {
-        restart_ended(&trio);
+        trio_turn(&trio);
     }
     for (unsigned i = 0; i < TRIO; i++) {
         (void) wait_for_all(&trio, i, count);
@@ -635,7 +623,7 @@ TEST_WITHIN(new_replicas_do_not_copy_what_is_in_the_object_store, 60)
     trio_run_until(trio, is_evicted, &shared);
     trio_place(trio, (const uint32_t[]){1, 2, 3});
     while (!trio->replicas.is_settled) {
-        restart_ended(trio);
+        trio_turn(trio);
     }
     (void) wait_for_all(trio, 1, count);
     (void) wait_for_all(trio, 2, count);
@@ -666,7 +654,7 @@ TEST_WITHIN(new_replicas_copy_records_that_the_object_store_has_lost, 60)
     depot_open(&empty, node_of(trio, 0));
     trio_place(trio, (const uint32_t[]){1, 2, 3});
     while (!trio->replicas.is_settled) {
-        restart_ended(trio);
+        trio_turn(trio);
     }
     check_node(trio, 1, count);
     check_node(trio, 2, count);

@@ -58,8 +58,6 @@ TEST_WITHIN(a_replica_on_an_old_copy_stays_until_its_group_has_removed_it, 60)
     trio_restart(&trio, 2);
     ck_assert(third(&trio)->replica != NULL);
     trio_start(&trio, 1);
-    trio_run_until(&trio, trio_third_has_failed, &trio); /* it restarts for the new replica */
-    trio_restart(&trio, 2);
     trio_settle(&trio);
     trio_agree(&trio);
     ck_assert_uint_eq(third(&trio)->next_offset, 21);
@@ -83,9 +81,9 @@ TEST_WITHIN(a_replica_on_an_old_copy_stays_while_the_cluster_is_on_hold, 60)
     pb_append_varint(&told, CATALOG_STREAM__INCARNATION, 2);
 
     logd->mode.is_on_hold = true;
-    ck_assert(place_leave(logd, buf_span(&told), TRIO_STREAM, 3));
+    ck_assert_int_eq(place_leave(logd, buf_span(&told), TRIO_STREAM, 3), PLACE_OPENS);
     ck_assert(!third(&trio)->is_removed);
     logd->mode.is_on_hold = false;
-    ck_assert(!place_leave(logd, buf_span(&told), TRIO_STREAM, 3));
+    ck_assert_int_eq(place_leave(logd, buf_span(&told), TRIO_STREAM, 3), PLACE_STAYS_CLOSED);
     ck_assert(third(&trio)->is_removed);
 }

@@ -233,10 +233,9 @@ TEST_WITHIN(a_replica_that_is_not_needed_is_removed, 60)
     trio_settle(&trio);
     trio_run_until(&trio, has_left, &trio);
     trio_place(&trio, (const uint32_t[]){1, 1, 3}); /* in the same process */
-    trio_run_until(&trio, trio_third_has_failed, &trio);
-    trio_kill(&trio, 2, 0);
-    trio_start(&trio, 2);
     trio_settle(&trio);
+    check_all(&trio, 20);
+    trio_restart(&trio, 2);
     check_all(&trio, 20);
 }
 
@@ -284,8 +283,6 @@ TEST_WITHIN(a_disk_returns_after_its_replica_was_replaced, 60)
     trio_start(&trio, 2);
     trio_run_until(&trio, has_left, &trio);
     trio_place(&trio, (const uint32_t[]){1, 1, 3});
-    trio_run_until(&trio, trio_third_has_failed, &trio); /* it restarts */
-    trio_restart(&trio, 2);
     trio_settle(&trio);
     check_all(&trio, 20);
 }
@@ -311,14 +308,12 @@ static void damage_and_replace(struct trio *trio, unsigned byte)
     trio_settle(trio);
     trio_run_until(trio, has_left, trio);
     trio_place(trio, (const uint32_t[]){1, 1, 2});
-    trio_run_until(trio, trio_third_has_failed, trio); /* it restarts */
 }
 
 static void check_damaged(unsigned byte)
 {
     struct trio trio CLOSED_BY(trio_end);
     damage_and_replace(&trio, byte);
-    trio_restart(&trio, 2);
     trio_settle(&trio);
     check_all(&trio, 10);
     trio_restart(&trio, 2);
@@ -436,16 +431,6 @@ TEST_WITHIN(the_list_of_removed_replicas_has_a_copy, 60)
     ck_assert_int_eq(node_open(&trio.nodes[2].node), ERR_BAD_FORMAT);
 }
 
-static void restart_failed(struct trio *trio)
-{
-    for (unsigned i = 0; i < TRIO; i++) {
-        if (trio->nodes[i].node.failed) {
-            trio_kill(trio, i, 1000); /* its writes are completed */
-            trio_start(trio, i);
-        }
-    }
-}
-
 struct sought {
     uint64_t offset;
     uint64_t position; /* in the middle of its payload */
@@ -516,7 +501,6 @@ static void check_holes(unsigned lost)
     wipe(&trio, 2);
     trio_place(&trio, (const uint32_t[]){1, 1, 2});
     while (!trio.replicas.is_settled) {
-        restart_failed(&trio);
         trio_turn(&trio);
     }
     trio_kill(&trio, 0, 0);
@@ -599,19 +583,16 @@ TEST_WITHIN(a_stream_moves_although_nodes_die, 120)
         trio_place(&trio, incarnations);
         for (uint64_t turns = prng_below(&prng, 200); turns > 0; turns--) {
             trio_turn(&trio);
-            restart_failed(&trio);
         }
         unsigned dead = (unsigned) prng_below(&prng, TRIO);
         trio_kill(&trio, dead, (unsigned) prng_below(&prng, 4));
         trio_start(&trio, dead);
         while (prng_below(&prng, 2) != 0 && !trio.replicas.is_settled) {
             trio_turn(&trio);
-            restart_failed(&trio);
         }
     }
     while (!trio.replicas.is_settled) {
         trio_turn(&trio);
-        restart_failed(&trio);
     }
     trio_place(
         &trio,
@@ -621,7 +602,6 @@ TEST_WITHIN(a_stream_moves_although_nodes_die, 120)
             incarnation_for(&trio.replicas, 3) ? incarnation_for(&trio.replicas, 3) : ++highest});
     while (!trio.replicas.is_settled) {
         trio_turn(&trio);
-        restart_failed(&trio);
     }
     check_all(&trio, count);
 }
@@ -742,7 +722,7 @@ static void remove_all(struct trio *trio)
     node_run_until(first, has_released, node_stream(first, TRIO_STREAM));
 }
 
-/* New replicas have to load a snapshot, for which logd restarts. */
+/* New replicas have to load a snapshot. */
 TEST_WITHIN(a_stream_grows_after_its_first_records_were_removed, 60)
 {
     struct trio trio CLOSED_BY(trio_end);
@@ -755,7 +735,6 @@ TEST_WITHIN(a_stream_grows_after_its_first_records_were_removed, 60)
     }
     trio_place(&trio, (const uint32_t[]){1, 2, 3});
     while (!trio.replicas.is_settled) {
-        restart_failed(&trio);
         ck_assert_uint_eq(trio_publish(&trio, next - from + 1, 1), next);
         next++;
     }
@@ -798,8 +777,8 @@ static bool copies_ids(void *ud)
 }
 
 /* New replicas cannot get the IDs from the log, because the records were removed. So they copy the
- * IDs, and restart to load them. `dead`: the node that dies while the IDs are copied, or TRIO for
- * none. `again`: the second node dies right after its restart. */
+ * IDs. `dead`: the node that dies while the IDs are copied, or TRIO for none. `again`: the second
+ * node dies right after it has loaded them. */
 static void check_ids(bool is_released, unsigned dead, bool again)
 {
     struct trio trio CLOSED_BY(trio_end);
@@ -820,9 +799,8 @@ static void check_ids(bool is_released, unsigned dead, bool again)
         trio_start(&trio, dead);
     }
     while (!trio.replicas.is_settled) {
-        bool dies = again && trio.nodes[1].node.failed;
-        restart_failed(&trio);
-        if (dies) {
+        if (again && ids_pool_count(trio.nodes[1].node.logd->ids) != 0) {
+            again = false;
             trio_kill(&trio, 1, 0);
             trio_start(&trio, 1);
         }
