@@ -35,6 +35,7 @@ struct wish {
     uint32_t priority;
     struct comeback comeback;
     bool is_in_memory;
+    bool takes_skips;
 };
 
 static int wish_read(struct span meta, struct wish *ret_wish)
@@ -63,6 +64,7 @@ static int wish_read(struct span meta, struct wish *ret_wish)
         (struct comeback){.is_back = comeback.size != 0,
                           .is_planned = pb_find_varint(comeback, COMEBACK__PLANNED) != 0,
                           .epoch = pb_find_varint(comeback, COMEBACK__EPOCH)};
+    wish->takes_skips = pb_find_varint(meta, LOG_ATTACH__TAKES_SKIPS) != 0;
     wish->has_spec = wish->spec.data != NULL;
     wish->on_gap = (enum start_gap) on_gap;
     bool is_named =
@@ -88,6 +90,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .revision = wish->revision,
         .priority = wish->priority,
         .comeback = wish->comeback,
+        .takes_skips = wish->takes_skips,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
         .start_given = wish->start.at != START_DEFAULT,
@@ -119,6 +122,12 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                       "the group was not used for long and is being deleted");
         return;
     }
+    if (group_replicated(hosted->group)->limits.has_gaps && !attach->takes_skips) {
+        groups_refuse(
+            self, attach->ticket, ERR_UNSUPPORTED,
+            "the group is keyed or has a filter: this client's library is too old for it");
+        return;
+    }
     if (self->member_count >= GROUPS_MEMBERS_MAX) {
         groups_refuse(self, attach->ticket, ERR_QUOTA, "too many consumers of this stream");
         return;
@@ -129,6 +138,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     }
     struct member *member =
         member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
+    member->takes_skips = attach->takes_skips;
     group_member_set_standing(hosted->group, &member->share, attach->priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
     groups_exclusive_joined(self, member, &attach->comeback);

@@ -125,5 +125,6 @@ void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_
                         &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_ACK_WAIT,
                                        .count = now_wait_ms});
     }
+    groups_end_members(self, hosted);
     groups_touched(self, hosted);
 }

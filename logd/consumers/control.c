@@ -159,6 +159,7 @@ static void control_answer(struct groups *self, struct hosted *hosted,
         groups_refuse(self, ticket, error, NULL);
         return;
     }
+    groups_end_members(self, hosted);
     groups_touched(self, hosted);
     struct group_numbers numbers;
     struct buf reply = {0};

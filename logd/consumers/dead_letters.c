@@ -125,24 +125,24 @@ static void list_answer(struct groups *self, struct hosted *hosted, const struct
 
 /* --- changing --- */
 
-static uint64_t change_range(struct hosted *hosted, bool is_replay, uint64_t first, uint64_t last)
+/* Returns how many dead letters are in the range. `op` may be LIST, to change nothing. */
+static uint64_t change_range(struct hosted *hosted, uint64_t op, uint64_t first, uint64_t last)
 {
     const struct dead_list *dead = &group_replicated(hosted->group)->dead.dead;
     last = last < GROUP_OFFSET_MAX ? last : GROUP_OFFSET_MAX;
     uint64_t count = first <= last ? dead_list_count_in(dead, first, last) : 0;
-    if (count > 0 && is_replay) {
+    if (count > 0 && op == RAILGUN__DEAD_LETTERS__OP__REPLAY) {
         group_note_replayed(hosted->group, first, last);
-    } else if (count > 0) {
+    } else if (count > 0 && op == RAILGUN__DEAD_LETTERS__OP__DROP) {
         group_note_dropped(hosted->group, first, last);
     }
     return count;
 }
 
-static uint64_t change_all(struct hosted *hosted, const struct ask *ask)
+static uint64_t change_all(struct hosted *hosted, const struct ask *ask, uint64_t op)
 {
-    bool is_replay = ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY;
     if (ask->all) {
-        return change_range(hosted, is_replay, 1, GROUP_OFFSET_MAX);
+        return change_range(hosted, op, 1, GROUP_OFFSET_MAX);
     }
     uint64_t changed = 0;
     struct span rest = ask->body;
@@ -150,7 +150,7 @@ static uint64_t change_all(struct hosted *hosted, const struct ask *ask)
     struct hot_range range;
     while (pb_next(&rest, &field) > 0) {
         if (field.number == DEAD_LETTERS__RANGES && hot_range_read(field.bytes, &range) == 0) {
-            changed += change_range(hosted, is_replay, range.first, range.last);
+            changed += change_range(hosted, op, range.first, range.last);
         }
     }
     return changed;
@@ -161,8 +161,15 @@ static void change_answer(struct groups *self, struct hosted *hosted, const stru
 {
     const struct group_state *state = group_replicated(hosted->group);
     struct buf reply = {0};
+    if (state->limits.is_keyed && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
+        state->dead.reopened.total + change_all(hosted, ask, RAILGUN__DEAD_LETTERS__OP__LIST) >
+            state->limits.waiting_max) {
+        groups_refuse(self, message->ticket, ERR_TOO_LARGE,
+                      "a keyed group replays at most max_waiting messages at a time");
+        return;
+    }
     groups_tick(self, hosted);
-    uint64_t changed = change_all(hosted, ask);
+    uint64_t changed = change_all(hosted, ask, ask->op);
     groups_touched(self, hosted);
     pb_append_bytes(&reply, DEAD_LETTERS_OK__DLQ_STREAM,
                     group_limits_dlq_stream(buf_span(&state->spec)));

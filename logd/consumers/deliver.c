@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -23,24 +24,24 @@ struct again_list {
     size_t count;
 };
 
-static void deliver_encode(struct buf *out, uint64_t epoch, const struct stream_page *page,
-                           const struct again_list *again)
+void groups_deliver_begin(struct buf *out, struct group *group, const struct stream_page *read)
 {
-    uint64_t last = page->base_offset + page->count - 1;
+    uint64_t epoch = group_replicated(group)->epoch.epoch;
     buf_reset(out);
     if (epoch != 0) {
         pb_append_varint(out, DELIVER__EPOCH, epoch);
     }
-    pb_append_varint(out, DELIVER__BASE_OFFSET, page->base_offset);
-    pb_append_varint(out, DELIVER__COUNT, page->count);
-    stream_page_append_times(page, out, DELIVER__TIMES);
-    for (size_t i = 0; i < again->count && again->items[i].first <= last; i++) {
-        const struct group_again *item = &again->items[i];
-        struct group_tries tries = item->tries;
-        tries.attempt += tries.attempt < UINT32_MAX ? 1 : 0; /* count this delivery, too */
-        group_attempt_append(out, DELIVER__REDELIVERED, item->first,
-                             item->last < last ? item->last : last, tries);
-    }
+    pb_append_varint(out, DELIVER__BASE_OFFSET, read->base_offset);
+    pb_append_varint(out, DELIVER__COUNT, read->count);
+    stream_page_append_times(read, out, DELIVER__TIMES);
+}
+
+void groups_deliver_again(struct buf *out, const struct group_again *again, uint64_t last)
+{
+    struct group_tries tries = again->tries;
+    tries.attempt += tries.attempt < UINT32_MAX ? 1 : 0; /* count this delivery, too */
+    group_attempt_append(out, DELIVER__REDELIVERED, again->first, min_u64(again->last, last),
+                         tries);
 }
 
 /* The link is full: block its members until groups_link_ready (or groups_link_down). */
@@ -58,57 +59,70 @@ static void link_block(struct groups *self, const struct bus_link *link)
     }
 }
 
-/* Skip the damaged records at the beginning of a page, and report them to the member that would
- * have received the page. */
-static void page_skip(struct groups *self, struct hosted *hosted, const struct group_page *page,
-                      uint64_t corrupt_last)
+void groups_tell_skipped(struct groups *self, struct hosted *hosted, struct member *member,
+                         uint64_t first, uint64_t last)
 {
-    struct member *member = member_of(page->member);
-    uint64_t next = stream_next_offset(self->stream);
-    uint64_t last = corrupt_last < page->first ? page->first : corrupt_last;
-    last = group_skip_end(hosted->group, page, last < next ? last : next - 1);
-    group_skip(hosted->group, page, last);
-    groups_tell_member(self, member,
-                       &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_CORRUPT,
-                                      .first = page->first,
-                                      .last = last});
+    const struct told told = {
+        .type = RAILGUN__GROUP_EVENT__TYPE__EVENT_CORRUPT, .first = first, .last = last};
+    if (member != NULL) {
+        groups_tell_member(self, member, &told);
+    } else {
+        groups_tell_all(self, hosted, &told);
+    }
     groups_propose_soon(self, hosted);
-    *self->count.skipped += last - page->first + 1;
+    *self->count.skipped += last - first + 1;
     log_warn("damaged records are skipped",
              "log_group=%" PRIu64 " group=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64
              " action=\"reported to the consumer; they stay unacknowledged\"",
-             stream_log_group(self->stream), group_replicated(hosted->group)->id, page->first,
-             last);
+             stream_log_group(self->stream), group_replicated(hosted->group)->id, first, last);
 }
 
-static void page_send(struct groups *self, struct hosted *hosted, const struct group_page *page,
-                      const struct stream_page *read, const struct again_list *again)
+bool groups_deliver_send(struct groups *self, const struct group_page *page,
+                         const struct stream_page *read)
 {
     struct member *member = member_of(page->member);
-    uint64_t bytes = read->batch.bytes.size;
-    if (!group_page_fits(hosted->group, page, read->count, bytes)) {
-        return;
-    }
-    deliver_encode(&self->meta, group_replicated(hosted->group)->epoch.epoch, read, again);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_DELIVER,
                                .subject = member->key.consumer,
                                .meta = buf_span(&self->meta),
                                .body = read->batch};
     if (bus_event(member->link, &out) != 0) {
         link_block(self, member->link);
-        return;
+        return false;
     }
-    group_delivered(hosted->group, page, read->count, bytes);
+    return true;
+}
+
+void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct group_page *page,
+                        const struct stream_page *read, uint64_t redelivered)
+{
+    struct member *member = member_of(page->member);
     groups_propose_soon(self, hosted);
     if (member->is_revived) {
         groups_watch_helped(self, hosted, member);
     }
     *self->count.delivered += read->count;
-    if (page->is_again) {
-        *self->count.redelivered += read->count;
-    } else {
+    *self->count.redelivered += redelivered;
+    if (redelivered == 0) {
         uint64_t newest_us = read->times[read->time_count - 1].ts_us;
         histogram_add(self->count.ages, stream_age_us(self->stream, newest_us));
+    }
+}
+
+static void page_send(struct groups *self, struct hosted *hosted, const struct group_page *page,
+                      const struct stream_page *read, const struct again_list *again)
+{
+    uint64_t bytes = read->batch.bytes.size;
+    uint64_t last = read->base_offset + read->count - 1;
+    if (!group_page_fits(hosted->group, page, read->count, bytes)) {
+        return;
+    }
+    groups_deliver_begin(&self->meta, hosted->group, read);
+    for (size_t i = 0; i < again->count && again->items[i].first <= last; i++) {
+        groups_deliver_again(&self->meta, &again->items[i], last);
+    }
+    if (groups_deliver_send(self, page, read)) {
+        groups_deliver_end(self, hosted, page, read,
+                           group_delivered(hosted->group, page, read->count, bytes));
     }
 }
 
@@ -156,27 +170,27 @@ static void copy_missing(struct groups *self, struct hosted *hosted, uint64_t of
             .type = RAILGUN__EVENT__TYPE__GAP, .first = offset, .last = offset, .count = 1});
 }
 
-/* Deliver, skip or discard one page. Returns false if the stream cannot be read now. */
-static bool page_deliver(struct groups *self, struct hosted *hosted, struct group_page *page)
+int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
+                uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last)
 {
-    struct again_list again;
-    struct stream_page read = {0};
-    uint64_t last;
-    uint64_t corrupt_last = page->first;
-    again.count = group_tries_of(hosted->group, page->first, page->first + page->records_max - 1,
-                                 again.items, GROUP_PAGE_TRIES_MAX, &last);
-    page->records_max = (uint32_t) (last - page->first + 1);
-    bool is_copy = page->first < stream_first_offset(self->stream);
-    int error = is_copy ? deadletter_read_copy(self, hosted, page->first, &read)
-                        : pace_read(self->stream, page->first, page->records_max, page->bytes_max,
-                                    &read, &corrupt_last);
+    uint64_t next = stream_next_offset(self->stream);
+    bool is_copy = first < stream_first_offset(self->stream);
+    uint64_t until;
+    if (is_copy && !group_is_reopened(hosted->group, first, first, &until)) {
+        return ERR_AGAIN; /* it was trimmed after a seek: that counts when the seek is applied */
+    }
+    *ret_corrupt_last = first;
+    int error =
+        is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
+                : pace_read(self->stream, first, (uint32_t) min_u64(last - first + 1, UINT32_MAX),
+                            bytes_max, ret_read, ret_corrupt_last);
     if (is_copy && error == ERR_NOT_FOUND) {
-        copy_missing(self, hosted, page->first);
-        return true;
+        copy_missing(self, hosted, first);
+        return error;
     }
     if (error == ERR_CORRUPT) {
-        page_skip(self, hosted, page, corrupt_last);
-        return true;
+        *ret_corrupt_last = min_u64(max_u64(*ret_corrupt_last, first), next - 1);
+        return error;
     }
     uint64_t suppressed;
     if (error != 0 && error != ERR_AGAIN &&
@@ -184,20 +198,58 @@ static bool page_deliver(struct groups *self, struct hosted *hosted, struct grou
         log_warn("records cannot be read for a group",
                  "log_group=%" PRIu64 " group=%" PRIu64 " offset=%" PRIu64
                  " error=%s action=\"tried again with the next event\"",
-                 stream_log_group(self->stream), group_replicated(hosted->group)->id, page->first,
+                 stream_log_group(self->stream), group_replicated(hosted->group)->id, first,
                  err_name(error));
     }
-    if (error != 0) {
-        return false;
+    INVARIANT(error != 0 || (ret_read->base_offset == first && ret_read->count > 0));
+    return error != 0 ? ERR_AGAIN : 0;
+}
+
+/* Deliver consecutive records, or make them dead letters. Errors as groups_read. */
+static int page_deliver_whole(struct groups *self, struct hosted *hosted, struct group_page *page,
+                              uint64_t *ret_corrupt_last)
+{
+    struct again_list again;
+    struct stream_page read = {0};
+    uint64_t last;
+    again.count = group_tries_of(hosted->group, page->first, page->first + page->records_max - 1,
+                                 again.items, GROUP_PAGE_TRIES_MAX, &last);
+    page->records_max = (uint32_t) (last - page->first + 1);
+    int error =
+        groups_read(self, hosted, page->first, last, page->bytes_max, &read, ret_corrupt_last);
+    if (error == 0 && !page_is_too_old(self, hosted, page, &read)) {
+        page_send(self, hosted, page, &read, &again);
     }
-    INVARIANT(read.base_offset == page->first && read.count > 0);
-    if (!is_copy && page_is_too_old(self, hosted, page, &read)) {
-        stream_page_release(&read);
+    stream_page_release(&read);
+    return error;
+}
+
+/* Deliver, skip or discard one page. Returns false if the stream cannot be read now. */
+static bool page_deliver(struct groups *self, struct hosted *hosted, struct group_page *page)
+{
+    uint64_t last = 0;
+    int error = group_replicated(hosted->group)->limits.has_gaps
+                    ? groups_deliver_with_gaps(self, hosted, page, &last)
+                    : page_deliver_whole(self, hosted, page, &last);
+    if (error == ERR_CORRUPT) {
+        last = group_skip_end(hosted->group, page, last);
+        group_skip(hosted->group, page, last);
+        groups_tell_skipped(self, hosted, member_of(page->member), page->first, last);
+    }
+    return error == 0 || error == ERR_CORRUPT || error == ERR_NOT_FOUND;
+}
+
+/* Deliver or scan one page. Returns false if there is nothing to do. */
+static bool page_next(struct groups *self, struct hosted *hosted, uint64_t end,
+                      bool *ret_is_readable)
+{
+    struct group_page page;
+    if (group_next(hosted->group, end, &page)) {
+        *ret_is_readable = page_deliver(self, hosted, &page);
         return true;
     }
-    page_send(self, hosted, page, &read, &again);
-    stream_page_release(&read);
-    return true;
+    return group_replicated(hosted->group)->limits.is_keyed &&
+           groups_scan(self, hosted, ret_is_readable);
 }
 
 /* If new deliveries have just stopped, tell all members. */
@@ -213,7 +265,7 @@ static void full_tell(struct groups *self, struct hosted *hosted)
 /* Take back messages whose deadline has passed, and tell their members. */
 static void expired_tell(struct groups *self, struct hosted *hosted)
 {
-    struct group_expired expired;
+    struct group_expired expired = {0};
     while (group_expire(hosted->group, &expired)) {
         struct member *member = member_of(expired.member);
         *self->count.deadlines += expired.last - expired.first + 1;
@@ -228,6 +280,15 @@ static void expired_tell(struct groups *self, struct hosted *hosted)
                                     .consumer = span_of(member->name)});
         groups_propose_soon(self, hosted);
     }
+    if (expired.member != NULL) {
+        groups_end_members(self, hosted);
+    }
+}
+
+/* It rises whenever a group gets on. */
+static uint64_t progress(const struct groups *self)
+{
+    return *self->count.delivered + *self->count.scanned + *self->count.filtered;
 }
 
 void groups_wake(struct groups *self)
@@ -239,22 +300,20 @@ void groups_wake(struct groups *self)
     self->timer_at_ms = UINT64_MAX;
     LIST_FOREACH (&self->active, node) {
         struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
-        struct group_page page;
         bool is_readable = !self->is_settling && !logd_lacks_change(self->stream);
         groups_tick(self, hosted);
         expired_tell(self, hosted);
         uint64_t choose_ms = groups_exclusive_turn(self, hosted);
         self->timer_at_ms = choose_ms < self->timer_at_ms ? choose_ms : self->timer_at_ms;
         groups_dead_check(self, hosted);
-        uint64_t delivered = *self->count.delivered;
+        uint64_t before = progress(self);
         do {
             while (is_readable && pages < GROUPS_WAKE_PAGES &&
-                   group_next(hosted->group, end, &page)) {
-                is_readable = page_deliver(self, hosted, &page);
+                   page_next(self, hosted, end, &is_readable)) {
                 pages++;
             }
         } while (!self->is_settling && is_readable &&
-                 groups_watch_turn(self, hosted, *self->count.delivered != delivered, end));
+                 groups_watch_turn(self, hosted, progress(self) != before, end));
         full_tell(self, hosted);
         groups_check_one(self, hosted);
         uint64_t at_ms = group_next_ms(hosted->group);
@@ -271,7 +330,8 @@ void groups_wake(struct groups *self)
         self->deliver_more = true;
         must_wait = true;
     }
-    if (must_wait) { /* begin with another group in the next call */
+    if (must_wait &&
+        !list_is_empty(&self->active)) { /* begin with another group in the next call */
         list_push_back(&self->active, list_pop_front(&self->active));
     }
 }

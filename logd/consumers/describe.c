@@ -126,7 +126,7 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
     }
 }
 
-static void info_append(struct groups *self, const struct hosted *hosted)
+static void info_append(struct groups *self, struct hosted *hosted)
 {
     struct buf *meta = &self->meta;
     const struct group_state *state = group_replicated(hosted->group);
@@ -169,6 +169,9 @@ static void info_append(struct groups *self, const struct hosted *hosted)
     pb_append_varint(meta, GROUP_INFO__DYING, state->dead.dying.total);
     pb_append_varint(meta, GROUP_INFO__GAP_RECORDS, state->gap_records);
     pb_append_varint(meta, GROUP_INFO__REATTACHED, hosted->reattached);
+    if (state->limits.is_keyed) {
+        groups_append_keys(self, hosted, numbers.keys_behind);
+    }
     push_report_append_info(&hosted->push, hosted->group, meta);
 }
 

@@ -51,6 +51,9 @@ struct groups *groups_new(struct stream *stream)
         .dead = metrics_counter(metrics, "railgun_group_dead_records_total"),
         .dead_errors = metrics_counter(metrics, "railgun_group_dead_letter_errors_total"),
         .breakers = metrics_counter(metrics, "railgun_group_breaker_opened_total"),
+        .scanned = metrics_counter(metrics, "railgun_group_scanned_records_total"),
+        .filtered = metrics_counter(metrics, "railgun_group_filtered_records_total"),
+        .passed_over = metrics_counter(metrics, "railgun_group_passed_over_records_total"),
         .ages = metrics_histogram(metrics, "railgun_delivery_age_seconds", NULL, NULL),
     };
     self->timer_at_ms = UINT64_MAX;

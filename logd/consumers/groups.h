@@ -27,6 +27,11 @@ void groups_destroy(struct groups **self);
  * every replica and after every start. Returns 0, or ERR_BAD_FORMAT (the caller reports the
  * damage). */
 int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span payload);
+/* For recovery: the next entry is lost. Later ones may acknowledge messages that a keyed group has
+ * only passed over. So after the last entry, groups_seek_back returns each such group to the floor
+ * that it has now. */
+void groups_miss_entry(struct groups *self);
+void groups_seek_back(struct groups *self);
 
 /* The records below `first_offset` were trimmed: skip what was pending there. */
 void groups_trim(struct groups *self, uint64_t first_offset);

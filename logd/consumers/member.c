@@ -156,7 +156,7 @@ void member_destroy(struct member **self, bool count_failed)
 void member_cancel(struct member *self, int error)
 {
     self->cancel_last =
-        self->hosted->is_in_memory ? group_replicated(self->hosted->group)->floor : 0;
+        self->hosted->is_in_memory ? group_state_floor(group_replicated(self->hosted->group)) : 0;
     member_leave(self, false);
     self->cancel_error = error;
     list_push_back(&self->groups->cancels, &self->cancel_node);
@@ -207,7 +207,8 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
     uint64_t next_ms = UINT64_MAX;
     LIST_FOREACH (&self->draining, node) {
         struct member *member = LIST_ENTRY(node, struct member, drain_node);
-        if (ranges_total(member->share.held) == 0 || now_ms >= member->drain_until_ms) {
+        if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
+            now_ms >= member->drain_until_ms) {
             member_destroy(&member, false);
         } else if (member->drain_until_ms < next_ms) {
             next_ms = member->drain_until_ms;

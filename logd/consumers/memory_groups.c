@@ -54,7 +54,7 @@ static bool limits_are_fair(const struct group_limits *limits)
 {
     return !limits->dlq.is_on && limits->in_flight_max <= LIMIT_MAX &&
            limits->member_in_flight_max <= LIMIT_MAX && limits->holes_max <= LIMIT_MAX &&
-           limits->delayed_max <= LIMIT_MAX;
+           limits->delayed_max <= LIMIT_MAX && limits->waiting_max <= LIMIT_MAX;
 }
 
 static int memory_group_begin(struct groups *groups, const struct memory_group_wish *wish,
@@ -178,7 +178,7 @@ void memory_groups_follow(struct groups *groups)
 static void floor_tell(struct groups *groups, struct hosted *hosted)
 {
     struct group *group = hosted->group;
-    uint64_t floor = group_replicated(group)->floor;
+    uint64_t floor = group_state_floor(group_replicated(group));
     bool is_told = true;
     if (floor == hosted->floor_told) {
         return;

@@ -31,6 +31,7 @@ enum {
 };
 
 struct move;
+struct stream_page;
 
 /* How far a group's dying messages were moved into the dead-letter stream (dead_move.h). */
 struct dead_progress {
@@ -67,6 +68,8 @@ struct hosted {
     uint64_t idle_since_ms; /* since when the group has no members */
     uint64_t kept_until_ms; /* until when the group is kept for consumers whose server was lost */
     bool is_expiring;       /* the catalogue was asked to delete it: no member may join */
+    uint64_t
+        unsure_from; /* recovery has missed an entry: seek back to this offset; 0: it has not */
     struct group_changes changes; /* used while an entry is built */
     struct push_report push;
 };
@@ -96,6 +99,7 @@ struct attach {
     char *address;
     bool created;
     bool start_given;
+    bool takes_skips;
     uint32_t priority;
     struct comeback comeback;
     struct buf control; /* the LogGroupControl, if an operator sent the request */
@@ -114,6 +118,7 @@ struct groups_counters { /* pointers into the metrics */
     uint64_t *delivered, *redelivered, *acked, *nacked, *skipped, *check_errors, *bad_acks;
     uint64_t *deadlines, *delay_full, *gap_records, *reattached;
     uint64_t *dead, *dead_errors, *breakers;
+    uint64_t *scanned, *filtered, *passed_over;
     struct histogram *ages; /* histogram of the age of delivered records */
 };
 
@@ -209,6 +214,33 @@ void groups_dead_check(struct groups *self, struct hosted *hosted);
 uint64_t groups_dead_turn(struct groups *self, uint64_t now_ms);
 /* The first offset that still has to be moved to the dead-letter stream; UINT64_MAX: none. */
 uint64_t groups_dying_first(const struct hosted *hosted);
+
+/* In deliver.c: read messages of a group, from `first` to at most `last`. Returns 0, ERR_CORRUPT as
+ * stream_read, ERR_NOT_FOUND if `first` was replayed and is gone (it is settled now), or another
+ * error if it cannot be read now. */
+int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
+                uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last);
+/* Report damaged records that were skipped, to `member` or to all if it is NULL. */
+void groups_tell_skipped(struct groups *self, struct hosted *hosted, struct member *member,
+                         uint64_t first, uint64_t last);
+/* The steps of a Deliver: its first fields; the counters of some messages up to `last`; sending it
+ * with the fields in self->meta, which returns false if the link is full; counting it. */
+void groups_deliver_begin(struct buf *out, struct group *group, const struct stream_page *read);
+void groups_deliver_again(struct buf *out, const struct group_again *again, uint64_t last);
+bool groups_deliver_send(struct groups *self, const struct group_page *page,
+                         const struct stream_page *read);
+void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct group_page *page,
+                        const struct stream_page *read, uint64_t redelivered);
+/* In gaps.c: deliver a page of a keyed or filtered group. Errors as groups_read. */
+int groups_deliver_with_gaps(struct groups *self, struct hosted *hosted,
+                             const struct group_page *page, uint64_t *ret_corrupt_last);
+
+/* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
+bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);
+/* Cancel the members that are stale, and those that cannot read the group's deliveries. */
+void groups_end_members(struct groups *self, struct hosted *hosted);
+/* Append a keyed group's fields of GroupInfo to self->meta. */
+void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t keys_behind);
 
 /* In trim.c: the records below `first_offset` are gone. Messages that were not settled count as a
  * gap. */

@@ -18,7 +18,7 @@ static void hosted_note_unsaved(struct groups *self, struct hosted *hosted)
 
 void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset)
 {
-    uint64_t floor = group_replicated(hosted->group)->floor;
+    uint64_t floor = group_state_floor(group_replicated(hosted->group));
     if (floor + 1 >= first_offset) {
         return;
     }
@@ -58,7 +58,7 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
     size_t cursor = 0;
     struct hosted *hosted;
     while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
-        uint64_t floor = group_replicated(hosted->group)->floor;
+        uint64_t floor = group_state_floor(group_replicated(hosted->group));
         if (!hosted->is_in_memory &&
             !groups_is_dropped(self, group_replicated(hosted->group)->id)) {
             uint64_t dying = groups_dying_first(hosted);

@@ -17,6 +17,9 @@ void group_settle(struct group *self, uint64_t first, uint64_t last)
     if (ranges_count(self->delayed_new) > 0) {
         ranges_clear_range(self->delayed_new, first, last);
     }
+    if (self->keys != NULL) {
+        keys_go_on(self, first, last);
+    }
     if (first > self->floor + 1) {
         ranges_set(self->acked, first, last, 0);
         return;
@@ -30,12 +33,20 @@ void group_settle(struct group *self, uint64_t first, uint64_t last)
     }
 }
 
-/* Mark as acknowledged in the leader's memory, to be proposed with the next log entry. */
-static void group_accept(struct group *self, uint64_t first, uint64_t last)
+void group_count_as_acked(struct group *self, uint64_t first, uint64_t last)
 {
     ranges_set(self->acked_new, first, last, 0);
     group_settle(self, first, last);
-    deaths_acked(self, first, last);
+}
+
+void group_uncover(struct group *self, uint64_t first, uint64_t last)
+{
+    if (first <= self->floor) {
+        uint64_t floor = self->floor;
+        self->floor = first - 1;
+        ranges_set(self->acked, first, floor, 0);
+    }
+    ranges_clear_range(self->acked, first, last);
 }
 
 void group_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
@@ -161,7 +172,8 @@ static void group_do(struct group *self, struct group_member *member, const stru
     case GROUP_ACK:
         exclusive_check_ack(self, member);
         group_let_go(self, member, first, last);
-        group_accept(self, first, last);
+        group_count_as_acked(self, first, last);
+        deaths_acked(self, first, last);
         member->acked += range_length(first, last);
         break;
     case GROUP_NACK:
@@ -262,7 +274,10 @@ void group_ack_up_to(struct group *self, struct group_member *member, uint64_t u
 
 uint64_t group_floor(const struct group *self)
 {
-    return self->is_started ? self->floor : group_state_floor(&self->state);
+    if (!self->is_started) {
+        return group_state_floor(&self->state);
+    }
+    return self->keys != NULL ? min_u64(self->floor, self->keys->behind_lowest - 1) : self->floor;
 }
 
 bool group_is_settled(const struct group *self, uint64_t offset)

@@ -20,12 +20,17 @@ bool group_changes_can_wait(const struct group *self)
            self->deaths.news.size == 0;
 }
 
+static size_t keys_count(const struct group_keys *keys)
+{
+    return keys != NULL ? ranges_count(keys->resumed_new) + ranges_count(keys->behind_new) : 0;
+}
+
 size_t group_changes_count(const struct group *self)
 {
     return self->is_started
                ? ranges_count(self->acked_new) + ranges_count(self->tries_new) +
                      ranges_count(self->delayed_new) + (self->exclusive.is_to_propose ? 1 : 0) +
-                     (self->deaths.news.size > 0 ? 1 : 0)
+                     (self->deaths.news.size > 0 ? 1 : 0) + keys_count(self->keys)
                : 0;
 }
 
@@ -65,6 +70,12 @@ static void acked_append(const struct group *self, struct buf *out, uint64_t fir
     range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, first, last);
 }
 
+static void resumed_append(const struct group *self, struct buf *out, uint64_t first, uint64_t last)
+{
+    (void) self;
+    range_append(out, ENTRY_ACKS__OF_GROUP__RESUMED, first, last);
+}
+
 typedef void append_fn(const struct group *self, struct buf *out, uint64_t first, uint64_t last);
 
 /* Append the ranges of `fresh` until `size_max` is reached. Returns the last offset appended, or
@@ -92,7 +103,8 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
                           struct group_changes *ret_changes)
 {
     struct group_changes changes = {.is_empty = true, .is_all = true};
-    size_t size_max = out->size + bytes_max;
+    /* With a part of a keyed group's changes, passed-over messages could count as done. */
+    size_t size_max = self->keys != NULL ? SIZE_MAX : out->size + bytes_max;
     pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, self->state.id);
     if (self->seek_new != 0) {
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, self->seek_new);
@@ -120,6 +132,12 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
     changes.delayed_last =
         changes_append(self, out, size_max, self->delayed_new, delays_append, &changes);
     changes.deaths = deaths_encode(self, out, size_max);
+    if (keys_count(self->keys) > 0) {
+        (void) changes_append(self, out, SIZE_MAX, self->keys->resumed_new, resumed_append,
+                              &changes);
+        group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new);
+        changes.is_empty = false;
+    }
     changes.is_empty = changes.is_empty && changes.deaths == 0;
     changes.is_all = changes.is_all && changes.deaths == self->deaths.news.size;
     *ret_changes = changes;
@@ -136,6 +154,10 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     ranges_clear_range(self->delayed_new, 0, changes->delayed_last);
     self->delivered_proposed = max_u64(self->delivered_proposed, changes->delivered);
     deaths_proposed(self, changes->deaths, self->seek_new != 0);
+    if (keys_count(self->keys) > 0) {
+        ranges_clear(self->keys->resumed_new);
+        ranges_clear(self->keys->behind_new);
+    }
     self->seek_new = 0;
     self->paused_new = false;
     self->proposed++;

@@ -31,6 +31,7 @@ void group_take_all(struct group *self, uint64_t last)
     for (struct group_member *member = group_member_next(self, NULL); member != NULL;
          member = group_member_next(self, member)) {
         if (ranges_count(member->held) > 0) {
+            member->is_stale = self->keys != NULL;
             self->held -= group_dues_clear_range(&member->deadlines, member->held, 0, last);
         }
     }
@@ -67,6 +68,10 @@ void group_seek(struct group *self, uint64_t floor)
     self->is_full = false;
     self->exclusive.order_next = 0;
     deaths_seek(self);
+    if (self->keys != NULL) {
+        keys_destroy(self);
+        keys_new(self);
+    }
     group_members_changed(self);
 }
 
@@ -90,6 +95,7 @@ uint64_t group_release_range(struct group *self, uint64_t number, uint64_t first
         }
         if (released > before) { /* report the release only to members that lost messages */
             exclusive_after_return(self, member, returned);
+            member->is_stale = self->keys != NULL;
         }
     }
     while (number == 0 && ranges_find_from(self->delayed, first, &range) && range.first <= last) {

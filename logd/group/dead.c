@@ -111,17 +111,6 @@ void group_state_moved(struct group_state *self, uint64_t first, uint64_t last, 
     dead_bound(&self->dead.dead);
 }
 
-/* Make dead letters pending again: until now they counted as acknowledged. */
-static void uncover(struct group_state *self, uint64_t first, uint64_t last)
-{
-    if (first <= self->floor) {
-        uint64_t floor = self->floor;
-        self->floor = first - 1;
-        ranges_set(self->acked, first, floor, 0);
-    }
-    ranges_clear_range(self->acked, first, last);
-}
-
 void group_state_reopen(struct group_state *self, uint64_t first, uint64_t last)
 {
     struct group_dead *dead = &self->dead;
@@ -129,7 +118,7 @@ void group_state_reopen(struct group_state *self, uint64_t first, uint64_t last)
     dead_list_cut(&dead->dead, first, last, &cut);
     for (size_t i = 0; i < cut.count; i++) {
         const struct dead_letters *letters = &cut.items[i];
-        uncover(self, letters->first, letters->last);
+        group_state_uncover(self, letters->first, letters->last);
         dead_list_put(&dead->reopened, letters);
         group_state_try(self, letters->first, letters->last,
                         (struct group_tries){.attempt = letters->attempts});

@@ -70,6 +70,7 @@ bool group_expire(struct group *self, struct group_expired *ret_expired)
         group_blame(self, span_of("the deadline is over"), member->standing.name);
         group_give_back(self, member, held.first, held.last, true, member->number);
         exclusive_after_return(self, member, returned);
+        member->is_stale = self->keys != NULL;
         group_member_changed(self, member);
         *ret_expired = (struct group_expired){member, held.first, held.last};
         INVARIANT_SLOW(group_invariant(self));

@@ -12,12 +12,16 @@
 #include "logd/group/private.h"
 
 enum { CONSUMER_MAX = 128 };
+enum { KEYED_TEXTS_MAX = 1 << 20 }; /* a keyed group's changes must fit into one entry */
 
 void deaths_start(struct group *self)
 {
     struct range acked;
     struct group_deaths *deaths = &self->deaths;
-    deaths->acked_highest = ranges_highest(self->acked, &acked) ? acked.last : self->floor;
+    /* With a filter, the highest range may have only records that were left out. */
+    deaths->acked_highest = self->state.filter == NULL && ranges_highest(self->acked, &acked)
+                                ? acked.last
+                                : self->floor;
     deaths->distance_done = 0;
     deaths->seeks_proposed = self->state.dead.seeks;
     ranges_destroy(&self->state.dead.fresh);
@@ -69,6 +73,10 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
         .error = text_cut(error, sizeof error, deaths->error),
         .consumer = text_cut(consumer, sizeof consumer, deaths->consumer),
     };
+    if (self->keys != NULL && deaths->news.size > KEYED_TEXTS_MAX) {
+        letters.error = NULL;
+        letters.consumer = NULL;
+    }
     dead_letters_append(&deaths->news, ENTRY_ACKS__OF_GROUP__DEAD, &letters);
     deaths->count += count;
     group_breaker_note(&deaths->breaker, &self->state.limits.dlq, self->now_ms, count, count);
@@ -331,12 +339,10 @@ static bool is_seeking(const struct group *self)
 
 static void reopen_run(struct group *self, uint64_t first, uint64_t last)
 {
-    if (first <= self->floor) {
-        uint64_t floor = self->floor;
-        self->floor = first - 1;
-        ranges_set(self->acked, first, floor, 0);
+    group_uncover(self, first, last);
+    if (self->keys != NULL) {
+        ranges_set(self->keys->unread, first, last, 0);
     }
-    ranges_clear_range(self->acked, first, last);
     for (uint64_t at = first; at <= last;) {
         struct range tried;
         uint64_t until = last;

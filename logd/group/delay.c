@@ -109,5 +109,5 @@ uint64_t group_next_ms(struct group *self)
         uint64_t wait_ms = range.value > self->clock_ms ? range.value - self->clock_ms : 1;
         at_ms = min_u64(at_ms, self->now_ms + min_u64(wait_ms, DELAYED_LATE_MS));
     }
-    return at_ms;
+    return self->keys != NULL ? min_u64(at_ms, keys_next_ms(self)) : at_ms;
 }

@@ -34,6 +34,9 @@ static void group_stop(struct group *self)
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
     deaths_release(self);
+    if (self->keys != NULL) {
+        keys_destroy(self);
+    }
     self->is_started = false;
 }
 
@@ -139,12 +142,15 @@ void group_start(struct group *self)
     self->deadline_ms = UINT64_MAX;
     group_start_ready(self);
     deaths_start(self);
+    if (self->state.limits.is_keyed) {
+        keys_start(self);
+    }
 }
 
 void group_rest(struct group *self)
 {
     if (self->is_started && self->member_count == 0 && self->proposed == 0 &&
-        !group_has_changes(self)) {
+        !group_has_changes(self) && (self->keys == NULL || !keys_are_worth_keeping(self))) {
         group_stop(self);
     }
 }
@@ -154,9 +160,9 @@ void group_rest(struct group *self)
 static bool member_is_able(const struct group *self, const struct group_member *member)
 {
     uint64_t held = ranges_total(member->held);
-    if (member->is_blocked || member->is_draining || !exclusive_is_able(self, member) ||
-        member->credit_messages == 0 || member->credit_bytes <= 0 ||
-        held >= self->state.limits.member_in_flight_max) {
+    if (member->is_blocked || member->is_draining || member->is_stale ||
+        !exclusive_is_able(self, member) || member->credit_messages == 0 ||
+        member->credit_bytes <= 0 || held >= self->state.limits.member_in_flight_max) {
         return false;
     }
     return held == 0 || member->need_bytes <= (uint64_t) member->credit_bytes;
@@ -274,7 +280,7 @@ static struct group_member *group_choose(const struct group *self, uint64_t avoi
  * report it for every message. */
 static bool group_may_begin_new(struct group *self)
 {
-    size_t holes = ranges_count(self->acked);
+    size_t holes = self->state.limits.has_gaps ? 0 : ranges_count(self->acked);
     if (self->is_full) {
         self->is_full = holes > self->state.limits.holes_max / 2;
     } else if (holes >= self->state.limits.holes_max) {
@@ -295,10 +301,16 @@ static bool group_next_ready(struct group *self, struct range *ret_again, bool *
     return !*ret_waits && ranges_lowest(self->ready, ret_again);
 }
 
+bool group_may_deliver(const struct group *self)
+{
+    return self->ready_count > 0 && self->held < self->state.limits.in_flight_max &&
+           self->paused == 0 && !deaths_hold_up(self) &&
+           (self->keys == NULL || !keys_are_backed_up(self));
+}
+
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
 {
-    if (self->ready_count == 0 || self->held >= self->state.limits.in_flight_max ||
-        self->paused != 0 || deaths_hold_up(self)) {
+    if (!group_may_deliver(self) || (self->keys != NULL && ranges_count(self->keys->unread) > 0)) {
         return false;
     }
     struct group_page page = {0};
@@ -310,9 +322,9 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         page.is_again = true;
         page.member = group_choose(self, again.value & GROUP_AVOID_MASK);
         page.first = again.first;
-        count = range_length(again.first, again.last);
         backlog = ranges_total(self->ready);
-    } else if (!waits && self->cursor < end && group_may_begin_new(self)) {
+        count = self->state.limits.has_gaps ? backlog : range_length(again.first, again.last);
+    } else if (!waits && self->keys == NULL && self->cursor < end && group_may_begin_new(self)) {
         page.member = group_choose(self, 0);
         page.first = self->cursor;
         count = end - self->cursor;
@@ -333,6 +345,37 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     INVARIANT(page.records_max > 0 && page.bytes_max > 0);
     *ret_page = page;
     return true;
+}
+
+bool group_ready_from(const struct group *self, const struct group_page *page, uint64_t at,
+                      struct range *ret_run)
+{
+    struct range delayed;
+    if (!ranges_find_from(self->ready, at, ret_run)) {
+        return false;
+    }
+    ret_run->first = max_u64(ret_run->first, at);
+    if (exclusive_is_strict(self)) {
+        return !ranges_lowest(self->delayed, &delayed) || ret_run->first < delayed.first;
+    }
+    bool is_avoided = ((ret_run->value ^ page->member->number) & GROUP_AVOID_MASK) == 0;
+    return !is_avoided || self->ready_count == 1 || ret_run->first == page->first;
+}
+
+uint64_t group_cursor(const struct group *self)
+{
+    return self->cursor;
+}
+
+void group_filter_out(struct group *self, uint64_t first, uint64_t last)
+{
+    if (first == self->cursor) {
+        self->cursor = last + 1;
+    } else {
+        group_take_out(self, first, last);
+    }
+    group_count_as_acked(self, first, last);
+    group_head_moved(self);
 }
 
 bool group_page_fits(struct group *self, const struct group_page *page, uint32_t count,
@@ -375,16 +418,28 @@ static void group_member_to_end(struct group *self, struct group_member *member)
     group_member_changed(self, member);
 }
 
-void group_delivered(struct group *self, const struct group_page *page, uint32_t count,
-                     uint64_t bytes)
+/* How many messages of [first, last], which are ready, were delivered before. */
+static uint64_t count_delivered(const struct group *self, uint64_t first, uint64_t last)
+{
+    uint64_t count = 0;
+    for (uint64_t until = 0; first <= last; first = until + 1) {
+        struct group_tries tries = group_tries_at(self, first, last, &until);
+        count += tries.attempt > 0 || self->keys == NULL ? range_length(first, until) : 0;
+    }
+    return count;
+}
+
+uint64_t group_delivered(struct group *self, const struct group_page *page, uint32_t count,
+                         uint64_t bytes)
 {
     struct group_member *member = page->member;
     uint64_t last = page->first + count - 1;
+    uint64_t again = page->is_again ? count_delivered(self, page->first, last) : 0;
     exclusive_check_delivery(self, member, page->first, last);
     if (page->is_again) {
         group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
         group_count_try(self, page->first, last, 1, 0);
-        self->redelivered_total += count;
+        self->redelivered_total += again;
     } else {
         INVARIANT(page->first == self->cursor);
         self->cursor = last + 1;
@@ -397,6 +452,7 @@ void group_delivered(struct group *self, const struct group_page *page, uint32_t
     group_member_to_end(self, member);
     group_head_moved(self);
     INVARIANT_SLOW(group_invariant(self));
+    return again;
 }
 
 uint64_t group_skip_end(const struct group *self, const struct group_page *page, uint64_t last)
@@ -419,6 +475,9 @@ void group_skip(struct group *self, const struct group_page *page, uint64_t last
         self->cursor = last + 1;
     }
     ranges_set(self->skipped, page->first, last, 0);
+    if (self->keys != NULL) {
+        keys_go_on(self, page->first, last);
+    }
     group_head_moved(self);
     INVARIANT_SLOW(group_invariant(self));
 }
@@ -426,14 +485,15 @@ void group_skip(struct group *self, const struct group_page *page, uint64_t last
 struct group_tries group_tries_at(const struct group *self, uint64_t at, uint64_t last,
                                   uint64_t *ret_until)
 {
+    const struct group_tries without_counter = {.attempt = self->keys == NULL ? 1 : 0};
     struct range range;
     *ret_until = last;
     if (!ranges_find_from(self->tries, at, &range) || range.first > last) {
-        return (struct group_tries){.attempt = 1};
+        return without_counter;
     }
     if (range.first > at) {
         *ret_until = range.first - 1;
-        return (struct group_tries){.attempt = 1};
+        return without_counter;
     }
     *ret_until = min_u64(last, range.last);
     return group_tries_unpack(range.value);

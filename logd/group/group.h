@@ -12,7 +12,9 @@
  *   ready    returned or due: delivered again before any new message, by (due time, offset)
  *   delayed  returned, and waits until it is due
  *   skipped  the stored data is damaged: never delivered, never acknowledged
+ *   waiting  only in keyed groups: an earlier message of its key is unfinished (keys.h)
  *
+ * Records that the group's filter leaves out count as acknowledged.
  * Dead letters count as acknowledged (deaths.h). When they are replayed they are ready again, and
  * the floor may fall.
  *
@@ -68,8 +70,11 @@ struct group_member {
     int64_t credit_bytes; /* below 0 after a record larger than the credit: see above */
     /* size of the next record, if it did not fit into the credit; 0: unknown */
     uint64_t need_bytes;
-    bool is_blocked;                /* the link to the consumer is full */
-    bool is_draining;               /* the member leaves when it holds nothing */
+    bool is_blocked;  /* the link to the consumer is full */
+    bool is_draining; /* the member leaves when it holds nothing */
+    /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
+     * which could free a key too early. */
+    bool is_stale;
     struct group_standing standing; /* the member's role in an exclusive group */
     uint64_t delivered;
     uint64_t acked;
@@ -130,7 +135,7 @@ struct group_page {
     uint64_t first;              /* first offset */
     uint32_t records_max;
     uint64_t bytes_max; /* > 0 */
-    bool is_again;      /* true: delivered again; false: new messages */
+    bool is_again;      /* true: messages that are ready; false: new ones */
 };
 
 /* Find the next page to deliver. `end`: the stream's next offset. Returns false if there is nothing
@@ -141,9 +146,18 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page);
  * `bytes`)? If not, another member is next. */
 bool group_page_fits(struct group *self, const struct group_page *page, uint32_t count,
                      uint64_t bytes);
-/* The page was sent. */
-void group_delivered(struct group *self, const struct group_page *page, uint32_t count,
-                     uint64_t bytes);
+/* If the group has gaps, a page with `is_again` may go on with other messages that are ready. Find
+ * the next of them from `at` on. */
+bool group_ready_from(const struct group *self, const struct group_page *page, uint64_t at,
+                      struct range *ret_run);
+/* The next new offset. */
+uint64_t group_cursor(const struct group *self);
+/* The filter leaves out [first, last]: the next new messages, or some that nobody holds. */
+void group_filter_out(struct group *self, uint64_t first, uint64_t last);
+/* The page was sent; if it has gaps, call this for each part. Returns how many of the messages were
+ * delivered before. */
+uint64_t group_delivered(struct group *self, const struct group_page *page, uint32_t count,
+                         uint64_t bytes);
 /* The records [page->first, last] cannot be read. group_skip skips them, but in one call only up to
  * the offset that group_skip_end returns. */
 uint64_t group_skip_end(const struct group *self, const struct group_page *page, uint64_t last);
@@ -251,8 +265,8 @@ void group_rest(struct group *self);
 /* --- numbers and checks --- */
 
 struct group_numbers {
-    uint64_t floor; /* the floor in the leader's memory */
-    uint64_t acked_above;
+    uint64_t floor;       /* group_floor */
+    uint64_t acked_above; /* only those below the offsets that keys are behind */
     uint64_t holes;
     uint64_t held;
     uint64_t ready;
@@ -261,6 +275,7 @@ struct group_numbers {
     uint64_t cursor;      /* the next new offset */
     uint64_t next_due_ms; /* when the next delayed message is due; 0: none */
     uint64_t redelivered_total;
+    uint64_t keys_behind;
 };
 void group_numbers(struct group *self, struct group_numbers *ret_numbers);
 

@@ -2,6 +2,7 @@
 #include "logd/group/limits.h"
 
 #include "common/base/err.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -18,6 +19,7 @@ static void limits_complete(struct group_limits *self)
     self->member_in_flight_max = or_default(self->member_in_flight_max, self->in_flight_max);
     self->holes_max = or_default(self->holes_max, GROUP_HOLES_DEFAULT);
     self->delayed_max = or_default(self->delayed_max, GROUP_DELAYED_DEFAULT);
+    self->waiting_max = or_default(self->waiting_max, GROUP_WAITING_DEFAULT);
     self->drain_timeout_ms = or_default(self->drain_timeout_ms, GROUP_DRAIN_MS_DEFAULT);
     if (self->backoff_count == 0) {
         self->backoff_count = sizeof backoff_default_ms / sizeof backoff_default_ms[0];
@@ -56,7 +58,8 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     struct group_dlq_limits *dlq = &limits.dlq;
     struct span dlq_spec = {0};
     struct span dlq_stream = {0};
-    int error = PB_READ(spec, PB_TO(GROUP_SPEC__MODE, &limits.is_exclusive),
+    uint64_t mode = 0;
+    int error = PB_READ(spec, PB_TO(GROUP_SPEC__MODE, &mode),
                         PB_TO(GROUP_SPEC__MAX_IN_FLIGHT, &limits.in_flight_max),
                         PB_TO(GROUP_SPEC__MAX_IN_FLIGHT_MEMBER, &limits.member_in_flight_max),
                         PB_TO(GROUP_SPEC__MAX_HOLES, &limits.holes_max),
@@ -80,6 +83,11 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     if (error != 0) {
         return ERR_BAD_FORMAT;
     }
+    limits.is_keyed = mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    limits.is_exclusive = mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !limits.is_keyed;
+    limits.has_gaps = limits.is_keyed || pb_find_bytes(spec, GROUP_SPEC__FILTER).size > 0;
+    limits.waiting_max = pb_find_varint(spec, GROUP_SPEC__MAX_WAITING);
+    dlq->max_distance = limits.is_keyed ? 0 : dlq->max_distance;
     dlq->is_on = dlq_stream.size > 0;
     limits.is_push = pb_find_bytes(spec, GROUP_SPEC__PUSH).size > 0;
     /* pushd limits each request itself. If it hangs, that says nothing about the records. */

@@ -12,6 +12,7 @@ enum {
     GROUP_IN_FLIGHT_DEFAULT = 10000,
     GROUP_HOLES_DEFAULT = 10000,
     GROUP_DELAYED_DEFAULT = 100000,
+    GROUP_WAITING_DEFAULT = 100000,
     GROUP_BACKOFF_MAX = 16, /* number of steps; more are ignored */
     GROUP_JITTER_DEFAULT = 10,
     GROUP_DRAIN_MS_DEFAULT = 30000,
@@ -37,10 +38,13 @@ struct group_limits {
     bool is_exclusive;
     bool is_relaxed; /* exclusive groups: ORDER_RELAXED */
     bool is_push;
+    bool is_keyed;
+    bool has_gaps; /* it is keyed or has a filter: deliveries have `skips` */
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;
     uint64_t holes_max;
     uint64_t delayed_max;
+    uint64_t waiting_max;
     uint64_t ack_wait_ms; /* 0: no deadline */
     uint64_t backoff_ms[GROUP_BACKOFF_MAX];
     uint32_t backoff_count; /* > 0 */

@@ -8,6 +8,8 @@
 #include "common/base/mem.h"
 #include "logd/group/private.h"
 
+enum { FULL_CHECK_MAX = 128 };
+
 static uint64_t next_due_ms(const struct ranges *delayed)
 {
     struct range range;
@@ -16,6 +18,22 @@ static uint64_t next_due_ms(const struct ranges *delayed)
         due_ms = due_ms == 0 || range.value < due_ms ? range.value : due_ms;
     }
     return due_ms;
+}
+
+/* Messages from `behind` on (0: none) may have been passed over: they do not count as done. */
+static void numbers_below(struct group_numbers *numbers, const struct ranges *acked,
+                          uint64_t behind)
+{
+    struct range range;
+    if (behind == 0 || behind == UINT64_MAX) {
+        return;
+    }
+    numbers->floor = min_u64(numbers->floor, behind - 1);
+    numbers->acked_above = 0;
+    for (uint64_t at = 0; ranges_find_from(acked, at, &range) && range.first < behind;
+         at = range.last + 1) {
+        numbers->acked_above += range_length(range.first, min_u64(range.last, behind - 1));
+    }
 }
 
 static void numbers_at_rest(const struct group *self, struct group_numbers *ret_numbers)
@@ -32,7 +50,9 @@ static void numbers_at_rest(const struct group *self, struct group_numbers *ret_
         .next_due_ms = next_due_ms(state->delayed),
         .cursor = state->delivered + 1,
         .redelivered_total = self->redelivered_total,
+        .keys_behind = state->behind.offsets != NULL ? ranges_count(state->behind.offsets) : 0,
     };
+    numbers_below(ret_numbers, state->acked, state->behind.lowest);
 }
 
 void group_numbers(struct group *self, struct group_numbers *ret_numbers)
@@ -55,6 +75,10 @@ void group_numbers(struct group *self, struct group_numbers *ret_numbers)
         .cursor = self->cursor,
         .redelivered_total = self->redelivered_total,
     };
+    if (self->keys != NULL) {
+        ret_numbers->keys_behind = self->keys->behind_count;
+        numbers_below(ret_numbers, self->acked, self->keys->behind_lowest);
+    }
 }
 
 /* --- pending --- */
@@ -165,10 +189,13 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
 
 bool group_is_standing_still(const struct group *self, uint64_t end)
 {
-    bool has_some = ranges_count(self->ready) > 0 ||
-                    (self->cursor < end && !self->is_full && !deaths_hold_up_new(self));
+    bool has_some =
+        ranges_count(self->ready) > 0 ||
+        (self->keys != NULL ? keys_want_scan(self, end)
+                            : self->cursor < end && !self->is_full && !deaths_hold_up_new(self));
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
-        self->held >= self->state.limits.in_flight_max) {
+        self->held >= self->state.limits.in_flight_max ||
+        (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }
     for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
@@ -192,7 +219,8 @@ bool group_check(const struct group *self)
         return true;
     }
     uint64_t known = ranges_total(self->acked) + self->held + ranges_total(self->ready) +
-                     ranges_total(self->delayed) + ranges_total(self->skipped);
+                     ranges_total(self->delayed) + ranges_total(self->skipped) +
+                     (self->keys != NULL ? self->keys->waiting : 0);
     return self->cursor > self->floor && self->cursor - 1 - self->floor == known &&
            exclusive_check(self);
 }
@@ -214,7 +242,14 @@ static bool add_disjoint(const struct group *self, struct ranges *whole, const s
 
 bool group_invariant(const struct group *self)
 {
-    if (!group_state_invariant(&self->state) || !group_check(self)) {
+    if (self->is_started && self->state.limits.has_gaps &&
+        ranges_count(self->acked) + ranges_count(self->state.acked) + ranges_total(self->ready) +
+                self->held >
+            FULL_CHECK_MAX) {
+        return group_check(self); /* each message is a range here, so this is called too often */
+    }
+    if (!group_state_invariant(&self->state) || !group_check(self) ||
+        (self->keys != NULL && !keys_invariant(self))) {
         return false;
     }
     if (!self->is_started) {
@@ -241,5 +276,6 @@ bool group_invariant(const struct group *self)
     }
     ranges_destroy(&whole);
     return is_sound && held == self->held && members == self->member_count &&
-           (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0);
+           (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0 ||
+            self->keys != NULL);
 }

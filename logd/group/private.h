@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "logd/group/group.h"
+#include "logd/group/keys_private.h"
 
 /* Each value in `ready` is a due time. In its lowest GROUP_AVOID_BITS bits, it has the number of a
  * member that should not get the message again, if possible. */
@@ -30,7 +31,8 @@ struct group {
     struct ranges *delayed_new; /* messages delayed or released, not proposed yet */
     struct group_dues ready_dues;
     struct group_dues delayed_dues;
-    uint64_t held; /* messages held by all members */
+    struct group_keys *keys; /* NULL: it is not a keyed group */
+    uint64_t held;           /* messages held by all members */
     /* counters of messages below this offset are proposed or applied */
     uint64_t delivered_proposed;
     uint64_t seek_new; /* position of a seek that was not proposed yet, plus 1; 0: none */
@@ -65,6 +67,12 @@ void group_give_back(struct group *self, struct group_member *member, uint64_t f
                      bool count_failed, uint64_t avoid);
 /* Acknowledge [first, last] in the leader's memory. It must not be in any state yet. */
 void group_settle(struct group *self, uint64_t first, uint64_t last);
+/* The same, also for the next log entry, although nobody has processed them. */
+void group_count_as_acked(struct group *self, uint64_t first, uint64_t last);
+/* [first, last] is no longer acknowledged. The caller must give it another state. */
+void group_uncover(struct group *self, uint64_t first, uint64_t last);
+/* Can a member get messages now, if there are any? */
+bool group_may_deliver(const struct group *self);
 /* Remove [first, last] from the held, ready, delayed and skipped messages. */
 void group_take_out(struct group *self, uint64_t first, uint64_t last);
 /* The member no longer holds [first, last]. */

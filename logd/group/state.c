@@ -6,6 +6,8 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 void group_state_init(struct group_state *self, uint64_t id)
@@ -28,6 +30,8 @@ void group_state_release(struct group_state *self)
     buf_release(&self->spec);
     group_epoch_release(&self->epoch);
     group_dead_release(&self->dead);
+    group_behind_release(&self->behind);
+    key_filter_destroy(&self->filter);
     MEM_FREE(self->name);
 }
 
@@ -35,9 +39,13 @@ void group_state_release(struct group_state *self)
 
 int group_state_configure(struct group_state *self, struct span name, struct span spec)
 {
-    if (!pb_is_text(name) || group_limits_read(spec, &self->limits) < 0) {
+    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    if (!pb_is_text(name) || key_filter_check(filter) != NULL ||
+        group_limits_read(spec, &self->limits) < 0) {
         return ERR_BAD_FORMAT;
     }
+    key_filter_destroy(&self->filter);
+    self->filter = key_filter_new(filter);
     MEM_FREE(self->name);
     self->name = mem_text(name.data, name.size);
     buf_reset(&self->spec);
@@ -77,6 +85,16 @@ void group_state_ack(struct group_state *self, uint64_t first, uint64_t last)
         self->floor = next.last > self->floor ? next.last : self->floor;
         ranges_clear_range(self->acked, next.first, next.last);
     }
+}
+
+void group_state_uncover(struct group_state *self, uint64_t first, uint64_t last)
+{
+    if (first <= self->floor) {
+        uint64_t floor = self->floor;
+        self->floor = first - 1;
+        ranges_set(self->acked, first, floor, 0);
+    }
+    ranges_clear_range(self->acked, first, last);
 }
 
 /* Set `value` in `map` for the part of [first, last] that is not acknowledged. */
@@ -127,17 +145,14 @@ void group_state_seek(struct group_state *self, uint64_t floor)
     ranges_clear(self->attempts);
     ranges_clear(self->delayed);
     group_dead_seek(&self->dead, floor);
+    group_behind_release(&self->behind);
     self->floor = floor;
     self->delivered = floor;
 }
 
-uint64_t group_state_trim(struct group_state *self, uint64_t first_offset)
+/* Acknowledge everything up to `last`, except replayed messages. Returns how many were pending. */
+static uint64_t state_lose(struct group_state *self, uint64_t last)
 {
-    INVARIANT(first_offset > 0);
-    uint64_t last = first_offset - 1;
-    if (last <= self->floor) {
-        return 0;
-    }
     uint64_t gap = 0;
     for (uint64_t at = self->floor + 1; at <= last;) {
         const struct dead_letters *kept = dead_list_from(&self->dead.reopened, at);
@@ -150,13 +165,31 @@ uint64_t group_state_trim(struct group_state *self, uint64_t first_offset)
         group_state_ack(self, at, until);
         at = until + 1;
     }
+    return gap;
+}
+
+uint64_t group_state_trim(struct group_state *self, uint64_t first_offset)
+{
+    INVARIANT(first_offset > 0);
+    uint64_t last = first_offset - 1;
+    if (last <= group_state_floor(self)) {
+        return 0;
+    }
+    /* Nobody knows how many records from `behind` on were passed over: all of them count. */
+    uint64_t behind =
+        self->behind.lowest != 0 ? min_u64(self->behind.lowest, first_offset) : first_offset;
+    uint64_t gap = state_lose(self, behind - 1) + (first_offset - behind);
+    if (behind < first_offset) {
+        (void) state_lose(self, last); /* counted above */
+        group_behind_raise(&self->behind, first_offset);
+    }
     self->gap_records += gap;
     return gap;
 }
 
 uint64_t group_state_floor(const struct group_state *self)
 {
-    return self->floor;
+    return self->behind.lowest != 0 ? min_u64(self->floor, self->behind.lowest - 1) : self->floor;
 }
 
 /* Is every range of the map delivered and not acknowledged? */

@@ -13,9 +13,11 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/key_filter.h"
 #include "common/base/ranges.h"
 #include "common/base/span.h"
 #include "logd/base/range.h"
+#include "logd/group/behind.h"
 #include "logd/group/dead.h"
 #include "logd/group/epoch.h"
 #include "logd/group/limits.h"
@@ -24,7 +26,7 @@
 #define GROUP_OFFSET_MAX (UINT64_MAX / 2)
 
 /* How often a message was delivered, and how often it failed. Messages up to `delivered` without
- * counters were delivered once. */
+ * counters were delivered once; in a keyed group, never. */
 struct group_tries {
     uint32_t attempt;
     uint32_t failed;
@@ -35,16 +37,18 @@ struct group_state {
     char *name;
     struct buf spec; /* encoded GroupSpec */
     struct group_limits limits;
-    uint64_t floor;          /* all offsets up to this one are acknowledged */
-    struct ranges *acked;    /* acknowledged ranges above the floor, never adjacent to it */
-    struct ranges *attempts; /* pending ranges; value: group_tries_pack */
+    struct key_filter *filter; /* NULL: none */
+    uint64_t floor;            /* all offsets up to this one are acknowledged */
+    struct ranges *acked;      /* acknowledged ranges above the floor, never adjacent to it */
+    struct ranges *attempts;   /* pending ranges; value: group_tries_pack */
     /* everything up to here was delivered; >= floor and >= every offset in the maps */
     uint64_t delivered;
-    struct ranges *delayed;   /* pending ranges; value: due time, by the clock of delays */
-    uint32_t paused;          /* a GroupPause */
-    struct group_epoch epoch; /* only changes in exclusive groups */
-    uint64_t gap_records;     /* records removed from the stream before they were settled */
-    struct group_dead dead;   /* dying and dead messages count as acknowledged */
+    struct ranges *delayed;     /* pending ranges; value: due time, by the clock of delays */
+    uint32_t paused;            /* a GroupPause */
+    struct group_epoch epoch;   /* only changes in exclusive groups */
+    uint64_t gap_records;       /* records removed from the stream before they were settled */
+    struct group_dead dead;     /* dying and dead messages count as acknowledged */
+    struct group_behind behind; /* so do messages that were passed over */
 };
 
 void group_state_init(struct group_state *self, uint64_t id);
@@ -55,6 +59,8 @@ int group_state_configure(struct group_state *self, struct span name, struct spa
 
 /* Acknowledge [first, last], parts of which may be acknowledged already. */
 void group_state_ack(struct group_state *self, uint64_t first, uint64_t last);
+/* Make [first, last] pending again. */
+void group_state_uncover(struct group_state *self, uint64_t first, uint64_t last);
 /* Set the counters of the pending part of [first, last]. */
 void group_state_try(struct group_state *self, uint64_t first, uint64_t last,
                      struct group_tries tries);

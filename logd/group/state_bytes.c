@@ -11,12 +11,13 @@
 
 /* The fields of an entry, in the order in which they are applied. */
 static const uint32_t acks_order[] = {
-    ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, ENTRY_ACKS__OF_GROUP__ACKED,
-    ENTRY_ACKS__OF_GROUP__ATTEMPTS,   ENTRY_ACKS__OF_GROUP__DELIVERED,
-    ENTRY_ACKS__OF_GROUP__DELAYED,    ENTRY_ACKS__OF_GROUP__DEAD,
-    ENTRY_ACKS__OF_GROUP__BURIED,     ENTRY_ACKS__OF_GROUP__REPLAYED,
-    ENTRY_ACKS__OF_GROUP__DROPPED,    ENTRY_ACKS__OF_GROUP__EPOCH,
-    ENTRY_ACKS__OF_GROUP__PAUSED};
+    ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, ENTRY_ACKS__OF_GROUP__RESUMED,
+    ENTRY_ACKS__OF_GROUP__ACKED,      ENTRY_ACKS__OF_GROUP__ATTEMPTS,
+    ENTRY_ACKS__OF_GROUP__DELIVERED,  ENTRY_ACKS__OF_GROUP__DELAYED,
+    ENTRY_ACKS__OF_GROUP__DEAD,       ENTRY_ACKS__OF_GROUP__BURIED,
+    ENTRY_ACKS__OF_GROUP__REPLAYED,   ENTRY_ACKS__OF_GROUP__DROPPED,
+    ENTRY_ACKS__OF_GROUP__EPOCH,      ENTRY_ACKS__OF_GROUP__PAUSED,
+    ENTRY_ACKS__OF_GROUP__BEHIND};
 
 /* --- writing --- */
 
@@ -43,10 +44,14 @@ void group_delayed_append(struct buf *out, uint32_t number, uint64_t first, uint
 
 void group_state_encode(const struct group_state *self, struct buf *out)
 {
+    uint64_t floor = group_state_floor(self); /* restore and repair read only this */
     pb_append_varint(out, GROUP_STATE__GROUP_ID, self->id);
     pb_append_bytes(out, GROUP_STATE__NAME, span_of(self->name));
     pb_append_bytes(out, GROUP_STATE__SPEC, buf_span(&self->spec));
-    pb_append_varint(out, GROUP_STATE__FLOOR, self->floor);
+    pb_append_varint(out, GROUP_STATE__FLOOR, floor);
+    if (floor < self->floor) {
+        range_append(out, GROUP_STATE__ACKED, floor + 1, self->floor);
+    }
     struct range range;
     for (uint64_t at = 0; ranges_find_from(self->acked, at, &range); at = range.last + 1) {
         range_append(out, GROUP_STATE__ACKED, range.first, range.last);
@@ -70,6 +75,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     if (self->gap_records != 0) {
         pb_append_varint(out, GROUP_STATE__GAP_RECORDS, self->gap_records);
     }
+    group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
 }
 
 /* --- reading --- */
@@ -122,6 +128,16 @@ static int apply_acked(struct group_state *self, const struct pb_field *field)
     int error = acked_read(field, &range);
     if (error == 0 && self != NULL) {
         group_state_ack(self, range.first, range.last);
+    }
+    return error;
+}
+
+static int apply_resumed(struct group_state *self, const struct pb_field *field)
+{
+    struct hot_range range;
+    int error = acked_read(field, &range);
+    if (error == 0 && self != NULL) {
+        group_state_uncover(self, range.first, range.last);
     }
     return error;
 }
@@ -196,6 +212,10 @@ static int acks_field(struct group_state *self, const struct pb_field *field)
         return apply_paused(self, field);
     case ENTRY_ACKS__OF_GROUP__SEEK_FLOOR:
         return apply_seek(self, field);
+    case ENTRY_ACKS__OF_GROUP__RESUMED:
+        return apply_resumed(self, field);
+    case ENTRY_ACKS__OF_GROUP__BEHIND:
+        return group_behind_apply(self != NULL ? &self->behind : NULL, field);
     default:
         return group_dead_acks_field(self, field);
     }
@@ -240,6 +260,9 @@ void group_state_apply_acks(struct group_state *self, struct span of_group)
             }
         }
     }
+    if ((present & UINT32_C(1) << ENTRY_ACKS__OF_GROUP__BEHIND) != 0) {
+        group_behind_raise(&self->behind, 0);
+    }
     INVARIANT_SLOW(group_state_invariant(self));
 }
 
@@ -274,6 +297,8 @@ static int state_field(struct group_state *self, const struct pb_field *field)
         return group_epoch_apply(&self->epoch, field);
     case GROUP_STATE__PAUSED:
         return apply_paused(self, field);
+    case GROUP_STATE__BEHIND:
+        return group_behind_apply(&self->behind, field);
     default:
         return group_dead_state_field(self, field);
     }
@@ -292,5 +317,6 @@ int group_state_decode(struct group_state *self, struct span bytes)
         group_state_release(self);
         return ERR_BAD_FORMAT;
     }
+    group_behind_raise(&self->behind, 0);
     return 0;
 }

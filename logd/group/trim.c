@@ -10,6 +10,9 @@ static void group_trim_run(struct group *self, uint64_t first, uint64_t last)
     ranges_clear_range(self->acked_new, first, last);
     ranges_clear_range(self->tries_new, first, last);
     ranges_clear_range(self->delayed_new, first, last);
+    if (self->keys != NULL) {
+        ranges_clear_range(self->keys->resumed_new, first, last);
+    }
     first = max_u64(first, self->floor + 1);
     if (first <= last) {
         group_take_out(self, first, last);
@@ -23,6 +26,9 @@ static void group_trim_run(struct group *self, uint64_t first, uint64_t last)
 /* Everything up to `last` is settled, except replayed dead letters, whose copies still exist. */
 static void group_trim_memory(struct group *self, uint64_t last)
 {
+    if (self->keys != NULL) {
+        keys_trim(self, last);
+    }
     for (uint64_t at = 1; at <= last;) {
         uint64_t until;
         if (!group_is_reopened(self, at, last, &until)) {

@@ -22,6 +22,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/consumers/groups.h"
 #include "logd/records/cold.h"
 #include "logd/ids/copy.h"
 #include "logd/ids/ids.h"
@@ -256,8 +257,20 @@ static uint64_t recovery_settle(const struct recovery *self, struct stream *stre
 struct replay {
     struct stream *stream;
     uint64_t applied;
+    uint64_t next; /* the index that should come next */
+    bool has_missed;
     int error;
 };
+
+/* The replay goes on with the entries from `first` to `last`. */
+static void replay_reach(struct replay *self, uint64_t first, uint64_t last)
+{
+    if (first > self->next && self->stream->groups != NULL) {
+        groups_miss_entry(self->stream->groups);
+        self->has_missed = true;
+    }
+    self->next = max_u64(self->next, last + 1);
+}
 
 static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t position,
                         uint32_t frame_bytes)
@@ -268,6 +281,7 @@ static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t po
     if (entry->type != JOURNAL_ENTRY || entry->index <= stream->applied_index) {
         return 0;
     }
+    replay_reach(self, entry->index, entry->index);
     if (entry->count != 0) {
         stream_apply_origin(stream, entry);
         return 0;
@@ -313,7 +327,7 @@ static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_
 /* Apply the journal's entries after stream->applied_index. `has_origins`: read batches, too. */
 static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_damaged)
 {
-    struct replay replay = {.stream = stream};
+    struct replay replay = {.stream = stream, .next = stream->applied_index + 1};
     *ret_damaged = false;
     size_t i = extents_find_index(&stream->extents, stream->applied_index + 1);
     while (i < stream->extents.count && replay.error == 0) {
@@ -321,6 +335,7 @@ static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_da
             stream->extents
                 .items[i++]; /* a copy, because deleting the stream releases the extents */
         if (!extent.has_control && !has_origins) {
+            replay_reach(&replay, extent.first_index, extent.last_index);
             continue;
         }
         bool damaged = false;
@@ -340,7 +355,10 @@ static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_da
                       stream->log_group, extent.first_index, extent.last_index);
         }
     }
-    if (replay.applied != 0) {
+    if (replay.has_missed && stream->groups != NULL) {
+        groups_seek_back(stream->groups);
+    }
+    if (replay.applied != 0 || replay.has_missed) {
         stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
     }
     return replay.error;

@@ -1,0 +1,150 @@
+/* groups_keyed: what only keyed groups need: reads keys for their scans (logd/group/keys.h), ends
+ * members whose messages were taken back, and shows blocked keys. */
+#include "logd/consumers/groups.h"
+
+#include "common/base/bytes.h"
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/consumers/private.h"
+#include "logd/group/keys.h"
+#include "logd/stream/pace.h"
+#include "logd/stream/pick.h"
+
+enum { BLOCKED_KEY_SIZE_MAX = 256 };
+
+static void scan_page(struct groups *self, struct group *group, struct group_scan *scan,
+                      const struct stream_page *read)
+{
+    const struct key_filter *filter = group_replicated(group)->filter;
+    uint64_t seed = bytes_get_u64(stream_id(self->stream)->bytes + 8);
+    struct page_walk walk = page_walk_begin(read);
+    bool wants_more = true;
+    while (wants_more && page_walk_next(&walk)) {
+        uint64_t key = !key_filter_matches(filter, walk.key) ? GROUP_KEY_FILTERED
+                       : walk.key.size == 0                  ? GROUP_KEY_NONE
+                                                             : group_key_hash(walk.key, seed);
+        wants_more = group_scan_add(group, scan, key);
+    }
+}
+
+/* Returns false if the stream cannot be read now. */
+static bool scan_read(struct groups *self, struct hosted *hosted, struct group_scan *scan)
+{
+    struct stream_page read = {0};
+    uint64_t first = scan->at;
+    uint64_t corrupt_last = first;
+    int error =
+        groups_read(self, hosted, first, scan->last, GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
+    if (error == ERR_CORRUPT) {
+        group_scan_skip(hosted->group, scan, corrupt_last);
+    } else if (error == 0) {
+        scan_page(self, hosted->group, scan, &read);
+        stream_page_release(&read);
+    } else {
+        return error == ERR_NOT_FOUND;
+    }
+    group_scan_end(hosted->group, scan);
+    *self->count.scanned += scan->at - first;
+    if (error == ERR_CORRUPT) {
+        groups_tell_skipped(self, hosted, NULL, first, scan->at - 1);
+    }
+    return true;
+}
+
+bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable)
+{
+    struct group_scan scan;
+    bool is_wanted = group_scan_begin(hosted->group, stream_next_offset(self->stream), &scan);
+    if (is_wanted) {
+        *ret_is_readable = scan_read(self, hosted, &scan);
+    }
+    *self->count.filtered += scan.filtered;
+    *self->count.passed_over += scan.passed;
+    groups_propose_soon(self, hosted);
+    return is_wanted;
+}
+
+void groups_end_members(struct groups *self, struct hosted *hosted)
+{
+    bool has_gaps = group_replicated(hosted->group)->limits.has_gaps;
+    struct group_member *next;
+    for (struct group_member *share = group_member_next(hosted->group, NULL);
+         has_gaps && share != NULL; share = next) {
+        struct member *member = member_of(share);
+        next = group_member_next(hosted->group, share);
+        if (member->link != NULL && (share->is_stale || !member->takes_skips)) {
+            member_cancel(member, share->is_stale ? ERR_STALE_DELIVERY : ERR_UNSUPPORTED);
+        }
+    }
+    (void) members_tell_cancelled(self); /* members whose link is full are told later */
+}
+
+/* --- info --- */
+
+static void blocked_append(struct groups *self, const struct group_blocked *blocked)
+{
+    struct buf *meta = &self->meta;
+    struct stream_page read = {0};
+    uint64_t corrupt_last;
+    size_t item = pb_begin(meta, GROUP_INFO__BLOCKED);
+    if (blocked->offset >= stream_first_offset(self->stream) &&
+        stream_read(self->stream, blocked->offset, 1, 1, &read, &corrupt_last) == 0) {
+        struct page_walk walk = page_walk_begin(&read);
+        (void) page_walk_next(&walk); /* a page has at least one record */
+        pb_append_bytes(meta, BLOCKED_KEY__KEY,
+                        span_make(walk.key.data, min_u64(walk.key.size, BLOCKED_KEY_SIZE_MAX)));
+        stream_page_release(&read);
+    }
+    pb_append_varint(meta, BLOCKED_KEY__OFFSET, blocked->offset);
+    pb_append_varint(meta, BLOCKED_KEY__DELAYED, blocked->is_delayed);
+    pb_append_varint(meta, BLOCKED_KEY__FAILED, blocked->failed);
+    pb_append_varint(meta, BLOCKED_KEY__WAITING, blocked->waiting);
+    if (blocked->behind != 0) {
+        pb_append_varint(meta, BLOCKED_KEY__BEHIND, blocked->behind);
+    }
+    pb_end(meta, item);
+}
+
+void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t keys_behind)
+{
+    struct group_keys_info info;
+    groups_tick(self, hosted);
+    group_keys_info(hosted->group, &info);
+    pb_append_varint(&self->meta, GROUP_INFO__WAITING, info.waiting);
+    pb_append_varint(&self->meta, GROUP_INFO__KEYS, max_u64(info.keys, keys_behind));
+    pb_append_varint(&self->meta, GROUP_INFO__KEYS_BEHIND, keys_behind);
+    for (size_t i = 0; i < info.blocked_count; i++) {
+        blocked_append(self, &info.blocked[i]);
+    }
+}
+
+/* --- entries that recovery has missed --- */
+
+void groups_miss_entry(struct groups *self)
+{
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        const struct group_state *state = group_replicated(hosted->group);
+        uint64_t from = group_state_floor(state) + 1;
+        if (state->limits.is_keyed && (hosted->unsure_from == 0 || from < hosted->unsure_from)) {
+            hosted->unsure_from = from;
+        }
+    }
+}
+
+void groups_seek_back(struct groups *self)
+{
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        struct group_state *state = group_replicated(hosted->group);
+        if (hosted->unsure_from != 0) {
+            uint64_t floor = min_u64(hosted->unsure_from - 1, group_state_floor(state));
+            group_state_seek(state, max_u64(floor, stream_first_offset(self->stream) - 1));
+            hosted->unsure_from = 0;
+            groups_dead_applied(self, hosted);
+        }
+    }
+    groups_mark_unsaved(self);
+}

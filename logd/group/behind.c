@@ -1,0 +1,66 @@
+/* group_behind: see the header. Must stay deterministic: only log entries decide. */
+#include "logd/group/behind.h"
+
+#include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/group/state.h"
+
+uint64_t group_key_hash(struct span key, uint64_t seed)
+{
+    return max_u64(hash_bytes(key, seed) & ~UINT64_C(1), 2);
+}
+
+void group_behind_release(struct group_behind *self)
+{
+    ranges_destroy(&self->offsets);
+    self->lowest = 0;
+}
+
+int group_behind_apply(struct group_behind *self, const struct pb_field *field)
+{
+    uint64_t hash = 0;
+    uint64_t offset = 0;
+    int error = PB_READ(field->bytes, PB_TO(BEHIND__KEY, &hash), PB_TO(BEHIND__OFFSET, &offset));
+    if (error != 0 || hash == 0 || hash % 2 != 0 || offset > GROUP_OFFSET_MAX) {
+        return ERR_BAD_FORMAT;
+    }
+    if (self == NULL) {
+        return 0;
+    }
+    self->offsets = self->offsets != NULL ? self->offsets : ranges_new();
+    if (offset != 0) {
+        ranges_set(self->offsets, hash, hash, offset);
+    } else {
+        ranges_clear_range(self->offsets, hash, hash);
+    }
+    return 0;
+}
+
+void group_behind_raise(struct group_behind *self, uint64_t offset)
+{
+    struct range key;
+    self->lowest = 0;
+    for (uint64_t at = 0; self->offsets != NULL && ranges_find_from(self->offsets, at, &key);
+         at = key.last + 1) {
+        if (key.value < offset) {
+            key.value = offset;
+            ranges_set(self->offsets, key.first, key.last, offset);
+        }
+        self->lowest = self->lowest != 0 ? min_u64(self->lowest, key.value) : key.value;
+    }
+}
+
+void group_behind_append(struct buf *out, uint32_t number, const struct ranges *offsets)
+{
+    struct range key;
+    for (uint64_t at = 0; offsets != NULL && ranges_find_from(offsets, at, &key);
+         at = key.last + 1) {
+        size_t behind = pb_begin(out, number);
+        pb_append_fixed64(out, BEHIND__KEY, key.first);
+        pb_append_varint(out, BEHIND__OFFSET, key.value);
+        pb_end(out, behind);
+    }
+}
