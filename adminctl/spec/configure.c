@@ -53,7 +53,9 @@ static const struct configure_field stream_fields[] = {
 
 static const struct configure_field group_fields[] = {
     {"description", "description", "TEXT", "for people"},
-    {"group-mode", "mode", "MODE", "mode: shared (default) or exclusive"},
+    {"group-mode", "mode", "MODE", "mode: shared (default), exclusive or keyed"},
+    {"filter", "filter", "MATCHERS",
+     "deliver only records with these keys, such as 'eu.*.paid,us.#'; '': all (default)"},
     {"order", "order", "ORDER", "order in exclusive groups: strict (default) or relaxed"},
     {"max-in-flight", "max_in_flight", "N",
      "maximum number of messages in flight: delivered, not acknowledged (default 10,000)"},
@@ -63,6 +65,8 @@ static const struct configure_field group_fields[] = {
      "maximum number of holes between acknowledged messages (default 10,000)"},
     {"max-delayed", "max_delayed", "N",
      "maximum number of messages that wait for a delayed redelivery (default 100,000)"},
+    {"max-waiting", "max_waiting", "N",
+     "keyed groups: maximum number of unfinished messages in memory (default 100,000)"},
     {"ack-wait", "ack_wait_ms", "TIME",
      "time to acknowledge a message; 0: no limit while the consumer is connected (default)"},
     {"backoff", "backoff_ms", "TIMES",

@@ -5,6 +5,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/uuid.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 #include "client/admin/admin.h"
 #include "client/admin/specs.h"
@@ -79,7 +81,17 @@ int rg_stream_ensure(struct rg_client *client, const char *stream,
 int rg_group_ensure(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_group_spec *spec, enum rg_ensure_result *ret_result)
 {
+    return rg_group_ensure_with(client, stream, group, spec, NULL, ret_result);
+}
+
+int rg_group_ensure_with(struct rg_client *client, const char *stream, const char *group,
+                         const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                         enum rg_ensure_result *ret_result)
+{
     int result = admin_check(client, "rg_group_ensure", stream != NULL && group != NULL);
+    if (result == 0 && keys != NULL && keys->filter != NULL) {
+        result = filter_check(client, span_of(keys->filter));
+    }
     if (result < 0) {
         return result;
     }
@@ -98,6 +110,10 @@ int rg_group_ensure(struct rg_client *client, const char *stream, const char *gr
             start_fill(&start, spec->start);
             group_spec.start = &start;
         }
+        request.group_spec = &group_spec;
+    }
+    if (keys != NULL) {
+        specs_fill_keys(&group_spec, keys);
         request.group_spec = &group_spec;
     }
     return ensure(client, &request, ret_result);
@@ -256,6 +272,13 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
     }
     if (field_is_ours(field) || (body == NULL && size != 0)) {
         return error_note(ERR_USAGE, "rg_raw_request: field %u has a function of its own", field);
+    }
+    if (field == RAILGUN__FRAME__BODY_ENSURE) {
+        struct span spec = pb_find_bytes(span_make(body, size), ENSURE__GROUP_SPEC);
+        result = filter_check(client, pb_find_bytes(spec, GROUP_SPEC__FILTER));
+    }
+    if (result < 0) {
+        return result;
     }
     struct call call = {.field = field, .may_repeat = field_may_repeat(field)};
     buf_append(&call.body, span_make(body, size));

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
@@ -65,31 +66,70 @@ static struct rg_group_info info_taken(const Railgun__GroupInfo *from)
     return info;
 }
 
-int rg_group_info(struct rg_client *client, const char *stream, const char *group,
-                  struct rg_group_info *ret_info)
+/* On success, (*ret_ok)->group is set; free it with SCAN_FREE. */
+static int info_ask(struct rg_client *client, const char *stream, const char *group,
+                    Railgun__DescribeOk **ret_ok)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *ok = NULL;
-    int result =
-        admin_check(client, "rg_group_info", stream != NULL && group != NULL && ret_info != NULL);
-    if (result < 0) {
-        return result;
-    }
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_GROUP;
     request.name = text_of(stream);
     request.group = text_of(group);
-    result = ADMIN_ASK(client, DESCRIBE, &request, true, &ok);
-    if (result < 0) {
-        return result;
-    }
-    if (ok->group == NULL) {
+    int result = ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
+    if (result == 0 && (*ret_ok)->group == NULL) {
+        SCAN_FREE(ret_ok);
         result = error_note(ERR_PROTOCOL, "the answer cannot be read");
-    } else {
+    }
+    return result;
+}
+
+int rg_group_info(struct rg_client *client, const char *stream, const char *group,
+                  struct rg_group_info *ret_info)
+{
+    Railgun__DescribeOk *ok = NULL;
+    int result =
+        admin_check(client, "rg_group_info", stream != NULL && group != NULL && ret_info != NULL);
+    result = result < 0 ? result : info_ask(client, stream, group, &ok);
+    if (ok != NULL) {
         *ret_info = info_taken(ok->group);
     }
     SCAN_FREE(&ok);
     return result;
+}
+
+int rg_group_keyed_info(struct rg_client *client, const char *stream, const char *group,
+                        struct rg_keyed_info *ret_info)
+{
+    Railgun__DescribeOk *ok = NULL;
+    int result = admin_check(client, "rg_group_keyed_info",
+                             stream != NULL && group != NULL && ret_info != NULL);
+    result = result < 0 ? result : info_ask(client, stream, group, &ok);
+    if (ok == NULL) {
+        return result;
+    }
+    const Railgun__GroupInfo *from = ok->group;
+    *ret_info = (struct rg_keyed_info){
+        .waiting = from->waiting,
+        .keys = from->keys,
+        .keys_behind = from->keys_behind,
+        .blocked_count =
+            min_u64(from->n_blocked, sizeof ret_info->blocked / sizeof ret_info->blocked[0]),
+    };
+    for (size_t i = 0; i < ret_info->blocked_count; i++) {
+        const Railgun__BlockedKey *key = from->blocked[i];
+        struct rg_blocked_key *to = &ret_info->blocked[i];
+        *to = (struct rg_blocked_key){.key_size = min_u64(key->key.len, sizeof to->key),
+                                      .offset = key->offset,
+                                      .delayed = key->delayed,
+                                      .failed = key->failed,
+                                      .waiting = key->waiting,
+                                      .behind = key->behind};
+        if (to->key_size > 0) {
+            memcpy(to->key, key->key.data, to->key_size);
+        }
+    }
+    SCAN_FREE(&ok);
+    return 0;
 }
 
 void rg_group_info_free(struct rg_group_info *info)

@@ -99,15 +99,13 @@ void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
     to->n_backoff_ms = spec->backoff_ms != NULL ? spec->backoff_count : 0;
     /* casts away const */
     memcpy(&to->backoff_ms, &spec->backoff_ms, sizeof(to->backoff_ms));
-    bool is_exclusive =
-        spec->group_mode == RG_MODE_EXCLUSIVE || spec->group_mode == RG_MODE_EXCLUSIVE_RELAXED;
-    to->has_mode = spec->group_mode != RG_MODE_DEFAULT;
-    to->mode = is_exclusive ? RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE
-                            : RAILGUN__GROUP_SPEC__MODE__MODE_SHARED;
-    to->has_order = is_exclusive;
-    to->order = spec->group_mode == RG_MODE_EXCLUSIVE_RELAXED
-                    ? RAILGUN__GROUP_SPEC__ORDER__ORDER_RELAXED
-                    : RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
+    mode_fill(to, spec->group_mode);
     fill_dlq(dlq, spec);
     to->dlq = dlq;
+}
+
+void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys)
+{
+    to->filter = text_of(keys->filter);
+    fill_small(&to->max_waiting, &to->has_max_waiting, keys->max_waiting);
 }

@@ -1,6 +1,11 @@
 /* to_wire: see the header. */
 #include <string.h>
 
+#include "common/base/err.h"
+#include "common/base/key_filter.h"
+#include "common/wire/pb.h"
+
+#include "client/base/client.h"
 #include "client/base/to_wire.h"
 
 void start_fill(struct Railgun__Start *out, struct rg_start start)
@@ -14,6 +19,29 @@ void start_fill(struct Railgun__Start *out, struct rg_start start)
         out->has_offset = true;
         out->offset = start.value;
     }
+}
+
+void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode)
+{
+    out->has_mode = mode != RG_MODE_DEFAULT;
+    out->has_order = mode == RG_MODE_EXCLUSIVE || mode == RG_MODE_EXCLUSIVE_RELAXED;
+    out->mode = out->has_order          ? RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE
+                : mode == RG_MODE_KEYED ? RAILGUN__GROUP_SPEC__MODE__MODE_KEYED
+                                        : RAILGUN__GROUP_SPEC__MODE__MODE_SHARED;
+    out->order = mode == RG_MODE_EXCLUSIVE_RELAXED ? RAILGUN__GROUP_SPEC__ORDER__ORDER_RELAXED
+                                                   : RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
+}
+
+int filter_check(struct rg_client *client, struct span filter)
+{
+    const char *problem = pb_is_text(filter) ? key_filter_check(filter) : "not UTF-8";
+    if (problem != NULL) {
+        return error_note(ERR_BAD_CONFIG, "filter: %s", problem);
+    }
+    client_lock(client);
+    bool is_ignored = filter.size != 0 && !client->limits.takes_filters;
+    client_unlock(client);
+    return is_ignored ? error_note(ERR_UNSUPPORTED, "filter: the server's version is too old") : 0;
 }
 
 char *text_of(const char *text)

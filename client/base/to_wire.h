@@ -2,6 +2,7 @@
 #ifndef CLIENT_BASE_TO_WIRE_H
 #define CLIENT_BASE_TO_WIRE_H
 
+#include "common/base/span.h"
 #include "common/wire/client.pb-c.h"
 
 #include "client/railgun.h"
@@ -10,5 +11,9 @@
 char *text_of(const char *text);
 /* Convert a start point to the protocol's form. */
 void start_fill(struct Railgun__Start *out, struct rg_start start);
+/* Set `mode` and `order`, unless the mode is RG_MODE_DEFAULT. */
+void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode);
+/* Check the filter of a group (may be empty), and that the server would not ignore it. */
+int filter_check(struct rg_client *client, struct span filter);
 
 #endif

@@ -51,7 +51,8 @@ void channel_close(struct channel *self, int code, const char *detail)
 static void channel_refused(struct channel *self, int code, struct span detail)
 {
     struct rg_client *client = self->client;
-    if (!error_is_for_now(code) && code != ERR_TIMEOUT) {
+    /* STALE_DELIVERY: a keyed group has taken messages back */
+    if (!error_is_for_now(code) && code != ERR_TIMEOUT && code != ERR_STALE_DELIVERY) {
         channel_end(self, CHANNEL_CLOSED, code, detail);
         return;
     }

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -58,10 +59,13 @@ void acks_release(struct ack_book *self)
     (void) pthread_mutex_destroy(&self->lock); /* no thread holds the lock */
 }
 
-void acks_untaken(struct ack_book *self, uint64_t first, uint64_t last)
+void acks_untaken(struct ack_book *self, struct hot_runs runs)
 {
+    struct hot_range run;
     acks_lock(self);
-    (void) ranges_clear_range(self->delivered, first, last);
+    while (hot_runs_next(&runs, &run)) {
+        (void) ranges_clear_range(self->delivered, run.first, run.last);
+    }
     acks_unlock(self);
 }
 
@@ -193,6 +197,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
     struct range range;
     uint64_t first = 0;
     uint64_t last = 0;
+    uint64_t highest = 0;
 
     tail_merge(self);
     while (ranges_lowest(self->acked, &range)) {
@@ -201,6 +206,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
         while (delivered_take(self, &range.first, range.last, &first, &last)) {
             acks_append_range(body, ACK__RANGES, first, last);
             settle(self, first, last);
+            highest = last;
             if (body->size >= ACK_FRAME_BYTES) {
                 frame_flush(consumer, body);
             }
@@ -215,6 +221,13 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
             if (body->size >= ACK_FRAME_BYTES) {
                 frame_flush(consumer, body);
             }
+        }
+    }
+    if (consumer->has_gaps && atomic_load(&consumer->is_strict) &&
+        (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0) {
+        /* The Ack covers the earlier messages. With gaps, each would stay here as a range. */
+        for (uint64_t at = 1; delivered_take(self, &at, highest, &first, &last);) {
+            settle(self, first, last);
         }
     }
     nacks_forget(self);
@@ -236,17 +249,21 @@ static bool acks_cover(const struct ack_book *self, uint64_t first, uint64_t las
     return result;
 }
 
-void acks_taken(struct rg_consumer *consumer, uint64_t first, uint64_t last)
+void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t limit)
 {
     struct ack_book *self = &consumer->acks;
     struct buf body = {0};
+    struct hot_range run;
     acks_lock(self);
-    if (acks_cover(self, first, last)) {
-        /* send these acks now, because they belong to earlier deliveries */
-        acks_encode(consumer, &body);
+    while (hot_runs_next(&runs, &run) && run.first < limit) {
+        run.last = min_u64(run.last, limit - 1);
+        if (acks_cover(self, run.first, run.last)) {
+            /* send these acks now, because they belong to earlier deliveries */
+            acks_encode(consumer, &body);
+        }
+        ranges_set(self->delivered, run.first, run.last, 0);
+        (void) ranges_clear_range(self->settled, run.first, run.last); /* it was delivered again */
     }
-    ranges_set(self->delivered, first, last, 0);
-    (void) ranges_clear_range(self->settled, first, last); /* the range was delivered again */
     acks_unlock(self);
     frame_flush(consumer, &body);
     buf_release(&body);
@@ -262,6 +279,15 @@ void acks_send(struct rg_consumer *consumer)
     frame_flush(consumer, &body);
     buf_release(&body);
     consumer->acks_due_us = client_now_us() + ACK_PAUSE_US;
+}
+
+void acks_hurry(struct rg_consumer *consumer)
+{
+    consumer->is_starved = consumer->is_keyed;
+    if (consumer->is_starved && list_is_linked(&consumer->of_acks)) {
+        acks_send(consumer);
+        client_push_out(consumer->client);
+    }
 }
 
 void consumers_send_acks(struct rg_client *client, uint64_t now_us)
@@ -287,7 +313,11 @@ static void acks_schedule(struct rg_consumer *self)
             self->acks_due_us = now_us;
         }
         list_push_back(&client->acks, &self->of_acks);
-        client_wake_by(client, self->acks_due_us);
+        if (self->is_starved) {
+            acks_hurry(self);
+        } else {
+            client_wake_by(client, self->acks_due_us);
+        }
     } else if (self->channel.state != CHANNEL_UP) {
         acks_reset(&self->acks); /* the caller no longer owns any messages */
     }
@@ -420,6 +450,24 @@ static bool acks_know(const struct ack_book *self, uint64_t first, uint64_t last
     return true;
 }
 
+/* Prepare to report on first..last, also on what was acknowledged before. Returns false unless the
+ * range was taken on this connection; if deliveries have gaps, at least its two ends. Book's lock
+ * held. */
+static bool acks_take_again(struct rg_consumer *consumer, uint64_t first, uint64_t last)
+{
+    struct ack_book *book = &consumer->acks;
+    struct range range;
+    if (consumer->has_gaps ? !acks_know(book, first, first) || !acks_know(book, last, last)
+                           : !acks_know(book, first, last)) {
+        return false;
+    }
+    for (; ranges_find_from(book->settled, first, &range) && range.first <= last && first <= last;
+         first = range.last + 1) {
+        ranges_set(book->delivered, max_u64(first, range.first), min_u64(last, range.last), 0);
+    }
+    return true;
+}
+
 /* Returns the server's first error for an offset in this range. Messages that the group cannot
  * delay (ERR_DELAY_FULL) stay with the caller. */
 static int results_read(struct ack_book *book, struct span body, uint64_t first, uint64_t last)
@@ -485,9 +533,8 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
         return error_note(ERR_FENCED, "another consumer of the group is active");
     }
     acks_lock(book);
-    bool is_known = acks_know(book, first, last);
+    bool is_known = acks_take_again(consumer, first, last);
     if (is_known) {
-        ranges_set(book->delivered, first, last, 0);
         tail_merge(book);
         if (nack != NULL) {
             struct nack_item item = nack_item_of(first, last, nack);

@@ -100,6 +100,8 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
         return ERR_CREDIT_VIOLATION;
     }
     self->granted_messages -= head.count;
+    self->has_gaps = self->has_gaps || head.skips.size != 0;
+    self->is_starved = false;
     struct delivery *delivery = MEM_NEW(struct delivery);
     delivery->body = session_keep(client, body);
     if (delivery->body.bytes.data != body.data) {
@@ -264,14 +266,10 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     consume.comeback = channel->was_up ? &comeback : NULL;
     consume.has_priority = self->options.priority != 0;
     consume.priority = self->options.priority;
-    if (self->options.mode != RG_MODE_DEFAULT) {
-        spec.has_mode = spec.has_order = true;
-        spec.mode = self->options.mode == RG_MODE_SHARED
-                        ? RAILGUN__GROUP_SPEC__MODE__MODE_SHARED
-                        : RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
-        spec.order = self->options.mode == RG_MODE_EXCLUSIVE_RELAXED
-                         ? RAILGUN__GROUP_SPEC__ORDER__ORDER_RELAXED
-                         : RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
+    consume.has_takes_skips = consume.takes_skips = true;
+    if (self->options.mode != RG_MODE_DEFAULT || self->filter != NULL) {
+        mode_fill(&spec, self->options.mode);
+        spec.filter = self->filter;
         consume.spec = &spec;
         consume.has_strict = consume.strict = self->options.strict;
     }
@@ -336,6 +334,7 @@ static void consumer_free(struct rg_consumer *self)
     mem_free(self->stream);
     mem_free(self->group);
     mem_free(self->name);
+    mem_free(self->filter);
     mem_free(self);
 }
 
@@ -370,12 +369,22 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
 int rg_consume(struct rg_client *client, const char *stream, const char *group,
                const struct rg_consume_options *options, struct rg_consumer **ret_consumer)
 {
+    return rg_consume_with(client, stream, group, options, NULL, 0, ret_consumer);
+}
+
+int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
+                    const struct rg_consume_options *options, const char *filter, unsigned flags,
+                    struct rg_consumer **ret_consumer)
+{
     int result = client_check_blocking(client, "rg_consume");
     if (result < 0) {
         return result;
     }
     if (stream == NULL || ret_consumer == NULL) {
         return error_note(ERR_USAGE, "rg_consume: an argument is NULL");
+    }
+    if ((flags & ~RG_CONSUME_TRANSACTIONAL) != 0) {
+        return error_note(ERR_USAGE, "rg_consume_with: unknown flags");
     }
     if (options != NULL && options->auto_ack && options->on_message == NULL) {
         return error_note(ERR_USAGE, "rg_consume: auto_ack needs on_message");
@@ -384,10 +393,15 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
         return error_note(ERR_BAD_REQUEST, "consumer: not UTF-8");
     }
     result = error_check_names(stream, group != NULL && group[0] != '\0' ? group : NULL);
+    if (result == 0 && filter != NULL) {
+        result = filter_check(client, span_of(filter));
+    }
     if (result < 0) {
         return result;
     }
     struct rg_consumer *self = consumer_new(client, stream, group, options);
+    self->filter = filter != NULL ? mem_strdup(filter) : NULL;
+    self->flags = flags;
     *ret_consumer = self; /* set it first: callbacks may come before this function returns */
     result = channel_open(&self->channel);
     if (result < 0) {
@@ -490,6 +504,9 @@ void consumers_call_back(struct rg_client *client)
             client_unlock(client);
             (void) consumer_push(self); /* cannot fail: deliveries were checked when they arrived */
             client_lock(client);
+            if (!consumer_can_push(self)) {
+                acks_hurry(self);
+            }
         }
         self->channel.in_callback = false;
         (void) pthread_cond_broadcast(&self->channel.changed);

@@ -68,6 +68,8 @@ struct rg_consumer {
     char *stream;
     char *group;
     char *name;
+    char *filter;   /* NULL: any */
+    unsigned flags; /* of rg_consume_with */
     struct rg_consume_options options;
     struct stream_pin pin; /* the stream to which the consumer was attached */
 
@@ -90,6 +92,11 @@ struct rg_consumer {
 
     struct ack_book acks;
     uint64_t acks_due_us;
+
+    bool has_gaps; /* its group is keyed or filtered */
+    bool is_keyed;
+    /* keyed groups: the program has taken all messages, and the next ones may wait for its Acks */
+    bool is_starved;
 
     /* exclusive groups: */
     bool is_exclusive;
@@ -190,11 +197,13 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record);
 
 void acks_init(struct ack_book *self);
 void acks_release(struct ack_book *self);
-/* The program takes these records. If acknowledgements for earlier deliveries of the same records
- * are not sent yet, send them first. Client's lock held. */
-void acks_taken(struct rg_consumer *consumer, uint64_t first, uint64_t last);
+/* The program takes those of these records that are below `limit`. If acknowledgements for earlier
+ * deliveries of the same records are not sent yet, send them first. Client's lock held. */
+void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t limit);
 /* Undo acks_taken: the program did not get these records. */
-void acks_untaken(struct ack_book *self, uint64_t first, uint64_t last);
+void acks_untaken(struct ack_book *self, struct hot_runs runs);
+/* The program has taken all messages: in a keyed group, send at once. Client's lock held. */
+void acks_hurry(struct rg_consumer *consumer);
 /* The connection is lost: forget everything. */
 void acks_reset(struct ack_book *self);
 /* Deliveries from this offset on were taken back: drop them, and acknowledgements for them. */

@@ -3,6 +3,7 @@
  * the caller has not taken go back to the server at once. The caller can acknowledge the others
  * until the server reports that none are left. */
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -10,42 +11,39 @@
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
 
-/* Give messages back to the server, not counted as failures. */
-static void give_back(struct rg_consumer *self, uint64_t first, uint64_t last)
-{
-    const struct nack_item at_once = {.has_delay = true};
-    struct buf ack = {0};
-    acks_append_nack(&ack, &at_once, first, last);
-    conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
-                     buf_span(&ack));
-    buf_release(&ack);
-}
-
 void consumer_give_back_queue(struct rg_consumer *self)
 {
+    const struct nack_item at_once = {.has_delay = true}; /* not counted as failures */
     while (!list_is_empty(&self->deliveries)) {
         struct delivery *delivery = LIST_ENTRY(self->deliveries.next, struct delivery, of_queue);
-        uint64_t first = delivery->head.base_offset;
-        uint64_t last = first + delivery->head.count - 1;
+        struct hot_runs runs = hot_runs_of(&delivery->head);
+        struct hot_range run;
+        struct buf ack = {0};
         /* records from `limit` on are invalid */
-        last = last < delivery->limit ? last : delivery->limit - 1;
-        if (first <= last && first < delivery->limit) {
-            give_back(self, first, last);
+        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
+            acks_append_nack(&ack, &at_once, run.first, min_u64(run.last, delivery->limit - 1));
         }
+        if (ack.size != 0) {
+            conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
+                             buf_span(&ack));
+        }
+        buf_release(&ack);
         delivery_free(delivery);
     }
 }
 
 void consumer_give_back_walk(struct rg_consumer *self)
 {
-    uint64_t first = self->walk.offset;
-    uint64_t left = self->walk.left;
-    if (left == 0 || self->walk_generation != atomic_load(&self->generation)) {
+    struct hot_runs runs = walk_runs(&self->walk);
+    struct hot_range run;
+    if (self->walk.left == 0 || self->walk_generation != atomic_load(&self->generation)) {
         return;
     }
-    struct nack_item nack = {.first = first, .last = first + left - 1, .has_delay = true};
+    while (hot_runs_next(&runs, &run)) {
+        struct nack_item nack = {.first = run.first, .last = run.last, .has_delay = true};
+        (void) consumer_nack(self, &nack); /* invalid records are left out */
+    }
     walk_close(&self->walk);
-    (void) consumer_nack(self, &nack); /* invalid records are left out */
 }
 
 static void drain_done(struct call *call)

@@ -61,6 +61,7 @@ static bool consumer_open_next(struct rg_consumer *self)
             if (consumer_owes_credit(self)) {
                 consumer_give_credit(self);
             }
+            acks_hurry(self);
             return false;
         }
         delivery = LIST_ENTRY(node, struct delivery, of_queue);
@@ -72,11 +73,10 @@ static bool consumer_open_next(struct rg_consumer *self)
         self->taken_bytes += head->batch.size;
         delivery_free(delivery);
     }
-    uint64_t last = head->base_offset + head->count - 1;
-    acks_taken(self, head->base_offset, last < delivery->limit ? last : delivery->limit - 1);
+    acks_taken(self, hot_runs_of(head), delivery->limit);
     atomic_store(&self->walk_limit, delivery->limit);
     self->walk_first = head->base_offset;
-    self->walk_last = last;
+    self->walk_last = head->last_offset;
     consumer_skip_open(self, delivery);
     walk_open_deliver(&self->walk, &delivery->body, head);
     mem_free(delivery);
@@ -91,7 +91,7 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     }
     /* the record is invalid: grant its credit again */
     if (self->walk.offset >= atomic_load(&self->walk_limit)) {
-        acks_untaken(&self->acks, self->walk.offset, self->walk.offset + self->walk.left - 1);
+        acks_untaken(&self->acks, walk_runs(&self->walk));
         self->taken_messages += self->walk.left;
         self->taken_bytes += self->walk.rest.size;
         walk_close(&self->walk);

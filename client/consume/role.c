@@ -21,6 +21,9 @@ void consumer_note_ok(struct rg_consumer *self, struct span ok)
     atomic_store(&self->is_strict,
                  self->is_exclusive && pb_find_varint(spec, GROUP_SPEC__ORDER) ==
                                            RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
+    self->is_keyed =
+        pb_find_varint(spec, GROUP_SPEC__MODE) == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    self->has_gaps = self->is_keyed || pb_find_bytes(spec, GROUP_SPEC__FILTER).size != 0;
     self->group_drain_ms = drain_ms != 0 ? drain_ms : DRAIN_MS_DEFAULT;
     keeper_set_ack_wait(self, pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS));
     self->is_active = false;
@@ -44,8 +47,7 @@ void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
     /* `limit` can exclude only the last records of a delivery */
     LIST_FOREACH (&self->deliveries, node) {
         struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
-        if (first < delivery->limit &&
-            last >= delivery->head.base_offset + delivery->head.count - 1) {
+        if (first < delivery->limit && last >= delivery->head.last_offset) {
             delivery->limit = first;
         }
     }

@@ -35,7 +35,7 @@ void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last)
         struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
         const struct hot_delivery *head = &delivery->head;
         (void) skipped_add(&delivery->skipped, range, head->base_offset,
-                           head->base_offset + head->count - 1); /* consumer_walk finds them */
+                           head->last_offset); /* consumer_walk finds them */
     }
     uint64_t added = skipped_add(&self->walk_skipped, range, self->walk_first, self->walk_last);
     if (added > atomic_load(&self->walk_skipped_last)) {
@@ -88,7 +88,7 @@ void consumer_skip_remembered(struct rg_consumer *self, struct delivery *deliver
     struct range done;
     struct buf ack = {0};
     uint64_t at = delivery->head.base_offset;
-    uint64_t last = at + delivery->head.count - 1;
+    uint64_t last = delivery->head.last_offset;
     while (self->remembered != NULL && ranges_find_from(self->remembered, at, &done) &&
            done.first <= last && at <= last) {
         uint64_t until = skipped_add(&delivery->skipped, done, at, last);

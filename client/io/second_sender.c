@@ -38,8 +38,7 @@ static void extend_encode(struct rg_consumer *self, struct buf *out)
     LIST_FOREACH (&self->deliveries, node) {
         const struct hot_delivery *head = &LIST_ENTRY(node, struct delivery, of_queue)->head;
         if (out->size < EXTEND_BYTES_MAX) {
-            acks_append_range(out, EXTEND__RANGES, head->base_offset,
-                              head->base_offset + head->count - 1);
+            acks_append_range(out, EXTEND__RANGES, head->base_offset, head->last_offset);
         }
     }
 }

@@ -84,6 +84,7 @@ static void session_take_limits(struct rg_client *client, const Railgun__HelloOk
     limits->publish_window = ok->has_publish_window ? ok->publish_window : frame_max;
     limits->publish_window_first = limits->publish_window;
     limits->publish_rate = value_or(ok->has_publish_rate, ok->publish_rate, UINT64_MAX);
+    limits->takes_filters = ok->has_takes_filters && ok->takes_filters;
     limits->takes_numbers = ok->has_takes_numbers && ok->takes_numbers;
     uint64_t heartbeat_ms =
         value_or(ok->has_heartbeat_ms, ok->heartbeat_ms, client->options.heartbeat_ms);

@@ -292,6 +292,26 @@ static void put_members(struct output *out, const Railgun__GroupInfo *info)
     output_end(out);
 }
 
+static void put_keys(struct output *out, const Railgun__GroupInfo *info)
+{
+    output_number(out, "keys", info->keys);
+    output_number(out, "keys_behind", info->keys_behind);
+    output_number(out, "waiting", info->waiting);
+    output_list(out, "blocked_keys");
+    for (size_t i = 0; i < info->n_blocked; i++) {
+        const Railgun__BlockedKey *key = info->blocked[i];
+        output_object(out, NULL);
+        output_text(out, "key", span_make(key->key.data, key->key.len));
+        output_number(out, "offset", key->offset);
+        output_text(out, "state", span_of(key->delayed ? "DELAYED" : "IN_FLIGHT"));
+        output_number(out, "failed", key->failed);
+        output_number(out, "waiting", key->waiting);
+        output_number(out, "behind", key->behind);
+        output_end(out);
+    }
+    output_end(out);
+}
+
 void show_group(struct output *out, const Railgun__GroupInfo *info)
 {
     char human[32];
@@ -342,6 +362,9 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     if (info->epoch != 0) {
         output_number(out, "epoch", info->epoch);
         output_text(out, "owner", span_of(info->owner != NULL ? info->owner : ""));
+    }
+    if (info->has_keys) {
+        put_keys(out, info);
     }
     put_members(out, info);
     output_end(out);

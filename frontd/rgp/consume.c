@@ -169,7 +169,8 @@ static int consume_open(struct session *self, const struct frame_view *view,
     if (problem != NULL) {
         return session_refuse(self, view, error, problem);
     }
-    if (!spec_rights_allow_dlq(self, view, consume->stream, consume->group, consume->spec)) {
+    if (!spec_rights_allow_dlq(self, view, consume->stream, consume->group, consume->spec) ||
+        !spec_rights_allow_keys(self, view, consume->spec)) {
         return 0;
     }
     int result = session_find_stream(

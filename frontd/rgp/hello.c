@@ -130,6 +130,7 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
     ok.expires_us = self->who.expires_us;
     ok.n_peers = frontd->peers->count;
     ok.peers = frontd->peers->pointers;
+    ok.has_takes_filters = ok.takes_filters = true;
     ok.has_takes_numbers = true;
     ok.takes_numbers = to_logd_has_replicas(frontd->logd);
     ok.has_reached = reached != 0;

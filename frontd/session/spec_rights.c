@@ -6,7 +6,10 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/upstream.h"
+#include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
+#include "frontd/catalog/peers.h"
 
 static struct span text_of(const char *text)
 {
@@ -126,6 +129,10 @@ static const char *group_problem(const struct catalog_group *group, const Railgu
         return "a lower dlq.max_failed, dlq.max_age_ms or dlq.max_distance takes messages from the "
                "group: this needs manage";
     }
+    struct span filter = text_of(spec->filter);
+    if (filter.size != 0 && !span_equal(filter, pb_find_bytes(group->spec, GROUP_SPEC__FILTER))) {
+        return "a new filter takes messages from the group: this needs manage";
+    }
     return is_lowered(group->spec, GROUP_SPEC__INACTIVE_TTL_MS, spec->inactive_ttl_ms)
                ? "a shorter inactive_ttl_ms may delete the group: this needs manage"
                : NULL;
@@ -151,4 +158,21 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
             group_problem(group_named(session, wish.name, wish.group), ensure->group_spec, version);
     }
     return problem == NULL || auth_deny(session, view, &wish, problem);
+}
+
+bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
+                            const Railgun__GroupSpec *spec)
+{
+    const struct frontd *frontd = session->frontd;
+    const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
+    bool uses_keys = spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
+                                      (spec->filter != NULL && spec->filter[0] != '\0'));
+    if (!uses_keys || catalog_mode(frontd->catalog)->level == CLUSTER_LEVEL_NEWEST ||
+        (frontd->peers->node_count <= 1 &&
+         (raftd == NULL || bus_link_level(raftd) == CLUSTER_LEVEL_NEWEST))) {
+        return true;
+    }
+    return session_refuse(session, view, ERR_UNSUPPORTED,
+                          "a keyed or filtered group needs level 3. When all nodes have this "
+                          "version, run `adminctl cluster upgrade`") != 0;
 }

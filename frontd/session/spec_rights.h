@@ -14,6 +14,11 @@
 bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
                            const char *stream, const char *group, const Railgun__GroupSpec *spec);
 
+/* Earlier releases ignore a filter, and take a keyed group for an exclusive one. If one may still
+ * run, the frame with such a `spec` (may be NULL) is refused with UNSUPPORTED. */
+bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
+                            const Railgun__GroupSpec *spec);
+
 /* For a client without the verb `manage`: may it send this Ensure, whose names are valid? If not,
  * the frame is refused. Limits that remove records are not checked here: raftd refuses them without
  * allow_data_loss. */

@@ -156,6 +156,9 @@ static void attach_opened(struct channel *channel, struct span meta)
         session_corr_close(channel->session, channel->corr);
         channel->corr = 0;
     }
+    channel->comeback.is_keyed =
+        pb_find_varint(pb_find_bytes(meta, CONSUME_OK__SPEC), GROUP_SPEC__MODE) ==
+        RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     sm_move(&channel->sm, CHANNEL_OPEN);
     channel_touch(channel);
 }
@@ -267,6 +270,9 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     pb_append_varint(out, LOG_ATTACH__REVISION, catalog_revision(frontd->catalog));
     if (consume->has_priority) {
         pb_append_varint(out, LOG_ATTACH__PRIORITY, consume->priority);
+    }
+    if (consume->takes_skips) {
+        pb_append_varint(out, LOG_ATTACH__TAKES_SKIPS, 1);
     }
 }
 

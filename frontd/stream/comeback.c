@@ -46,11 +46,13 @@ void comeback_append(const struct comeback *self, struct buf *attach)
 /* --- the messages --- */
 
 /* Older libraries let the program repeat a sync acknowledgement even after EVENT_REWOUND, and then
- * show the message again. Only the end of the channel makes them forget it. Returns true if the
- * channel was removed for this reason. */
+ * show the message again. Only the end of the channel makes them forget it. In a keyed group,
+ * a late acknowledgement must not free a key whose message has come again. Returns true if the
+ * channel was removed for one of these reasons. */
 static bool cancel_if_unsure(struct channel *channel)
 {
-    if (channel->session->drops_copies || channel->comeback.open_syncs == 0) {
+    if (!channel->comeback.is_keyed &&
+        (channel->session->drops_copies || channel->comeback.open_syncs == 0)) {
         return false;
     }
     attach_refuse(channel, ERR_NO_QUORUM,

@@ -21,6 +21,7 @@ struct session;
 
 /* Part of struct channel. */
 struct comeback {
+    bool is_keyed;           /* its group is: the channel ends, and the client opens another one */
     bool is_back;            /* the consumer was attached before, here or on another connection */
     uint64_t epoch;          /* in which it is active; 0: it is not */
     bool is_planned;         /* a handover was announced */

@@ -227,6 +227,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
                 ? decision.action == ENSURE_DO_CREATE || is_pending
                 : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(&decision));
         error = spec_is_push(&request->wanted) ? level_need(self, "a push", problem) : 0;
+        if (error == 0 && spec_uses_keys(&request->wanted)) {
+            error = level_need(self, "a keyed or filtered group", problem);
+        }
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
         }

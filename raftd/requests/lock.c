@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/wire/scan.h"
 #include "raftd/base/raftd.h"
+#include "raftd/requests/level.h"
 
 void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
@@ -21,8 +22,9 @@ void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog
 }
 
 /* Check the form. Returns 0, or an error with its reason in `problem`. */
-static int handle_lock_read(const Railgun__CatalogLock *request, enum spec_kind *ret_kind,
-                            const char **ret_namespace, struct buf *problem)
+static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *request,
+                            enum spec_kind *ret_kind, const char **ret_namespace,
+                            struct buf *problem)
 {
     const Railgun__Lock *what = request->lock;
     const char *reason = NULL;
@@ -45,6 +47,8 @@ static int handle_lock_read(const Railgun__CatalogLock *request, enum spec_kind 
     error = lock_read(*ret_kind, what->paths, what->n_paths, &mask, &reason);
     if (error != 0) {
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
+    } else if (*ret_kind == SPEC_GROUP && mask >> SPEC_GROUP_MAX_WAITING != 0) {
+        error = level_need(self, "a lock of this field", problem);
     }
     return error;
 }
@@ -101,7 +105,7 @@ void handle_lock(struct raftd *self, const struct bus_message *message)
     struct buf problem = {0};
     int error = SCAN_UNPACK(message->meta, railgun__catalog_lock, &request);
     if (error == 0) {
-        error = handle_lock_read(request, &kind, &namespace_, &problem);
+        error = handle_lock_read(self, request, &kind, &namespace_, &problem);
     }
     if (error == 0) {
         handle_lock_decide(self, request->lock, kind, namespace_, message->ticket);

@@ -273,11 +273,22 @@ static bool ensure_opens(const struct spec *current, const struct spec *wanted)
            wanted->numbers[SPEC_STREAM_RESTORING] == 0;
 }
 
+/* In a keyed group, waiting messages are far behind although nothing is wrong with them. */
+static bool ensure_has_keyed_distance(const struct spec *current, const struct spec *wanted)
+{
+    return spec_is_keyed(current != NULL ? current : wanted) &&
+           wanted->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] != 0;
+}
+
 void ensure_decide(const struct ensure_request *request, const struct spec *current,
                    uint64_t current_version, uint32_t locked, struct ensure_decision *ret_decision)
 {
     struct ensure_decision *decision = ret_decision;
     memset(decision, 0, sizeof(*decision));
+    if (ensure_has_keyed_distance(current, &request->wanted)) {
+        ensure_decide_error(ERR_BAD_CONFIG, "dlq.max_distance: not for keyed groups", decision);
+        return;
+    }
     if (current == NULL) {
         ensure_decide_missing(request, decision);
         return;

@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+#include "common/base/key_filter.h"
 #include "common/base/name.h"
 #include "common/wire/push_secret.h"
 
@@ -15,7 +16,7 @@
 
 static const char *const spec_dedup_modes[] = {"off", "optional", "required"};
 static const char *const spec_retentions[] = {"limits", "acked"};
-static const char *const spec_group_modes[] = {"shared", "exclusive"};
+static const char *const spec_group_modes[] = {"shared", "exclusive", "keyed"};
 static const char *const spec_orders[] = {"strict", "relaxed"};
 static const char *const spec_dlq_errors[] = {"block", "park"};
 static const char *const spec_push_formats[] = {"batch", "single"};
@@ -168,6 +169,9 @@ static const struct spec_field spec_group_fields[] = {
         TEXT("push.secret", SPEC_TEXT, 4, PUSH_SECRET_TEXT_MAX, PUSH, PUSH_M, secret),
     [SPEC_GROUP_PUSH_OLD_SECRET] =
         TEXT("push.old_secret", SPEC_TEXT, 5, PUSH_SECRET_TEXT_MAX, PUSH, PUSH_M, old_secret),
+    [SPEC_GROUP_MAX_WAITING] = NUMBER("max_waiting", SPEC_DYNAMIC, SPEC_WAITING_DEFAULT, 1, 1000000,
+                                      TOP, GROUP_M, max_waiting),
+    [SPEC_GROUP_FILTER] = TEXT("filter", SPEC_TEXT, 6, KEY_FILTER_SIZE_MAX, TOP, GROUP_M, filter),
 };
 
 /* The fields of exchanges. 0 means the server's own limit. */

@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "raftd/spec/push.h"
@@ -222,6 +223,20 @@ void spec_format(const struct spec *self, unsigned field, struct buf *out)
     buf_printf(out, "%" PRIu64, value);
 }
 
+bool spec_is_keyed(const struct spec *self)
+{
+    return self->kind == SPEC_GROUP &&
+           self->numbers[SPEC_GROUP_MODE] == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+}
+
+bool spec_uses_keys(const struct spec *self)
+{
+    uint64_t waiting = self->numbers[SPEC_GROUP_MAX_WAITING];
+    return self->kind == SPEC_GROUP &&
+           (spec_is_keyed(self) || self->numbers[SPEC_GROUP_FILTER] != 0 ||
+            (waiting != 0 && waiting != SPEC_WAITING_DEFAULT));
+}
+
 /* --- limits --- */
 
 static int spec_refuse_unbuilt(const struct spec *self, unsigned field, struct buf *problem)
@@ -259,6 +274,9 @@ static int spec_check_text(const struct spec *self, unsigned field, struct buf *
     const char *text = spec_text(self, field);
     const char *reason =
         row->type == SPEC_NAME && text[0] != '\0' ? name_check(span_of(text)) : NULL;
+    if (self->kind == SPEC_GROUP && field == SPEC_GROUP_FILTER) {
+        reason = key_filter_check(span_of(text));
+    }
     if (strlen(text) > row->max) {
         buf_printf(problem, "%s: has %zu bytes; the maximum is %" PRIu64, row->path, strlen(text),
                    row->max);

@@ -70,6 +70,8 @@ enum spec_group_field {
     SPEC_GROUP_PUSH_MAKER_CREATED,
     SPEC_GROUP_PUSH_SECRET,
     SPEC_GROUP_PUSH_OLD_SECRET,
+    SPEC_GROUP_MAX_WAITING,
+    SPEC_GROUP_FILTER,
     SPEC_GROUP_FIELD_COUNT
 };
 
@@ -82,12 +84,13 @@ enum spec_exchange_field {
 };
 
 enum {
-    SPEC_FIELDS_MAX = 30,
-    SPEC_TEXTS_MAX = 6,
+    SPEC_FIELDS_MAX = 32, /* each has a bit in a uint32_t */
+    SPEC_TEXTS_MAX = 7,
     SPEC_LIST_MAX = 16, /* values in a list */
     SPEC_DESCRIPTION_MAX = 1024,
     SPEC_FENCE_MAX = 128,
     SPEC_URL_MAX = 2048,
+    SPEC_WAITING_DEFAULT = 100000,
 };
 
 enum spec_class {
@@ -171,6 +174,10 @@ void spec_format(const struct spec *self, unsigned field, struct buf *out);
 /* Check limits, and that all values are supported. Returns 0, or ERR_BAD_CONFIG or ERR_UNSUPPORTED
  * with path and reason in `problem`. */
 int spec_check(const struct spec *self, struct buf *problem);
+
+bool spec_is_keyed(const struct spec *self);
+/* Is it a group that earlier releases would misread: keyed, or with a filter or max_waiting? */
+bool spec_uses_keys(const struct spec *self);
 
 /* --- conversion to messages --- */
 /* Messages may be NULL. The caller releases the result. */

@@ -189,6 +189,10 @@ static void spec_to_group(const struct spec *self, struct spec_message *to)
     /* Other groups are written as by earlier releases. */
     bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
     to->group.push = (used >> SPEC_PART_PUSH & 1) != 0 && !is_plain ? &to->push : NULL;
+    to->group.filter = self->numbers[SPEC_GROUP_FILTER] != 0 ? to->group.filter : NULL;
+    if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_WAITING_DEFAULT) {
+        to->group.has_max_waiting = false;
+    }
 }
 
 void spec_to_message(const struct spec *self, struct spec_message *ret_message)
