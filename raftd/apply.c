@@ -19,8 +19,8 @@
 #include "raftd/cluster/membership.h"
 #include "raftd/cluster/quorum.h"
 #include "raftd/health/survey.h"
-#include "raftd/leader/placer.h"
 #include "raftd/leader/reaper.h"
+#include "raftd/leader/reconciler.h"
 #include "raftd/requests/handle.h"
 #include "raftd/requests/level.h"
 #include "raftd/store/claim.h"
@@ -85,25 +85,19 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
     if (self->watch != NULL) {
         watch_put(self->watch, change);
     }
-    const struct catalog_placement *placement =
-        change->kind == CATALOG_STREAM_PUT ? change->stream->placement : NULL;
-    if (self->placer != NULL && placement != NULL &&
-        placement->wanted.count < placement->repair.replicas) {
-        placer_look(self->placer);
-    }
+    reconciler_on_change(self->reconciler, change);
     if (self->reaper != NULL && change->kind == CATALOG_STREAM_DELETED) {
         reaper_look(self->reaper);
     }
     if (self->membership != NULL && change->kind == CATALOG_MODE_CHANGED) {
         level_enforce(self, self->parts.log);
         reaper_look(self->reaper);
-        placer_look(self->placer);
+        membership_announce(self->membership); /* a higher level has room for its zone */
         claim_look(self->claim);
     }
     if (self->membership != NULL && change->kind == CATALOG_NODES_CHANGED) {
         membership_nodes_changed(self->membership);
         quorum_look(self->quorum);
-        placer_look(self->placer);
         survey_look(self->survey);
     }
 }
@@ -222,7 +216,7 @@ static void raftd_on_lead(void *ud)
     survey_look(self->survey);
     leader_set(self->leader, 0, raftd_leads(self));
     reaper_look(self->reaper);
-    placer_look(self->placer);
+    reconciler_lead(self->reconciler);
 }
 
 static void raftd_on_follow(void *ud, uint32_t leader)

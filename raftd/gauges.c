@@ -9,6 +9,7 @@
 #include "raftd/health/reasons.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
+#include "raftd/leader/reconciler.h"
 #include "raftd/spec/push.h"
 
 static uint64_t read_revision(void *ud)
@@ -94,6 +95,7 @@ void gauges_put_health(void *ud, struct buf *out)
         }
         buf_printf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reason_name(kind), count);
     }
+    reconciler_put_metrics(raftd_reconciler(ud), out);
 }
 
 void gauges_add(struct metrics *metrics, struct raftd *raftd)

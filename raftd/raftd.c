@@ -30,9 +30,9 @@
 #include "raftd/cluster/joining.h"
 #include "raftd/requests/level.h"
 #include "raftd/cluster/membership.h"
-#include "raftd/leader/placer.h"
 #include "raftd/private.h"
 #include "raftd/leader/reaper.h"
+#include "raftd/leader/reconciler.h"
 #include "raftd/catalog/recovery.h"
 #include "raftd/health/resign.h"
 #include "raftd/settings.h"
@@ -105,7 +105,7 @@ static void raftd_stop(void *ud)
     membership_close(&self->membership);
     authorities_close(&self->authorities);
     claim_close(&self->claim);
-    placer_destroy(&self->placer);
+    reconciler_destroy(&self->reconciler);
     reaper_destroy(&self->reaper);
     watch_destroy(&self->watch);
     asks_destroy(&self->asks);
@@ -169,6 +169,7 @@ static int raftd_open_membership(struct raftd *self)
         .reminder_dir = self->conf->cluster_reminder_dir,
         .cluster_port = (uint16_t) self->conf->cluster_port,
         .advertise = self->conf->cluster_advertise,
+        .zone = self->conf->cluster_zone,
         .seeds = self->conf->cluster_seeds,
         .peers = self->conf->cluster_peers,
         .identity = self->has_identity ? &self->identity : NULL,
@@ -201,7 +202,7 @@ static int raftd_open_log(struct raftd *self)
         return ERR_IO;
     }
     self->reaper = reaper_new(self, daemon_loop(self->context));
-    self->placer = placer_new(self, daemon_loop(self->context));
+    self->reconciler = reconciler_new(self, daemon_loop(self->context));
     self->log_fd = loop_fd_add(daemon_loop(self->context), catalog_log_fd(self->parts.log),
                                LOOP_READ, raftd_on_log_ready, self);
     if (self->log_fd == NULL) {

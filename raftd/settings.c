@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "common/base/err.h"
+#include "common/wire/cluster.h"
 #include "common/wire/invitation.h"
 #include "raftd/join/seeds.h"
 
@@ -37,6 +38,9 @@ static const struct conf_key raftd_keys[] = {
         "before the first join token is made, unless cluster.secret_file is set."),
     KEY("cluster.advertise", CONF_STRING, cluster_advertise, "", 0, 253, false,
         "The address or name at which other nodes reach this one. Empty: found by itself."),
+    KEY("cluster.zone", CONF_STRING, cluster_zone, "", 0, CLUSTER_ZONE_SIZE - 1, false,
+        "Nodes that may fail together, such as those of one rack or data centre, have the same "
+        "zone. The replicas of a stream are spread over the zones."),
     KEY("cluster.join_token", CONF_STRING, cluster_join_token, "", 0, INVITATION_TEXT_MAX, false,
         "From `adminctl cluster token`. A node without data joins that cluster when it starts."),
     KEY("cluster.seeds", CONF_STRING, cluster_seeds, "", 0, 4000, false,
@@ -69,6 +73,10 @@ int settings_check(const void *values, struct buf *problem)
 {
     const struct raftd_conf *conf = values;
     struct seeds seeds;
+    if (!cluster_zone_is_valid(conf->cluster_zone)) {
+        buf_append_text(problem, "cluster.zone: only letters, digits, '.', '_' and '-'");
+        return ERR_BAD_CONFIG;
+    }
     if (seeds_read(conf->cluster_peers, (uint16_t) conf->cluster_port, &seeds) != 0) {
         buf_append_text(
             problem,

@@ -98,6 +98,7 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
     text_read(config, "replaced_port", scale.replaced_port, SCALE_PORT_SIZE);
     text_read(config, "cluster_port", scale.cluster_port, SCALE_PORT_SIZE);
     text_read(config, "listen", scale.listen, SCALE_ADDRESS_SIZE);
+    text_read(config, "zone", scale.zone, SCALE_ADDRESS_SIZE);
     if (result == 0) {
         *ret_scale = scale;
     }
@@ -135,6 +136,9 @@ int scale_write(const char *dir, const struct scale *scale)
     if (scale->cluster_port[0] != '\0') {
         buf_printf(&text, "# The last up --cluster-port.\ncluster_port = \"%s\";\n",
                    scale->cluster_port);
+    }
+    if (scale->zone[0] != '\0') {
+        buf_printf(&text, "# The last up --zone.\nzone = \"%s\";\n", scale->zone);
     }
     if (scale->listen[0] != '\0') {
         buf_printf(&text, "# The last up --listen.\nlisten = \"%s\";\n", scale->listen);

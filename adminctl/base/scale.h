@@ -22,6 +22,7 @@ struct scale {
     char cluster_port[SCALE_PORT_SIZE];
     char
         listen[SCALE_ADDRESS_SIZE]; /* address given with the last `up --listen`; "": never given */
+    char zone[SCALE_ADDRESS_SIZE];  /* given with the last `up --zone`; "": none */
 };
 
 /* Read the wanted numbers; one of each if there is no file. Returns 0, ERR_IO, or ERR_BAD_FORMAT

@@ -13,6 +13,7 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
+#include "adminctl/cluster/balance.h"
 #include "adminctl/cluster/recover.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/cluster/drain.h"
@@ -65,6 +66,10 @@ static const char *state_in_words(const Railgun__ClusterOk *answer, uint32_t nod
 
 static void put_nodes(struct output *out, const char *name, const Railgun__ClusterOk *answer)
 {
+    bool has_zones = false;
+    for (size_t i = 0; i < answer->n_nodes; i++) {
+        has_zones = has_zones || (answer->nodes[i]->zone != NULL && answer->nodes[i]->zone[0] != 0);
+    }
     output_list(out, name);
     for (size_t i = 0; i < answer->n_nodes; i++) {
         const Railgun__ClusterNodeInfo *node = answer->nodes[i];
@@ -80,6 +85,7 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         output_text_as(out, "state", span_of(state), state_in_words(answer, node->node, state));
         output_flag(out, "voter", node->votes);
         output_flag(out, "drained", node->drained);
+        output_boolean(out, "is_removing", node->removing);
         output_number(out, "leads", leads_of(answer, node->node));
         output_text_as(out, "address", span_of(address), address[0] != '\0' ? address : "-");
         if (node->joined_us != 0) {
@@ -91,6 +97,12 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
             output_text(out, "version", span_of(node->version));
         } else {
             output_unknown(out, "version");
+        }
+        const char *zone = node->zone != NULL ? node->zone : "";
+        if (has_zones) {
+            output_text_as(out, "zone", span_of(zone), zone[0] != '\0' ? zone : "-");
+        } else {
+            output_json_text(out, "zone", span_of(zone));
         }
         output_end(out);
     }
@@ -305,6 +317,8 @@ int cmd_cluster(struct ctl *ctl, int argc, char **argv)
 {
     static const struct verb verbs[] = {
         {"status", cluster_status, "show whether the cluster works, and why not"},
+        {"plan", cluster_plan, "show which replicas move, and why others wait"},
+        {"set", cluster_set, "show or change repair_after, balance and leaves"},
         {"token", cluster_token, "print a token with which other machines join"},
         {"upgrade", cluster_upgrade, "raise the level, when all nodes have this version"},
         {"recover", cluster_recover, "continue after the catalogue has lost its majority"},

@@ -77,6 +77,10 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
             SCAN_FREE(&refusal);
             return result;
         }
+        if (error == ERR_DIFFERS && request->again) {
+            SCAN_FREE(&refusal);
+            return ctl_refuse(error, "cannot %s: its removal was cancelled", what);
+        }
         if (error != 0) {
             return ask_explain(ctl, error, refusal, what);
         }
@@ -84,9 +88,12 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
         if (waiting == NULL) {
             return 0;
         }
+        request->has_again = request->again = (*ret_answer)->removing;
         if (message_is_stopped() || now_ms() >= until_ms) {
-            result = ctl_refuse(ERR_TIMEOUT, "cannot %s yet: %s. Run the command again to go on",
-                                what, waiting);
+            result = ctl_refuse(ERR_TIMEOUT, "cannot %s yet: %s. %s", what, waiting,
+                                request->again ? "The removal goes on. Run the command again to "
+                                                 "wait for it, or with --cancel to end it"
+                                               : "Run the command again to go on");
         } else if (now_ms() >= note_ms) {
             ctl_note("waiting to %s: %s", what, waiting);
             note_ms = now_ms() + NOTE_MS;
@@ -275,6 +282,27 @@ int drain_node(struct ctl *ctl, int argc, char **argv)
     return output_finish(&out) < 0 ? CTL_FAILED : result;
 }
 
+/* Send a request that lets a node lead again, and print `done`. */
+static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, const char *verb,
+                    const char *done)
+{
+    Railgun__Cluster request = request_about(op, node);
+    Railgun__ClusterOk *answer = NULL;
+    char what[64];
+    (void) snprintf(what, sizeof(what), "%s node %" PRIu64, verb, node);
+    int result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
+    if (result != 0) {
+        return result;
+    }
+    struct output *out = output_new(ctl->format);
+    output_object(out, NULL);
+    output_number(out, "node", node);
+    output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
+    output_end(out);
+    SCAN_FREE(&answer);
+    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+}
+
 int undrain_node(struct ctl *ctl, int argc, char **argv)
 {
     bool is_local = false;
@@ -284,10 +312,9 @@ int undrain_node(struct ctl *ctl, int argc, char **argv)
     const struct command_help help = {
         "adminctl node undrain NODE|--local",
         "Let a drained node lead streams again. It takes over its share when it has been up for "
-        "half a minute."};
+        "half a minute. This also cancels its removal."};
     struct options_result args;
     uint64_t node = 0;
-    Railgun__ClusterOk *answer = NULL;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
         return args.exit_code;
     }
@@ -295,21 +322,9 @@ int undrain_node(struct ctl *ctl, int argc, char **argv)
         return ctl_usage("node undrain: give the number of a node, or --local");
     }
     int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
-    Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__UNDRAIN_NODE, node);
-    char what[64];
-    (void) snprintf(what, sizeof(what), "undrain node %" PRIu64, node);
-    result =
-        result != 0 ? result : ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    SCAN_FREE(&answer);
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
-    output_number(out, "node", node);
-    output_text(out, "result", span_of("undrained"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return result != 0
+               ? result
+               : let_lead(ctl, RAILGUN__CLUSTER__OP__UNDRAIN_NODE, node, "undrain", "undrained");
 }
 
 static uint32_t count_incomplete(const Railgun__Health *health)
@@ -383,13 +398,15 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
 int remove_node(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
-        "adminctl node remove NODE [--yes NODE] [--accept-loss] [--timeout TIME]",
+        "adminctl node remove NODE [--yes NODE] [--accept-loss] [--timeout TIME] [--cancel]",
         "Remove a node from the cluster, by its number. Its key is refused from now on. To come "
         "back it joins with a new folder, as a new node. --yes refuses another number than NODE.\n"
         "If the node runs, it is drained, and its replicas move to other nodes first; the command "
-        "waits for that. It is refused if a stream would lose its records or its majority."};
+        "waits for that. If you interrupt it, the removal goes on. It is refused if a stream would "
+        "lose its records or its majority."};
     const char *confirm = NULL;
     bool accepts_loss = false;
+    bool cancels = false;
     uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
     const struct option_spec specs[] = {
         {"yes", 'y', OPTION_TEXT, &confirm, "NODE", "repeat the number, to avoid a mistake"},
@@ -397,6 +414,7 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
          "at once, also if streams lose their records or their majority"},
         {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
          "how long to wait for replicas (default 10m)"},
+        {"cancel", 0, OPTION_FLAG, &cancels, NULL, "keep a node that is being emptied"},
     };
     struct options_result args;
     uint64_t node = 0;
@@ -406,7 +424,13 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     if (confirm != NULL && strcmp(confirm, args.arguments[0]) != 0) {
         return ctl_usage("node remove: --yes is not the same number as %s", args.arguments[0]);
     }
+    if (cancels && accepts_loss) {
+        return ctl_usage("node remove: give --cancel or --accept-loss, not both");
+    }
     int result = node_parse(args.arguments[0], &node);
+    if (result == 0 && cancels) {
+        return let_lead(ctl, RAILGUN__CLUSTER__OP__KEEP_NODE, node, "keep", "kept");
+    }
     result = result != 0 ? result : ask_to_remove(ctl, node, accepts_loss, timeout_ms);
     if (result != 0) {
         return result;

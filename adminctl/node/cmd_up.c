@@ -443,6 +443,7 @@ struct up_options {
     const char *join;         /* a token; NULL: none */
     const char *cluster_port; /* NULL: use the last one */
     const char *listen;       /* NULL: use the last one */
+    const char *zone;         /* NULL: use the last one */
     const char *peer;         /* NULL: none */
     uint64_t timeout_ms;      /* how long --detach waits */
 };
@@ -480,6 +481,10 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
                                     address_parse(options->listen, 0, &address, &size) != 0)) {
         return ctl_usage("up: --listen is an IPv4 or IPv6 address, such as 0.0.0.0, not '%s'",
                          options->listen);
+    }
+    if (options->zone != NULL && !cluster_zone_is_valid(options->zone)) {
+        return ctl_usage("up: --zone has at most 63 letters, digits, '.', '_' and '-', not '%s'",
+                         options->zone);
     }
     if (ctl->dir != NULL && ctl->dir[0] == 0) {
         return ctl_usage("up: --dir is empty");
@@ -582,7 +587,12 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         setenv("RAILGUN_FRONTD_LISTEN_ADDRESS", wish.listen, up->listen != NULL) != 0) {
         return ctl_refuse(ERR_NO_MEMORY, "no memory");
     }
-    if (up->peer != NULL && setenv("RAILGUN_RAFTD_CLUSTER_PEERS", up->peer, 1) != 0) {
+    if (up->zone != NULL) {
+        (void) snprintf(wish.zone, sizeof(wish.zone), "%s", up->zone);
+    }
+    if ((wish.zone[0] != '\0' &&
+         setenv("RAILGUN_RAFTD_CLUSTER_ZONE", wish.zone, up->zone != NULL) != 0) ||
+        (up->peer != NULL && setenv("RAILGUN_RAFTD_CLUSTER_PEERS", up->peer, 1) != 0)) {
         return ctl_refuse(ERR_NO_MEMORY, "no memory");
     }
     result = up->join != NULL ? join_cluster(ctl, dir, up->join, wish.cluster_port) : 0;
@@ -594,7 +604,7 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         return result;
     }
     if (asked->frontd != NOT_GIVEN || asked->routerd != NOT_GIVEN || up->port != NULL ||
-        up->cluster_port != NULL || listen != NULL) {
+        up->cluster_port != NULL || listen != NULL || up->zone != NULL) {
         result = scale_write(dir, &wish);
         if (result < 0) {
             return ctl_fail(ctl, path_error(result), err_reason(result),
@@ -613,7 +623,7 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
 static bool needs_start(const struct up_options *up)
 {
     return up->port != NULL || up->join != NULL || up->cluster_port != NULL || up->listen != NULL ||
-           up->peer != NULL;
+           up->peer != NULL || up->zone != NULL;
 }
 
 int cmd_up(struct ctl *ctl, int argc, char **argv)
@@ -635,6 +645,8 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
          "become a node of the cluster that made this token (`adminctl cluster token`)"},
         {"cluster-port", 0, OPTION_TEXT, &up.cluster_port, "PORT",
          "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
+        {"zone", 0, OPTION_TEXT, &up.zone, "NAME",
+         "nodes that may fail together have the same zone (default: as last time, at first none)"},
         {"peer", 0, OPTION_TEXT, &up.peer, "HOST[:PORT]",
          "where another node of the cluster is now, after all addresses have changed"},
         {"detach", 'D', OPTION_FLAG, &up.detach, NULL,
@@ -644,7 +656,8 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
     };
     const struct command_help help = {
         "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-        "[--join TOKEN] [--cluster-port PORT] [--peer HOST] [--detach] [--timeout TIME]",
+        "[--join TOKEN] [--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout "
+        "TIME]",
         "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons that "
         "die are "
         "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "

@@ -27,7 +27,7 @@ struct configure_field {
 static const struct configure_field stream_fields[] = {
     {"description", "description", "TEXT", "for people"},
     {"record-max", "record_max_bytes", "SIZE", "largest record (default: the server's)"},
-    {"replicas", "replicas", "N", "copies on different nodes: 1 or 3 (3 if there are 3 nodes)"},
+    {"replicas", "replicas", "N", "copies on different nodes: 1, 3 or 5 (3 if there are 3 nodes)"},
     {"max-age", "max_age", "TIME", "remove records older than this; 0: no limit (default)"},
     {"max-bytes", "max_bytes", "SIZE",
      "remove the oldest records above this size; 0: no limit (default)"},

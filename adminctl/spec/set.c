@@ -29,8 +29,8 @@ static int replicas_check(const Railgun__StreamSpec *wanted, const Railgun__Stre
         return 0;
     }
     return ctl_refuse(ERR_IMMUTABLE,
-                      "cannot %s: it has %u replicas, and their number cannot be lowered", what,
-                      (unsigned) stored->replicas);
+                      "cannot %s: it has %u replicas, and their number cannot be lowered to 1",
+                      what, (unsigned) stored->replicas);
 }
 
 /* Read the stored version, and check the replicas. Returns 0 or an exit code. */

@@ -530,7 +530,8 @@ static int add_access(struct restore_all *self)
         return 0;
     }
     if (copy->error == 0 && !self->has_users) {
-        result = lost_access_users(self->ctl, copy->users, &self->access);
+        result = lost_settings(self->ctl, &copy->mode.settings);
+        result = result == 0 ? lost_access_users(self->ctl, copy->users, &self->access) : result;
         self->has_users = result == 0;
         result = result == 0 ? note_progress(self) : result;
     }

@@ -181,3 +181,24 @@ int lost_access_locks(struct ctl *ctl, const struct lost_entry *entry)
     }
     return result;
 }
+
+int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
+{
+    Railgun__ClusterSettings wanted = RAILGUN__CLUSTER_SETTINGS__INIT;
+    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    Railgun__ClusterOk *answer = NULL;
+    wanted.repair_after_ms = cluster_repair_after_ms(settings);
+    wanted.has_repair_after_ms = wanted.repair_after_ms != CLUSTER_REPAIR_AFTER_MS;
+    wanted.leaves = cluster_leaves(settings);
+    wanted.has_leaves = wanted.leaves != CLUSTER_LEAVES;
+    wanted.has_balance = settings->is_balance_off;
+    request.has_op = 1;
+    request.op = RAILGUN__CLUSTER__OP__SET;
+    request.settings = &wanted;
+    int result = wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance
+                     ? ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok,
+                           "restore the settings of the cluster", &answer)
+                     : 0;
+    SCAN_FREE(&answer);
+    return result;
+}

@@ -18,6 +18,8 @@ struct lost_access { /* how many were made */
 
 /* The users and quotas of a UserTable. */
 int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *made);
+/* The settings of `adminctl cluster set` that are not the defaults. */
+int lost_settings(struct ctl *ctl, const struct cluster_settings *settings);
 /* For these two, `ctl` is in the right namespace. `message` is a CatalogExchange. */
 int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_access *made);
 int lost_access_locks(struct ctl *ctl, const struct lost_entry *entry);

@@ -13,38 +13,41 @@
 #include "adminctl/base/options.h"
 #include "adminctl/base/output.h"
 
-enum { NODES = 3 };
+enum { NODES_MAX = 5 };
 
-/* Read "1,2,4"; spaces may stand around the numbers. Returns false if these are not three. */
-static bool read_nodes(const char *text, uint32_t nodes[NODES])
+/* Read "1,2,4"; spaces may stand around the numbers. Returns their number, or 0. */
+static size_t read_nodes(const char *text, uint32_t nodes[NODES_MAX])
 {
     struct span rest = span_of(text);
-    for (unsigned i = 0; i < NODES; i++) {
+    for (size_t count = 0; count < NODES_MAX;) {
         size_t size = 0;
         uint64_t number = 0;
         while (size < rest.size && rest.data[size] != ',') {
             size++;
         }
-        bool is_last = i + 1 == NODES;
         if (str_to_u64(str_trim(span_make(rest.data, size)), &number) < 0 || number == 0 ||
-            number > UINT32_MAX || is_last != (size == rest.size)) {
-            return false;
+            number > UINT32_MAX) {
+            return 0;
         }
-        nodes[i] = (uint32_t) number;
-        rest = is_last ? rest : span_make(rest.data + size + 1, rest.size - size - 1);
+        nodes[count++] = (uint32_t) number;
+        if (size == rest.size) {
+            return count;
+        }
+        rest = span_make(rest.data + size + 1, rest.size - size - 1);
     }
-    return true;
+    return 0;
 }
 
 /* Are all replicas on these nodes already? */
-static bool is_there(const Railgun__StreamInfo *info, const uint32_t nodes[NODES])
+static bool is_there(const Railgun__StreamInfo *info, const uint32_t *nodes, size_t count)
 {
-    unsigned found = 0;
+    size_t found = 0;
     for (size_t i = 0; i < info->n_nodes; i++) {
-        found +=
-            info->nodes[i] == nodes[0] || info->nodes[i] == nodes[1] || info->nodes[i] == nodes[2];
+        for (size_t k = 0; k < count; k++) {
+            found += info->nodes[i] == nodes[k];
+        }
     }
-    return found == NODES && !info->copying;
+    return found == count && info->n_nodes == count && !info->copying;
 }
 
 /* Returns an exit code. A move that was refused does not begin later by itself. */
@@ -69,16 +72,20 @@ static int send_move(struct ctl *ctl, const Railgun__Cluster *request, const cha
 int stream_move(struct ctl *ctl, int argc, char **argv)
 {
     const char *to = NULL;
+    bool is_automatic = false;
     const struct option_spec specs[] = {
-        {"to", 0, OPTION_TEXT, &to, "N,N,N", "the numbers of three nodes (`adminctl node ls`)"},
+        {"to", 0, OPTION_TEXT, &to, "N,N,N",
+         "three or five nodes (`adminctl node ls`), or one if it has one replica; the first leads"},
+        {"auto", 0, OPTION_FLAG, &is_automatic, NULL, "let the cluster choose the nodes again"},
     };
     const struct command_help help = {
-        "adminctl stream move NAME --to N,N,N",
-        "Choose the three nodes that have the replicas of a stream. New replicas copy all records. "
+        "adminctl stream move NAME --to N,N,N|--auto",
+        "Choose the nodes that have the replicas of a stream. New replicas copy all records. "
         "Then the replicas on other nodes are removed. Programs go on meanwhile. `adminctl stream "
-        "info NAME` shows what the new ones still lack."};
+        "info NAME` shows what the new ones still lack.\nUntil --auto, the cluster moves this "
+        "stream only to replace a node."};
     struct options_result args;
-    uint32_t nodes[NODES];
+    uint32_t nodes[NODES_MAX];
     char what[320];
     Railgun__DescribeOk *described = NULL;
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
@@ -86,8 +93,10 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
     }
-    if (to == NULL || !read_nodes(to, nodes)) {
-        return ctl_usage("stream move: give three nodes, for example --to 1,2,4");
+    size_t count = to != NULL ? read_nodes(to, nodes) : 0;
+    if (is_automatic ? to != NULL : count % 2 == 0) {
+        return ctl_usage("stream move: give three nodes, for example --to 1,2,4; or five, or one; "
+                         "or --auto");
     }
     (void) snprintf(what, sizeof(what), "move stream '%.255s'", args.arguments[0]);
     int result = ask_describe(ctl, args.arguments[0], NULL, what, &described);
@@ -98,8 +107,9 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     request.op = RAILGUN__CLUSTER__OP__MOVE_STREAM;
     request.has_log_group = 1;
     request.log_group = described->stream->log_group;
-    bool is_unchanged = is_there(described->stream, nodes);
-    request.n_nodes = NODES;
+    bool is_unchanged = is_there(described->stream, nodes, count);
+    request.has_automatic = request.automatic = is_automatic;
+    request.n_nodes = count;
     request.nodes = nodes;
     SCAN_FREE(&described);
     result = send_move(ctl, &request, what);
@@ -109,7 +119,10 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
     output_text(out, "stream", span_of(args.arguments[0]));
-    output_text(out, "result", span_of(is_unchanged ? "unchanged" : "moving"));
+    output_text(out, "result",
+                span_of(is_automatic   ? "automatic"
+                        : is_unchanged ? "unchanged"
+                                       : "moving"));
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }

@@ -135,6 +135,11 @@ static const struct metric_help helps[] = {
     {"railgun_overloaded_total", "In frontd: connections closed, because clients read too slowly. "
                                  "In logd: requests refused, because too many waited."},
     {"railgun_parked_total", "Requests that waited until their stream appeared in the catalogue."},
+    {"railgun_plan_changes_total",
+     "Placements that this node has changed as the catalogue's leader."},
+    {"railgun_plan_moves", "Streams whose replicas are changing. Only on the catalogue's leader."},
+    {"railgun_plan_waiting",
+     "Streams or nodes that should change and wait, by reason. Only on the catalogue's leader."},
     {"railgun_protocol_errors_total", "Client connections closed, because of an invalid frame."},
     {"railgun_publish_batches_total", "Batches stored."},
     {"railgun_publish_bytes_total", "Bytes stored."},

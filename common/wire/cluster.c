@@ -113,6 +113,12 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
            memcmp(a->public_key, b->public_key, CLUSTER_KEY_SIZE) == 0;
 }
 
+bool cluster_zone_is_valid(const char *zone)
+{
+    size_t size = strspn(zone, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
+    return zone[size] == '\0' && size < CLUSTER_ZONE_SIZE;
+}
+
 int cluster_token_from(const struct Railgun__ClusterToken *message, struct cluster_token *ret_token)
 {
     struct cluster_token token = {.id = message->token_id,

@@ -79,6 +79,9 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out);
 /* Are all fields the same, except the time of joining, `drained`, `down_s` and `is_removing`? */
 bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node *b);
 
+/* Has a zone at most 63 letters, digits and ._- ? */
+bool cluster_zone_is_valid(const char *zone);
+
 struct Railgun__ClusterToken;
 int cluster_token_from(const struct Railgun__ClusterToken *message,
                        struct cluster_token *ret_token);

@@ -2,7 +2,9 @@
  * answer to a status request says so. */
 #include "frontd/rgp/handle.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -73,6 +75,7 @@ static void put_known_nodes(const struct frontd *frontd, struct buf *out)
         pb_append_varint(out, CLUSTER_NODE_INFO__NODE, table->nodes[i].node);
         pb_append_bytes(out, CLUSTER_NODE_INFO__NAME, span_of(table->nodes[i].name));
         pb_append_bytes(out, CLUSTER_NODE_INFO__STATE, span_of("unknown"));
+        pb_append_bytes(out, CLUSTER_NODE_INFO__ZONE, span_of(table->nodes[i].zone));
         pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, table->nodes[i].drained != 0);
         pb_end(out, info);
     }
@@ -179,7 +182,22 @@ static bool is_for_operators(uint64_t op)
            op == RAILGUN__CLUSTER__OP__REPAIR_STREAM || op == RAILGUN__CLUSTER__OP__MOVE_STREAM ||
            op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__UNDRAIN_NODE ||
            op == RAILGUN__CLUSTER__OP__AUTHORITIES || op == RAILGUN__CLUSTER__OP__STORE ||
-           op == RAILGUN__CLUSTER__OP__CHECK_STORE;
+           op == RAILGUN__CLUSTER__OP__CHECK_STORE || op == RAILGUN__CLUSTER__OP__PLAN ||
+           op == RAILGUN__CLUSTER__OP__SET || op == RAILGUN__CLUSTER__OP__KEEP_NODE;
+}
+
+/* Append the fields of a ClusterSettings to a text, as far as they fit. */
+static void put_settings(struct span settings, char *text, size_t capacity)
+{
+    struct pb_field field;
+    while (pb_next(&settings, &field) == 1) {
+        const ProtobufCFieldDescriptor *known = protobuf_c_message_descriptor_get_field(
+            &railgun__cluster_settings__descriptor, field.number);
+        size_t size = strlen(text);
+        if (known != NULL) {
+            (void) snprintf(text + size, capacity - size, " %s=%" PRIu64, known->name, field.value);
+        }
+    }
 }
 
 static void log_change(const struct session *self, struct request *request, uint64_t op,
@@ -190,11 +208,13 @@ static void log_change(const struct session *self, struct request *request, uint
     if (value != NULL && op != RAILGUN__CLUSTER__OP__STATUS && op != RAILGUN__CLUSTER__OP__TOKENS &&
         op != RAILGUN__CLUSTER__OP__AUTHORITIES && op != RAILGUN__CLUSTER__OP__STORE &&
         op != RAILGUN__CLUSTER__OP__STORE_LIST && op != RAILGUN__CLUSTER__OP__STORE_READ &&
-        op != RAILGUN__CLUSTER__OP__CHECK_STORE) {
-        char detail[96];
+        op != RAILGUN__CLUSTER__OP__CHECK_STORE && op != RAILGUN__CLUSTER__OP__PLAN &&
+        (op != RAILGUN__CLUSTER__OP__SET || pb_find_bytes(body, CLUSTER__SETTINGS).size != 0)) {
+        char detail[128];
         uint64_t node = pb_find_varint(body, CLUSTER__NODE);
         (void) snprintf(detail, sizeof(detail), node != 0 ? "%s node %u" : "%s", value->name,
                         (unsigned) node);
+        put_settings(pb_find_bytes(body, CLUSTER__SETTINGS), detail, sizeof(detail));
         audit_change(self, request, "change of the cluster", NULL, detail);
     }
 }

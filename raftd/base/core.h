@@ -20,7 +20,7 @@ struct raftd {
     struct barrier *barrier;
     struct steady *steady;
     struct reaper *reaper;
-    struct placer *placer;
+    struct reconciler *reconciler;
     struct joining *joining;
     struct membership *membership;
     struct leader *leader;

@@ -66,6 +66,11 @@ const struct resign *raftd_resign(const struct raftd *self)
     return self->resign;
 }
 
+struct reconciler *raftd_reconciler(const struct raftd *self)
+{
+    return self->reconciler;
+}
+
 struct survey *raftd_survey(const struct raftd *self)
 {
     return self->survey;

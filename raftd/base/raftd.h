@@ -20,6 +20,7 @@ struct joining;
 struct leader;
 struct membership;
 struct quorum;
+struct reconciler;
 struct replica;
 struct resign;
 struct steady;
@@ -59,6 +60,7 @@ struct authorities *raftd_authorities(const struct raftd *self);
 struct generation *raftd_generation(const struct raftd *self);
 struct claim *raftd_claim(const struct raftd *self);
 const struct resign *raftd_resign(const struct raftd *self);
+struct reconciler *raftd_reconciler(const struct raftd *self);
 struct survey *raftd_survey(const struct raftd *self);
 const struct replica *raftd_replica(const struct raftd *self); /* of the catalogue's log */
 

@@ -253,7 +253,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
     const struct catalog_stream *stream =
         catalog_stream_of(self, request->namespace_, request->name);
     if (request->kind == SPEC_STREAM) {
-        ensure_decide(request, stream != NULL ? &stream->spec : NULL,
+        struct ensure_request copy = *request;
+        copy.may_change_replicas = self->mode.level >= CLUSTER_LEVEL_PLAN;
+        ensure_decide(&copy, stream != NULL ? &stream->spec : NULL,
                       stream != NULL ? stream->version : 0, stream != NULL ? stream->locked : 0,
                       ret_decision);
         if (ret_decision->error == ERR_NOT_FOUND && request->mode == ENSURE_MODE_UPDATE_ONLY) {

@@ -69,6 +69,8 @@ size_t catalog_deleted_count(const struct catalog *self); /* counts streams in t
 size_t catalog_group_count(const struct catalog *self);
 size_t catalog_exchange_count(const struct catalog *self);
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span key);
+/* Also finds deleted streams. */
+const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group);
 const struct catalog_group *catalog_find_group(const struct catalog *self, struct span key);
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self, struct span key);
 const struct catalog_endpoint *catalog_find_endpoint(const struct catalog *self, struct span key);

@@ -207,8 +207,13 @@ static int put_node(struct cluster_table *table, const struct cluster_node *node
         *known = (struct cluster_node){0};
     }
     struct uuid first_disk = uuid_is_nil(&known->first_disk) ? node->disk : known->first_disk;
+    uint32_t down_s = known->down_s;
+    bool is_removing = known->is_removing;
     *known = *node;
     known->first_disk = first_disk;
+    known->down_s = down_s;
+    known->is_removing = is_removing;
+    known->drained = is_removing ? CLUSTER_DRAINED : known->drained;
     known->mesh = mesh;
     if (node->node >= table->next_node) {
         table->next_node = node->node + 1;
@@ -255,14 +260,26 @@ static uint64_t still_drained(const struct cluster_table *table, const struct cl
     return known != NULL && known->drained != node->drained ? known->drained : 0;
 }
 
-static int drain_node(struct cluster_table *table, uint32_t number, uint64_t drained)
+/* A node that is being removed stays drained, also after a restart. Undraining it ends both. */
+static int drain_node(struct cluster_table *table, const Railgun__ClusterCommand *message)
 {
-    struct cluster_node *node = node_of(table, number);
+    struct cluster_node *node = node_of(table, message->drain_node);
     if (node == NULL) {
         return ERR_NOT_FOUND;
     }
-    node->drained = drained;
+    node->is_removing = message->drained != 0 && (node->is_removing || message->removing);
+    node->drained = node->is_removing ? CLUSTER_DRAINED : message->drained;
     return 0;
+}
+
+static void set_down(struct cluster_table *table, const Railgun__ClusterCommand *message)
+{
+    for (size_t i = 0; i < message->n_down; i++) {
+        struct cluster_node *node = node_of(table, message->down[i]->node);
+        if (node != NULL) {
+            node->down_s = message->down[i]->down_s;
+        }
+    }
 }
 
 int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *message,
@@ -271,7 +288,8 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
     struct cluster_node node;
     int parts = (message->put_node != NULL) + (message->join != NULL) +
                 (message->add_token != NULL) + (message->has_revoke_token != 0) +
-                (message->has_remove_node != 0) + (message->has_drain_node != 0);
+                (message->has_remove_node != 0) + (message->has_drain_node != 0) +
+                (message->n_down != 0);
     const Railgun__ClusterNode *given =
         message->put_node != NULL ? message->put_node : message->join;
     if (parts != 1 || (given != NULL && cluster_node_from(given, &node) != 0) ||
@@ -298,7 +316,10 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
     } else if (message->has_drain_node) {
         node.node = message->drain_node;
         outcome->is_drain = message->drained != 0;
-        outcome->error = drain_node(self->nodes, node.node, message->drained);
+        outcome->error = drain_node(self->nodes, message);
+    } else if (message->n_down != 0) {
+        node.node = 0;
+        set_down(self->nodes, message);
     } else {
         node.node = message->remove_node;
         outcome->error = remove_node(self->nodes, message->remove_node, self->mode.level);

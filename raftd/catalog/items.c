@@ -211,6 +211,9 @@ void catalog_placement_pack(const struct catalog_placement *self, struct buf *ou
         pb_append_varint(out, CATALOG_STREAM__REPORT, self->report);
         pb_append_varint(out, CATALOG_STREAM__INCARNATION, self->incarnation);
         pb_append_varint(out, CATALOG_STREAM__SETTLED, self->is_settled);
+        if (self->is_manual) {
+            pb_append_varint(out, CATALOG_STREAM__MANUAL, 1);
+        }
         catalog_repair_pack(&self->repair, out);
     }
 }
@@ -225,7 +228,8 @@ int catalog_placement_from(const Railgun__CatalogStream *message,
     struct catalog_placement placement = {.member_count = (unsigned) message->n_members,
                                           .report = message->report,
                                           .incarnation = message->incarnation,
-                                          .is_settled = message->settled};
+                                          .is_settled = message->settled,
+                                          .is_manual = message->manual};
     if (catalog_replicas_from(message->placement, message->n_placement, &placement.wanted) != 0 ||
         catalog_repair_from(message->repair, &placement.repair) != 0 ||
         replicas_from(message->members, message->n_members, CATALOG_MEMBERS_MAX,

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -61,6 +62,9 @@ const struct uuid *catalog_stream_sender(const struct catalog_stream *self)
 unsigned catalog_stream_replicas_due(const struct catalog_stream *self)
 {
     const struct catalog_placement *placement = self->placement;
+    if (self->spec.numbers[SPEC_STREAM_REPLICAS] > 1) {
+        return (unsigned) min_u64(self->spec.numbers[SPEC_STREAM_REPLICAS], CATALOG_REPLICAS_MAX);
+    }
     if (self->grows) {
         return CATALOG_REPLICAS_USUAL;
     }

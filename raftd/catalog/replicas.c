@@ -42,6 +42,11 @@ static bool is_told(Railgun__CatalogReplica *const *told, size_t count,
     return false;
 }
 
+const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group)
+{
+    return hash64_get(self->streams_by_group, log_group);
+}
+
 /* --- raftd decides --- */
 
 /* The replica that this disk has already. */
@@ -113,9 +118,21 @@ static int choose(const struct catalog *self, const uint32_t *nodes, size_t coun
     return 0;
 }
 
-static int place(const struct catalog *self, struct catalog_stream *stream, const uint32_t *nodes,
-                 size_t count)
+/* Is the placement still the one from which the change was computed? */
+static bool is_unchanged(const struct catalog_replicas *wanted,
+                         const Railgun__CatalogReplicas *message)
 {
+    bool is_same = message->n_before == wanted->count;
+    for (unsigned i = 0; is_same && i < wanted->count; i++) {
+        is_same = message->before[i] == wanted->items[i].node;
+    }
+    return is_same || message->n_before == 0;
+}
+
+static int place(const struct catalog *self, struct catalog_stream *stream,
+                 const Railgun__CatalogReplicas *message)
+{
+    size_t count = message->n_nodes;
     struct catalog_placement next;
     int error = 0;
     if (self->nodes == NULL || count > CATALOG_REPLICAS_MAX) {
@@ -129,7 +146,10 @@ static int place(const struct catalog *self, struct catalog_stream *stream, cons
     } else {
         error = begin(self, stream, &next);
     }
-    error = error != 0 ? error : choose(self, nodes, count, &next);
+    if (error == 0 && !is_unchanged(&next.wanted, message)) {
+        return ERR_DIFFERS;
+    }
+    error = error != 0 ? error : choose(self, message->nodes, count, &next);
     if (error != 0) {
         return error;
     }
@@ -142,8 +162,12 @@ static int place(const struct catalog *self, struct catalog_stream *stream, cons
     if (stream->placement == NULL) {
         stream->placement = MEM_NEW(struct catalog_placement);
     }
+    next.is_manual = message->has_manual ? message->manual != 0 : next.is_manual;
     *stream->placement = next;
-    spec_set(&stream->spec, SPEC_STREAM_REPLICAS, count);
+    /* On its way from three replicas to five, or back, a stream has four. */
+    if (message->n_before == 0 || stream->spec.numbers[SPEC_STREAM_REPLICAS] == 1) {
+        spec_set(&stream->spec, SPEC_STREAM_REPLICAS, count);
+    }
     return 0;
 }
 
@@ -231,7 +255,7 @@ int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas 
     if (stream == NULL || (stream->placement == NULL && message->n_nodes == 0)) {
         outcome->error = ERR_NOT_FOUND;
     } else if (message->n_nodes != 0) {
-        outcome->error = place(self, stream, message->nodes, message->n_nodes);
+        outcome->error = place(self, stream, message);
     } else if (message->report <= stream->placement->report) {
         outcome->error = ERR_ALREADY; /* an old report: it lacks replicas that were added since */
     } else if (message->n_adds != 0) {

@@ -123,6 +123,10 @@ void membership_announce(struct membership *self)
         return; /* its incarnation has ended */
     }
     node->incarnation = raftd_incarnation(raftd);
+    /* the configuration allows no longer text */
+    (void) snprintf(node->zone, sizeof(node->zone), "%s",
+                    catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN ? self->options.zone
+                                                                          : "");
     const struct cluster_node *known = table != NULL ? cluster_table_find(table, node->node) : NULL;
     uint64_t drained = known != NULL ? known->drained : 0;
     /* A node can be drained until its process ends. In this case, `drained` is the epoch of that

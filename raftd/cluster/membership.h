@@ -22,6 +22,7 @@ struct membership_options {
     const char *reminder_dir; /* cluster.reminder_dir */
     uint16_t cluster_port;
     const char *advertise; /* address for other nodes; "": determined automatically */
+    const char *zone;      /* cluster.zone */
     const char *seeds;     /* cluster.seeds */
     const char *peers;     /* cluster.peers */
     /* the identity in the data directory; NULL: this node is in no cluster */

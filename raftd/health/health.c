@@ -309,6 +309,13 @@ static void check_silent_node(struct decision *self, const struct report *report
     }
 }
 
+static bool is_removing(const struct decision *self, uint32_t number)
+{
+    const struct cluster_table *table = catalog_nodes(self->input->catalog);
+    const struct cluster_node *node = table != NULL ? cluster_table_find(table, number) : NULL;
+    return node != NULL && node->is_removing;
+}
+
 static void check_node(struct decision *self, const struct report *report)
 {
     struct daemon_report daemon;
@@ -318,7 +325,13 @@ static void check_node(struct decision *self, const struct report *report)
     for (struct span rest = buf_span(&report->message); report_next_daemon(&rest, &daemon);) {
         check_daemon(self, report->node, &daemon);
     }
-    if (report->is_drained) {
+    if (report->is_drained && is_removing(self, report->node)) {
+        struct reason reason = about(REASON_NODE_DRAINED, report->node);
+        reason.remedy = "wait until it is empty: adminctl cluster plan shows the moves. To keep "
+                        "it: adminctl node remove # --cancel";
+        reasons_add(self->reasons, reason, "node %" PRIu32 " is drained, and is being removed",
+                    report->node);
+    } else if (report->is_drained) {
         reasons_add(self->reasons, about(REASON_NODE_DRAINED, report->node),
                     "node %" PRIu32 " is drained", report->node);
     }
@@ -355,7 +368,8 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
         reason.remedy =
             "a new replica needs a node that runs, "
             "has free space, and has none of the stream; "
-            "if there is none, mend one, or add one: adminctl cluster token, with the role root";
+            "if there is none, mend one, or add one: adminctl cluster token, with the role root. "
+            "adminctl cluster plan says what the streams wait for";
         reasons_add_stream(self->reasons, reason, "with too few replicas", stream->key);
         return;
     }

@@ -48,8 +48,8 @@ static const struct {
                               "adminctl stream repair --all"},
     [REASON_DISK_FULL] =
         {"disk_full", false,
-         "free some space on node #, let streams keep less, or move some: adminctl "
-         "stream move"},
+         "free some space on node #, let streams keep less, or add a node; adminctl cluster plan "
+         "says whether replicas move away"},
     [REASON_DISK_SLOW] = {"disk_slow", false, "check the disk of node #, and what else uses it"},
     [REASON_RECORDS_DAMAGED] = {"records_damaged", false,
                                 "find them: adminctl stream verify --all; then restore the stream "
@@ -82,7 +82,8 @@ static const struct {
                                "wait; if it lasts, check that node's raftd and its links"},
     [REASON_REPLICA_MISSING] =
         {"replica_missing", true,
-         "bring back logd of node #; if that node is lost for good: adminctl node remove #"},
+         "bring back logd of node #; if that node is lost for good: adminctl node remove #. "
+         "adminctl cluster plan says when its replicas are replaced"},
     [REASON_REPLICA_BEHIND] = {"replica_behind", true,
                                "wait, and stop no other node meanwhile; adminctl stream info shows "
                                "the progress"},

@@ -38,12 +38,16 @@ void reports_destroy(struct reports **self)
 
 const struct report *reports_find(const struct reports *self, uint32_t node)
 {
-    for (size_t i = 0; i < self->count; i++) {
-        if (self->nodes[i].node == node) {
-            return &self->nodes[i];
+    size_t low = 0;
+    for (size_t high = self->count; low < high;) {
+        size_t middle = (low + high) / 2;
+        if (self->nodes[middle].node < node) {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
-    return NULL;
+    return low < self->count && self->nodes[low].node == node ? &self->nodes[low] : NULL;
 }
 
 /* --- daemons --- */
@@ -128,19 +132,22 @@ static bool daemon_misses(const struct daemon_report *self, uint32_t node, struc
     return false;
 }
 
-/* Each raftd connects to all other raftds, and each frontd to the other daemons of all nodes. */
+/* A daemon names only those that it wants to reach, and in a large cluster these are few. So the
+ * silence of the others does not outweigh two that miss it. */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name)
 {
     struct span witness = span_is(name, "raftd-0") ? name : span_of("frontd-0");
     struct daemon_report daemon;
-    for (size_t i = 0; i < self->count; i++) {
+    unsigned witnesses = 0;
+    unsigned missing = 0;
+    for (size_t i = 0; i < self->count && missing < 2; i++) {
         if (self->nodes[i].node != node && report_find_daemon(&self->nodes[i], witness, &daemon) &&
-            daemon.version.size != 0 && span_is(daemon.state, "ready") &&
-            !daemon_misses(&daemon, node, name)) {
-            return true;
+            daemon.version.size != 0 && span_is(daemon.state, "ready")) {
+            witnesses++;
+            missing += daemon_misses(&daemon, node, name);
         }
     }
-    return false;
+    return missing < 2 && witnesses > missing;
 }
 
 static enum report_logd logd_of(const struct reports *self, const struct report *report)
@@ -194,6 +201,12 @@ static uint64_t stream_read(struct span message, uint32_t sender, struct stream_
             voters->caught_up = (uint32_t) field.value;
         } else if (field.number == STREAM_REPORT__CHANGING) {
             voters->is_changing = true;
+        } else if (field.number == STREAM_REPORT__BYTES) {
+            ret_state->bytes = field.value;
+        } else if (field.number == STREAM_REPORT__RATE) {
+            ret_state->rate = field.value;
+        } else if (field.number == STREAM_REPORT__PROGRESS) {
+            ret_state->progress = field.value;
         } else if (field.number == STREAM_REPORT__LEADER) {
             ret_state->leader = (uint32_t) field.value;
         }

@@ -51,6 +51,9 @@ struct reports {
 struct stream_state {
     uint32_t leader; /* 0: none */
     uint64_t term;
+    uint64_t bytes; /* this and the next two: as in StreamReport */
+    uint64_t rate;
+    uint64_t progress;
     /* Without a leader: the nodes that should have a replica, none of which is caught up. */
     struct replica_voters voters;
 };
@@ -85,7 +88,7 @@ bool reports_can_take_replicas(const struct reports *self, uint32_t node);
 /* The nodes that should have the stream's replicas. Returns their number. */
 unsigned stream_wanted_nodes(const struct catalog_stream *stream,
                              uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
-/* Does the stream lack replicas that the placer is about to add? */
+/* Does the stream lack replicas that the reconciler is about to add? */
 bool reports_will_grow(const struct reports *self, const struct catalog_stream *stream);
 /* A voter counts as caught up only if its logd is up. A leader counts only if most voters' are. */
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,

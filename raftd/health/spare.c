@@ -214,27 +214,3 @@ bool spare_is_needed(const struct reports *reports, const struct catalog_stream 
     struct tally tally = tally_of(reports, &state.voters, node, false);
     return tally.has_node && 2 * tally.caught_up <= state.voters.count;
 }
-
-static bool can_take(const struct reports *reports, const struct report *report)
-{
-    return report->is_up && !report->is_drained && reports_can_take_replicas(reports, report->node);
-}
-
-unsigned spare_replace(const struct reports *reports, const struct catalog_stream *stream,
-                       uint32_t node, uint32_t ret_nodes[CATALOG_REPLICAS_MAX])
-{
-    unsigned count = stream_wanted_nodes(stream, ret_nodes);
-    if (!has_node(ret_nodes, count, node) || count < catalog_stream_replicas_due(stream)) {
-        return 0; /* a stream that is to grow gets its nodes from the placer */
-    }
-    for (size_t i = 0; i < reports->count; i++) {
-        const struct report *report = &reports->nodes[(stream->log_group + i) % reports->count];
-        if (!has_node(ret_nodes, count, report->node) && can_take(reports, report)) {
-            for (unsigned at = 0; at < count; at++) {
-                ret_nodes[at] = ret_nodes[at] == node ? report->node : ret_nodes[at];
-            }
-            return count;
-        }
-    }
-    return 0;
-}

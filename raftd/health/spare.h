@@ -21,9 +21,4 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
 bool spare_is_needed(const struct reports *reports, const struct catalog_stream *stream,
                      uint32_t node);
 
-/* The stream's nodes, with another one in place of `node`. Returns their number; 0: the stream does
- * not want that node, or no other one can take its replica. */
-unsigned spare_replace(const struct reports *reports, const struct catalog_stream *stream,
-                       uint32_t node, uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
-
 #endif

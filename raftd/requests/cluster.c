@@ -15,12 +15,13 @@
 #include "raftd/requests/level.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
+#include "raftd/leader/reconciler.h"
 
 static const uint64_t TTL_MS_DEFAULT = UINT64_C(24) * 3600 * 1000;
 static const uint64_t TTL_MS_MAX = UINT64_C(10) * 365 * 24 * 3600 * 1000;
 static const char NOT_THERE[] = "no such node or token";
 
-static void cluster_answer(struct raftd *self, uint64_t ticket, struct span meta)
+void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta)
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, .meta = meta};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
@@ -48,7 +49,7 @@ static void tokens_answer(struct raftd *self, uint64_t ticket)
         pb_append_bytes(&meta, CLUSTER_OK__TOKENS, buf_span(&info));
         buf_release(&info);
     }
-    cluster_answer(self, ticket, buf_span(&meta));
+    handle_cluster_answer(self, ticket, buf_span(&meta));
     buf_release(&meta);
 }
 
@@ -63,6 +64,49 @@ static int invite(struct raftd *self, const Railgun__Cluster *request, uint64_t 
     int error = membership_begin(raftd_membership(self), detail);
     return error != 0 ? error
                       : joining_invite(raftd_joining(self), ticket, ttl_ms, request->uses, detail);
+}
+
+/* --- the plan and its settings --- */
+
+static void plan_answer(struct raftd *self, uint64_t ticket)
+{
+    struct buf meta = {0};
+    size_t plan = pb_begin(&meta, CLUSTER_OK__PLAN);
+    reconciler_write_plan(raftd_reconciler(self), &meta);
+    pb_end(&meta, plan);
+    cluster_settings_write(&catalog_mode(raftd_catalog(self))->settings, CLUSTER_OK__SETTINGS,
+                           &meta);
+    handle_cluster_answer(self, ticket, buf_span(&meta));
+    buf_release(&meta);
+}
+
+static int settings_change(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
+                           struct buf *detail)
+{
+    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
+    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
+    struct cluster_settings settings = {0};
+    struct buf packed = {0};
+    if (request->settings == NULL ||
+        protobuf_c_message_get_packed_size(&request->settings->base) == 0) {
+        level_reply(self, ticket);
+        return 0;
+    }
+    scan_pack(&packed, &request->settings->base);
+    const char *problem = cluster_settings_change(&settings, buf_span(&packed));
+    buf_release(&packed);
+    if (problem != NULL) {
+        buf_append_text(detail, problem);
+        return ERR_BAD_CONFIG;
+    }
+    int error = level_need(self, "a setting of the cluster", detail);
+    if (error == 0) {
+        change.settings = request->settings;
+        command.mode = &change;
+        /* if raftd_propose fails, it has answered with the error */
+        (void) raftd_propose(self, &command, ticket, span_of("cluster"));
+    }
+    return error;
 }
 
 /* --- changes --- */
@@ -112,7 +156,7 @@ void handle_cluster_reply(struct raftd *self, uint64_t ticket,
         if (outcome->is_drain) {
             drain_put_needed_by(self, outcome->node, &meta);
         }
-        cluster_answer(self, ticket, buf_span(&meta));
+        handle_cluster_answer(self, ticket, buf_span(&meta));
     }
     buf_release(&meta);
     buf_release(&token);
@@ -143,6 +187,13 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
         case RAILGUN__CLUSTER__OP__DRAIN_NODE:
             handle_stop_node(self, message);
             break;
+        case RAILGUN__CLUSTER__OP__PLAN:
+            plan_answer(self, message->ticket);
+            break;
+        case RAILGUN__CLUSTER__OP__SET:
+            error = settings_change(self, request, message->ticket, &detail);
+            break;
+        case RAILGUN__CLUSTER__OP__KEEP_NODE:
         case RAILGUN__CLUSTER__OP__UNDRAIN_NODE:
             error = handle_undrain(self, request, message->ticket, &detail);
             break;

@@ -3,7 +3,7 @@
  *
  * A drain or a removal must not cost a majority. So it is decided on reports that were collected
  * after the request, and only while no other change of the nodes is on its way into the catalogue.
- * Nothing is remembered: a client that is told to wait sends its request again. */
+ * A client that is told to wait sends its request again. */
 #include "raftd/requests/handle.h"
 
 #include <inttypes.h>
@@ -18,10 +18,10 @@
 #include "raftd/cluster/quorum.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
+#include "raftd/leader/reconciler.h"
 
 enum {
     NEEDED_BY_MAX = 20,
-    MOVES_MAX = 32,   /* streams that leave a node at the same time */
     LEVEL_CHECKS = 3, /* a leader that supports this level checks the replicas itself */
 };
 
@@ -33,17 +33,19 @@ struct asker {
     struct bus_message message; /* its meta is the buffer above */
 };
 
-static void answer(struct raftd *self, uint64_t ticket, struct span meta)
+static bool is_removing(struct raftd *self, uint32_t number)
 {
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, .meta = meta};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
+    const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
+    const struct cluster_node *node = table != NULL ? cluster_table_find(table, number) : NULL;
+    return node != NULL && node->is_removing;
 }
 
-static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reason)
+static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reason, bool goes_on)
 {
     struct buf meta = {0};
     pb_append_bytes(&meta, CLUSTER_OK__WAITING, reason);
-    answer(self, ticket, buf_span(&meta));
+    pb_append_varint(&meta, CLUSTER_OK__REMOVING, goes_on);
+    handle_cluster_answer(self, ticket, buf_span(&meta));
     buf_release(&meta);
 }
 
@@ -91,7 +93,7 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
         if (is_drain) {
             drain_put_needed_by(self, request->node, &meta);
         }
-        answer(self, ticket, buf_span(&meta));
+        handle_cluster_answer(self, ticket, buf_span(&meta));
         buf_release(&meta);
         return 0;
     }
@@ -109,85 +111,52 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
 
 /* --- remove --- */
 
-/* Are the stream's replicas changing, with one of them on this node? */
-static bool is_moving(const struct reports *reports, const struct catalog_stream *stream,
-                      uint32_t node)
+/* How many streams whose replicas are changing have one on this node. */
+static uint64_t count_moving(const struct catalog *catalog, uint32_t node)
 {
-    const struct catalog_placement *placement = stream->placement;
-    uint32_t nodes[CATALOG_REPLICAS_MAX];
-    if (reports_will_grow(reports, stream) && stream_wanted_nodes(stream, nodes) == 1 &&
-        nodes[0] == node) {
-        return true;
-    }
-    for (unsigned i = 0; placement != NULL && !placement->is_settled && i < placement->member_count;
-         i++) {
-        if (placement->members[i].node == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void move(struct raftd *self, uint64_t log_group, uint32_t *nodes, size_t count)
-{
-    Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    replicas.has_log_group = 1;
-    replicas.log_group = log_group;
-    replicas.n_nodes = count;
-    replicas.nodes = nodes;
-    command.replicas = &replicas;
-    (void) raftd_propose_own(self, &command); /* an error is logged; the client asks again */
-}
-
-/* Returns how many replicas are leaving the node, or can. If `begins`, let some more begin. */
-static uint64_t empty_node(struct raftd *self, const struct reports *reports, uint32_t node,
-                           bool begins)
-{
-    const struct catalog *catalog = raftd_catalog(self);
     const struct catalog_stream *stream;
-    uint64_t moving = 0;
-    uint64_t left = 0;
+    uint64_t count = 0;
     for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
-        moving += is_moving(reports, stream, node);
-    }
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
-        uint32_t nodes[CATALOG_REPLICAS_MAX];
-        unsigned count = spare_replace(reports, stream, node, nodes);
-        bool was_moving = is_moving(reports, stream, node);
-        left += count != 0 || was_moving;
-        if (count != 0 && begins && (was_moving || moving++ < MOVES_MAX)) {
-            move(self, stream->log_group, nodes, count);
+        const struct catalog_placement *placement = stream->placement;
+        bool has_node = false;
+        for (unsigned i = 0;
+             placement != NULL && !placement->is_settled && i < placement->member_count; i++) {
+            has_node = has_node || placement->members[i].node == node;
         }
+        count += has_node;
     }
-    return left;
+    return count;
 }
 
-/* Move the replicas of a running node to others, as far as there are any. The node is drained
- * first, so that it gets no new ones, and so that no other node may stop meanwhile. Returns false
- * if there is nothing to wait for; otherwise the request is answered. */
+/* Let the reconciler move the replicas of a running node to others, as far as there are any. The
+ * node is drained, so that it gets no new ones, and so that no other node may stop meanwhile. A node
+ * that is down goes at once, unless its streams are changing. Returns false if there is nothing to
+ * wait for; otherwise the request is answered. */
 static bool moves_first(struct raftd *self, const struct reports *reports, uint32_t node,
                         uint64_t ticket)
 {
     const struct report *report = reports_find(reports, node);
-    uint64_t left =
-        report->logd != REPORT_LOGD_DOWN ? empty_node(self, reports, node, report->is_drained) : 0;
-    if (left != 0 && !report->is_drained) {
+    bool is_saved = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN;
+    uint64_t left = count_moving(raftd_catalog(self), node);
+    if (report->logd == REPORT_LOGD_DOWN && (left == 0 || !is_saved)) {
+        return false;
+    }
+    left += reconciler_empty(raftd_reconciler(self), node);
+    if (left != 0 && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
         Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
         change.has_drain_node = change.has_drained = 1;
         change.drain_node = node;
         change.drained = CLUSTER_DRAINED;
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        command.cluster = &change;
+        change.has_removing = change.removing = is_saved;
         /* Nobody has ticket 0: it only makes other requests wait for this command. If that cannot
          * be proposed, the client asks again. */
-        (void) raftd_propose(self, &command, 0, span_of(KEY));
+        propose(self, &change, 0);
     }
     if (left != 0) {
         struct buf text = {0};
         buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s left to move",
                    node, left, left == 1 ? "" : "s");
-        answer_waiting(self, ticket, buf_span(&text));
+        answer_waiting(self, ticket, buf_span(&text), is_removing(self, node));
         buf_release(&text);
     }
     return left != 0;
@@ -244,8 +213,17 @@ static int decide(struct raftd *self, const struct reports *reports,
 {
     bool removes = request->op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
     bool is_forced = removes ? request->accept_loss : request->force;
-    if (handle_find_node(self, request->node, detail) != 0) {
-        return ERR_NOT_FOUND;
+    int error = handle_find_node(self, request->node, detail);
+    if (error != 0 && request->again) {
+        handle_cluster_answer(self, message->ticket, (struct span){0}); /* it was removed */
+        return 0;
+    }
+    if (error != 0) {
+        return error;
+    }
+    if (request->again && !is_removing(self, request->node)) {
+        buf_append_text(detail, "its removal was cancelled");
+        return ERR_DIFFERS;
     }
     if (removes && is_voter_of_two(self, reports, request->node)) {
         buf_append_text(detail, "of two nodes only one votes on the catalogue, and it is this one. "
@@ -265,7 +243,7 @@ static int decide(struct raftd *self, const struct reports *reports,
         return 0;
     }
     if (spare == SPARE_SOON) {
-        answer_waiting(self, message->ticket, buf_span(detail));
+        answer_waiting(self, message->ticket, buf_span(detail), is_removing(self, request->node));
         return 0;
     }
     if (!raftd_leads(self)) {
@@ -318,9 +296,19 @@ void handle_stop_node(struct raftd *self, const struct bus_message *message)
 int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
                    struct buf *detail)
 {
-    return handle_find_node(self, request->node, detail) != 0
-               ? ERR_NOT_FOUND
-               : drain(self, request, ticket, detail);
+    if (handle_find_node(self, request->node, detail) != 0) {
+        return ERR_NOT_FOUND;
+    }
+    if (request->op == RAILGUN__CLUSTER__OP__KEEP_NODE && !is_removing(self, request->node) &&
+        catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN &&
+        !raftd_is_pending(self, span_of(KEY))) {
+        struct buf meta = {0}; /* a node that is only drained stays so */
+        pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
+        handle_cluster_answer(self, ticket, buf_span(&meta));
+        buf_release(&meta);
+        return 0;
+    }
+    return drain(self, request, ticket, detail);
 }
 
 bool handle_cluster_here(struct raftd *self, const struct bus_link *link,

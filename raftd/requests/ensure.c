@@ -8,11 +8,9 @@
 #include "common/base/uuid.h"
 #include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
-#include "raftd/base/to_leader.h"
-#include "raftd/leader/placement.h"
+#include "raftd/leader/reconciler.h"
 #include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
-#include "raftd/health/survey.h"
 #include "raftd/spec/push.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
@@ -98,19 +96,6 @@ void handle_ensure_reply(struct raftd *self, uint64_t ticket,
     }
 }
 
-static enum placement_state state_of(void *ud, uint32_t node)
-{
-    struct raftd *self = ud;
-    const struct reports *reports = survey_reports(raftd_survey(self));
-    if (survey_can_take_replicas(raftd_survey(self), node)) {
-        return PLACEMENT_WELL;
-    }
-    bool is_up =
-        reports != NULL && reports_logd_is_up(reports, node) &&
-        (node == catalog_node(raftd_catalog(self)) || leader_link_to(raftd_bus(self), node));
-    return is_up ? PLACEMENT_UNWELL : PLACEMENT_DOWN;
-}
-
 /* The first replicas of a new stream, as in catalog_stream. Without founders, it is on node 1. */
 struct founding {
     struct catalog_replicas founders;
@@ -130,7 +115,7 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
         return 0;
     }
     int error = level_need(self, "without node 1, a stream with one replica", problem);
-    placement_choose_one(nodes, state_of, self, &ret_founding->founders);
+    reconciler_found(raftd_reconciler(self), 1, &ret_founding->founders);
     ret_founding->grows = grows && ret_founding->founders.count != 0;
     if (error == 0 && ret_founding->founders.count == 0 && first == NULL) {
         buf_append_text(problem, "no logd has started yet");
@@ -150,19 +135,27 @@ static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure
     if (nodes == NULL) {
         return 0;
     }
-    /* Count the commands under way, so that streams that are ensured at once are spread, too. */
-    const struct catalog *catalog = raftd_catalog(self);
-    uint64_t turn = catalog_next_log_group(catalog) + raftd_pending_count(self);
-    placement_choose(nodes, state_of, self, turn, &ret_founding->founders);
-    bool has_three = ret_founding->founders.count != 0;
-    if (!has_three && wanted == CATALOG_REPLICAS_USUAL) {
-        buf_append_text(problem, "replicas: 3 given, but logd has not started on three nodes yet; "
-                                 "`adminctl cluster status` says where");
+    if (wanted != 1) {
+        reconciler_found(raftd_reconciler(self),
+                         wanted == CATALOG_REPLICAS_MAX ? wanted : CATALOG_REPLICAS_USUAL,
+                         &ret_founding->founders);
+    }
+    if (ret_founding->founders.count != 0) {
+        return 0;
+    }
+    if (wanted > 1) {
+        buf_printf(problem,
+                   "replicas: %" PRIu32 " given, but logd has not started on %s nodes yet; "
+                   "`adminctl cluster status` says where",
+                   wanted, wanted == CATALOG_REPLICAS_MAX ? "five" : "three");
         return ERR_NO_QUORUM;
     }
-    return has_three && wanted != 1
-               ? 0
-               : handle_ensure_place_one(self, nodes, !has_three, ret_founding, problem);
+    size_t disks = 0;
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        disks += !uuid_is_nil(&nodes->nodes[i].disk);
+    }
+    return handle_ensure_place_one(self, nodes, disks < CATALOG_REPLICAS_USUAL, ret_founding,
+                                   problem);
 }
 
 static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *ensure,
@@ -198,11 +191,13 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     }
     uint64_t wanted = request->wanted.numbers[SPEC_STREAM_REPLICAS];
     size_t count = nodes != NULL ? nodes->node_count : 1;
-    if (wanted == 1 || (wanted == CATALOG_REPLICAS_USUAL && count >= CATALOG_REPLICAS_USUAL)) {
-        return 0;
+    if (wanted % 2 == 1 && wanted <= count) {
+        return wanted == CATALOG_REPLICAS_MAX ? level_need(self, "replicas: 5", problem) : 0;
     }
-    buf_printf(problem, "replicas: %" PRIu64 " given; only 1 %s possible", wanted,
-               count >= CATALOG_REPLICAS_USUAL ? "or 3 are" : "is");
+    buf_printf(problem, "replicas: %" PRIu64 " given; only 1%s possible", wanted,
+               count >= CATALOG_REPLICAS_MAX     ? ", 3 or 5 are"
+               : count >= CATALOG_REPLICAS_USUAL ? " or 3 are"
+                                                 : " is");
     return ERR_BAD_CONFIG;
 }
 

@@ -46,6 +46,8 @@ bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
                          const struct bus_message *message);
 void handle_status(struct raftd *self, const struct bus_message *message);
 void handle_cluster(struct raftd *self, const struct bus_message *message);
+/* Answer a BUS_CATALOG_CLUSTER with this ClusterOk. */
+void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta);
 void handle_cluster_reply(struct raftd *self, uint64_t ticket,
                           const struct catalog_outcome *outcome);
 

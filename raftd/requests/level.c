@@ -81,9 +81,9 @@ static void answer(struct raftd *raftd, uint64_t ticket, bool is_unchanged)
     pb_append_varint(&meta, CLUSTER_OK__LEVEL, catalog_level(raftd_catalog(raftd)));
     pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, is_unchanged);
     pb_append_varint(&meta, CLUSTER_OK__REVISION, catalog_revision(raftd_catalog(raftd)));
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                               .meta = buf_span(&meta)};
-    (void) bus_reply(raftd_bus(raftd), ticket, &out); /* the sender may be gone */
+    cluster_settings_write(&catalog_mode(raftd_catalog(raftd))->settings, CLUSTER_OK__SETTINGS,
+                           &meta);
+    handle_cluster_answer(raftd, ticket, buf_span(&meta));
     buf_release(&meta);
 }
 

@@ -6,9 +6,13 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
+#include "raftd/health/reports.h"
+#include "raftd/requests/level.h"
 
 void handle_replicas_reply(struct raftd *self, uint64_t ticket,
                            const struct catalog_outcome *outcome)
@@ -45,14 +49,9 @@ void handle_replicas(struct raftd *self, const struct bus_message *message)
 /* --- adminctl stream move --- */
 
 /* Can the stream get replicas on these nodes? Returns 0, or an error with the reason. */
-static int check_stream(const struct catalog *catalog, const Railgun__Cluster *request,
+static int check_stream(const struct catalog *catalog, const struct catalog_stream *stream,
                         struct buf *detail)
 {
-    const struct catalog_stream *stream;
-    size_t at = 0;
-    do {
-        stream = catalog_next_stream(catalog, &at);
-    } while (stream != NULL && stream->log_group != request->log_group);
     if (stream == NULL || stream->deleted_us != 0) {
         buf_printf(detail, "the stream was deleted");
         return ERR_NOT_FOUND;
@@ -80,7 +79,36 @@ static int check_node(struct raftd *self, uint32_t number, struct buf *detail)
         buf_printf(detail, "node %" PRIu32 " is down", number);
         return ERR_NO_QUORUM;
     }
+    if (node->is_removing) {
+        buf_printf(detail, "node %" PRIu32 " is being removed", number);
+        return ERR_NO_QUORUM;
+    }
     return 0;
+}
+
+/* A stream can get more replicas this way, or three in place of five, but never only one. */
+static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
+                       const Railgun__Cluster *request, struct buf *detail)
+{
+    size_t count = request->n_nodes;
+    bool is_valid = count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
+                    (count > 1 || catalog_stream_replicas_due(stream) == 1);
+    for (size_t i = 0; is_valid && i < count; i++) {
+        for (size_t k = 0; k < i; k++) {
+            is_valid = is_valid && request->nodes[i] != request->nodes[k];
+        }
+    }
+    if (!is_valid) {
+        buf_printf(detail, "nodes: give three different ones, or five; one only for a stream that "
+                           "was created with one replica");
+        return ERR_BAD_REQUEST;
+    }
+    int error =
+        count != CATALOG_REPLICAS_USUAL ? level_need(self, "this number of nodes", detail) : 0;
+    for (size_t i = 0; i < count && error == 0; i++) {
+        error = check_node(self, request->nodes[i], detail);
+    }
+    return error;
 }
 
 int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
@@ -88,23 +116,31 @@ int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ti
 {
     Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    const uint32_t *nodes = request->nodes;
-    if (request->n_nodes != CATALOG_REPLICAS_USUAL || nodes[0] == nodes[1] || nodes[0] == nodes[2] ||
-        nodes[1] == nodes[2]) {
-        buf_printf(detail, "nodes: give three different ones");
-        return ERR_BAD_REQUEST;
-    }
-    int error = check_stream(raftd_catalog(self), request, detail);
-    for (size_t i = 0; i < request->n_nodes && error == 0; i++) {
-        error = check_node(self, nodes[i], detail);
-    }
+    const struct catalog *catalog = raftd_catalog(self);
+    const struct catalog_stream *stream = catalog_find_log_group(catalog, request->log_group);
+    uint32_t now[CATALOG_REPLICAS_MAX];
+    int error = check_stream(catalog, stream, detail);
+    error = error != 0 || request->automatic ? error : check_nodes(self, stream, request, detail);
     if (error != 0) {
         return error;
+    }
+    if (request->automatic && (stream->placement == NULL || !stream->placement->is_manual)) {
+        struct buf meta = {0};
+        pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
+        handle_cluster_answer(self, ticket, buf_span(&meta));
+        buf_release(&meta);
+        return 0;
     }
     replicas.has_log_group = 1;
     replicas.log_group = request->log_group;
     replicas.n_nodes = request->n_nodes;
     replicas.nodes = request->nodes;
+    if (request->automatic) {
+        replicas.n_before = replicas.n_nodes = stream_wanted_nodes(stream, now);
+        replicas.before = replicas.nodes = now;
+    }
+    replicas.has_manual = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN;
+    replicas.manual = !request->automatic;
     command.replicas = &replicas;
     /* if raftd_propose fails, it has answered with the error */
     (void) raftd_propose(self, &command, ticket, span_of("replicas"));

@@ -65,6 +65,12 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
     if (report->is_drained) {
         pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, 1);
     }
+    if (node->is_removing) {
+        pb_append_varint(out, CLUSTER_NODE_INFO__REMOVING, 1);
+    }
+    if (node->zone[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE_INFO__ZONE, span_of(node->zone));
+    }
     if (node->client[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE_INFO__CLIENT, span_of(node->client));
     }

@@ -259,7 +259,9 @@ static void ensure_decide_higher(const struct ensure_request *request, const str
     spec_copy(&decision->effective, current);
     spec_merge(&decision->effective, &request->wanted, ~locked);
     spec_push_merged(&decision->effective, current, &request->wanted);
-    if (current->kind == SPEC_STREAM) {
+    if (current->kind == SPEC_STREAM &&
+        (!request->may_change_replicas ||
+         is_default_replicas(&request->wanted, SPEC_STREAM_REPLICAS))) {
         spec_set(&decision->effective, SPEC_STREAM_REPLICAS,
                  current->numbers[SPEC_STREAM_REPLICAS]);
     }
@@ -297,6 +299,11 @@ void ensure_decide(const struct ensure_request *request, const struct spec *curr
 
     decision->version = current_version;
     bool differs = ensure_compare(current, &request->wanted, locked, decision);
+    struct ensure_diff *first = &decision->diffs[0];
+    if (request->may_change_replicas && decision->diff_count != 0 &&
+        strcmp(first->path, "replicas") == 0 && first->class_ != ENSURE_CLASS_LOCKED) {
+        first->class_ = "dynamic";
+    }
     if (request->version < current_version) {
         /* an old version of a program is starting: let it run */
         decision->result = ENSURE_STALE_VERSION;

@@ -74,7 +74,7 @@ static const uint64_t spec_backoff[] = {1000, 5000, 30000, 120000, 600000};
 #define ES_M     Railgun__ExchangeSpec
 
 static const struct spec_field spec_stream_fields[] = {
-    [SPEC_STREAM_REPLICAS] = NUMBER("replicas", SPEC_IMMUTABLE, 1, 1, 3, TOP, STREAM_M, replicas),
+    [SPEC_STREAM_REPLICAS] = NUMBER("replicas", SPEC_IMMUTABLE, 1, 1, 5, TOP, STREAM_M, replicas),
     [SPEC_STREAM_MAX_AGE] =
         NUMBER("max_age_ms", SPEC_RETENTION, 0, 0, SPEC_YEARS_100_MS, TOP, STREAM_M, max_age_ms),
     [SPEC_STREAM_MAX_BYTES] =

@@ -80,7 +80,7 @@ TEST_WITHIN(a_stream_of_a_single_node_grows_when_others_join, 240)
     three_end(&three);
 }
 
-TEST_WITHIN(set_refuses_to_change_the_number_of_replicas, 120)
+TEST_WITHIN(set_raises_the_number_of_replicas_but_does_not_lower_it_to_one, 120)
 {
     struct cluster cluster;
     cluster_open(&cluster, NODES);
@@ -95,8 +95,10 @@ TEST_WITHIN(set_refuses_to_change_the_number_of_replicas, 120)
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "s", "--description", "new"), 4);
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "one", "--replicas", "1"), 0);
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "set", "one", "--replicas", "1"), 0);
-    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "set", "one", "--replicas", "3"), 4);
-    ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.err), "adminctl stream move"));
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "set", "one", "--replicas", "3"), 0);
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "stream", "info", "one") == 0 &&
+                           cluster_said(&cluster, "\"node\": 3"),
+                       LONG));
     cluster_close(&cluster);
 }
 

@@ -447,9 +447,9 @@ TEST(invalid_and_unsupported_values_are_refused_with_their_path)
     ck_assert_int_eq(check_stream(&stream, problem, sizeof(problem)), 0);
 
     stream.has_replicas = 1;
-    stream.replicas = 4;
+    stream.replicas = 6;
     ck_assert_int_eq(check_stream(&stream, problem, sizeof(problem)), ERR_BAD_CONFIG);
-    ck_assert_str_eq(problem, "replicas: 4 given; must be 1 to 3");
+    ck_assert_str_eq(problem, "replicas: 6 given; must be 1 to 5");
     stream.replicas = 1;
 
     stream.has_max_age_ms = 1;

@@ -401,17 +401,25 @@ TEST_WITH(world, a_voter_that_other_nodes_reach_is_not_said_to_be_down)
     ck_assert_ptr_nonnull(strstr(buf_text(&world->text), "node 1 cannot reach node 3"));
 }
 
-TEST_WITH(world, a_replica_moves_only_to_a_node_that_can_take_it)
+TEST_WITH(world, a_node_with_a_slow_disk_takes_no_replicas)
 {
-    const struct catalog_stream *stream = find_stream(world->catalog, "orders");
-    uint32_t nodes[CATALOG_REPLICAS_MAX];
     collect(world);
-    ck_assert_uint_eq(spare_replace(world->reports, stream, 4, nodes), 0);
-    ck_assert_uint_eq(spare_replace(world->reports, stream, 2, nodes), 3);
-    ck_assert(nodes[0] == 1 && nodes[1] == 4 && nodes[2] == 3);
+    ck_assert(reports_can_take_replicas(world->reports, 4));
     daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, 1);
     collect(world);
-    ck_assert_uint_eq(spare_replace(world->reports, stream, 2, nodes), 0);
+    ck_assert(!reports_can_take_replicas(world->reports, 4));
+}
+
+/* In a large cluster, most nodes never try to reach it. */
+TEST_WITH(world, a_silent_logd_that_two_nodes_miss_is_down)
+{
+    world->nodes[3].is_down = true;
+    daemon_report_unreachable(&world->nodes[1].more[FRONTD], 3, "logd-0");
+    collect(world);
+    ck_assert(reports_logd_is_up(world->reports, 3));
+    daemon_report_unreachable(&world->nodes[2].more[FRONTD], 3, "logd-0");
+    collect(world);
+    ck_assert(!reports_logd_is_up(world->reports, 3));
 }
 
 TEST_WITH(world, a_damaged_report_still_gives_a_verdict_that_clients_can_read)

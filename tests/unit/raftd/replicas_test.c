@@ -7,7 +7,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "raftd/leader/placement.h"
+#include "raftd/leader/view.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { FIRST_GROUP = CATALOG_LOG_GROUP_FIRST };
@@ -142,7 +142,7 @@ TEST(only_replicas_of_the_placement_may_be_added)
     ck_assert_uint_eq(placement_of(catalog)->member_count, 1);
     ck_assert_int_eq(PLACE(catalog, 1, 2, 2), ERR_BAD_CONFIG);
     ck_assert_int_eq(PLACE(catalog, 1, 2, 9), ERR_NOT_FOUND);
-    ck_assert_int_eq(PLACE(catalog, 1, 2, 3, 4), ERR_BAD_CONFIG);
+    ck_assert_int_eq(PLACE(catalog, 1, 2, 3, 4, 5, 6), ERR_BAD_CONFIG);
     catalog_destroy(&catalog);
 }
 
@@ -225,22 +225,44 @@ TEST(the_replicas_of_a_stream_are_saved)
 
 /* --- which nodes --- */
 
-static bool is_up(void *ud, uint32_t node)
-{
-    return (*(const unsigned *) ud >> node & 1) != 0;
-}
-
-/* The nodes that the stream should get, one bit each; 0: no change. */
+/* The nodes that the stream should get, one bit each; 0: no change. `up` has a bit for each node. */
 static unsigned renew(const struct catalog *catalog, unsigned up)
 {
-    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    struct plan plan CLOSED_BY(view_release) = {0};
+    struct history history CLOSED_BY(history_release) = {0};
     unsigned chosen = 0;
-    size_t count = placement_renew(catalog_nodes(catalog), find_stream(catalog, "orders"), is_up,
-                                   &up, 1, nodes);
-    for (size_t i = 0; i < count; i++) {
-        chosen |= 1U << nodes[i];
+    view_read(&plan, catalog, NULL, 0);
+    for (size_t i = 0; i < plan.node_count; i++) {
+        plan.nodes[i].is_up = plan.nodes[i].is_well = (up >> plan.nodes[i].number & 1) != 0;
+    }
+    plan.streams[0].has_leader = true;
+    plan_decide(&plan, &history);
+    for (size_t i = 0; plan.change_count != 0 && i < plan.streams[0].count; i++) {
+        chosen |= 1U << plan.nodes[plan.streams[0].nodes[i]].number;
     }
     return chosen;
+}
+
+/* A change of the reconciler: from the nodes 1, 2 and `before` to 1, 2 and `after`. */
+static int replace(struct catalog *catalog, uint32_t before, uint32_t after)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    size_t replicas = pb_begin(&command, CATALOG_COMMAND__REPLICAS);
+    pb_append_varint(&command, CATALOG_REPLICAS__LOG_GROUP, FIRST_GROUP);
+    for (uint32_t node = 1; node <= 3; node++) {
+        pb_append_varint(&command, CATALOG_REPLICAS__NODES, node < 3 ? node : after);
+        pb_append_varint(&command, CATALOG_REPLICAS__BEFORE, node < 3 ? node : before);
+    }
+    pb_end(&command, replicas);
+    return apply(catalog, &command);
+}
+
+TEST(a_change_that_was_computed_from_another_placement_is_refused)
+{
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_begin();
+    ck_assert_int_eq(PLACE(catalog, 1, 2, 3), 0);
+    ck_assert_int_eq(replace(catalog, 3, 4), 0);
+    ck_assert_int_eq(replace(catalog, 3, 3), ERR_DIFFERS);
 }
 
 TEST(a_stream_gets_new_replicas_when_there_are_nodes_for_them)
@@ -312,17 +334,10 @@ static int repair(struct catalog *catalog, uint64_t log_group, uint32_t known, c
     return apply(catalog, &command);
 }
 
-static bool is_any_up(void *ud, uint32_t node)
-{
-    (void) ud, (void) node;
-    return true;
-}
-
 TEST(a_repaired_stream_grows_only_after_its_survivor_has_reported)
 {
     struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_begin();
     const struct catalog_stream *stream = find_stream(catalog, "orders");
-    uint32_t nodes[CATALOG_REPLICAS_MAX];
     ck_assert_int_eq(PLACE(catalog, 1, 2, 3), 0);
     ck_assert_int_eq(repair(catalog, FIRST_GROUP, 1, NULL), ERR_DIFFERS);
     ck_assert_int_eq(repair(catalog, FIRST_GROUP, 3, NULL), 0);
@@ -330,14 +345,12 @@ TEST(a_repaired_stream_grows_only_after_its_survivor_has_reported)
 
     uint64_t lost_leader = (uint64_t) (REPAIR_TERM - 1) << 32 | 5;
     ck_assert_int_eq(TELL(catalog, CATALOG_REPLICAS__MEMBERS, lost_leader, {1, 1}), ERR_ALREADY);
-    ck_assert_uint_eq(placement_renew(catalog_nodes(catalog), stream, is_any_up, NULL, 1, nodes),
-                      0);
+    ck_assert_uint_eq(renew(catalog, 0x0e), 0);
     ck_assert_int_eq(PLACE(catalog, 1, 2, 3), ERR_NO_QUORUM);
 
     uint64_t survivor = (uint64_t) (REPAIR_TERM + 1) << 32 | 1;
     ck_assert_int_eq(TELL(catalog, CATALOG_REPLICAS__MEMBERS, survivor, {2, 7}), 0);
-    ck_assert_uint_eq(placement_renew(catalog_nodes(catalog), stream, is_any_up, NULL, 1, nodes),
-                      3);
+    ck_assert_uint_eq(renew(catalog, 0x0e), 0x0e);
     ck_assert_int_eq(PLACE(catalog, 1, 2, 3), 0);
     ck_assert_uint_eq(incarnation_on(catalog, 2), 7);
     ck_assert_uint_eq(incarnation_on(catalog, 1), 8);

@@ -1,0 +1,267 @@
+/* balance: see the header. Only shows what the catalogue's leader answers. */
+#include "adminctl/cluster/balance.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/str.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/scan.h"
+
+#include "adminctl/base/options.h"
+#include "adminctl/base/request.h"
+
+enum { TRIES = 30, AGAIN_MS = 100 }; /* while a new leader collects the reports */
+
+static struct span text_of(const char *text)
+{
+    return span_of(text != NULL ? text : "");
+}
+
+static int send_request(struct ctl *ctl, Railgun__Cluster__Op op,
+                        Railgun__ClusterSettings *settings, const char *what,
+                        Railgun__ClusterOk **ret_answer)
+{
+    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    Railgun__Error *refusal = NULL;
+    request.has_op = 1;
+    request.op = op;
+    request.settings = settings;
+    int result = ctl_connect(ctl);
+    if (result != 0) {
+        return result;
+    }
+    int error = ask_quietly(ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
+                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+    if (error == ERR_BAD_REQUEST || (error == 0 && (*ret_answer)->settings == NULL)) {
+        SCAN_FREE(&refusal);
+        SCAN_FREE(ret_answer);
+        return ctl_refuse(ERR_UNSUPPORTED,
+                          "cannot %s: the node that leads the catalogue has an older version",
+                          what);
+    }
+    if (refusal != NULL && refusal->detail != NULL &&
+        (error == ERR_BAD_CONFIG || error == ERR_UNSUPPORTED)) {
+        result = ctl_refuse(error, "cannot %s: %s", what, refusal->detail);
+        SCAN_FREE(&refusal);
+        return result;
+    }
+    return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+}
+
+static void put_settings(struct output *out, const struct ctl *ctl,
+                         const Railgun__ClusterSettings *settings)
+{
+    char human[32];
+    output_number_as(out, ctl->format == OUTPUT_JSON ? "repair_after_ms" : "repair_after",
+                     settings->repair_after_ms, output_duration(settings->repair_after_ms, human));
+    output_text(out, "balance", span_of(settings->balance ? "on" : "off"));
+    output_number(out, "leaves", settings->leaves);
+}
+
+/* --- cluster plan --- */
+
+static void put_known(struct output *out, const char *name, bool is_known, uint64_t value,
+                      const char *unit)
+{
+    char human[32];
+    (void) snprintf(human, sizeof(human), "%" PRIu64 "%s", value, unit);
+    if (is_known) {
+        output_number_as(out, name, value, human);
+    } else {
+        output_unknown(out, name);
+    }
+}
+
+static void put_node(struct output *out, const struct ctl *ctl, const Railgun__PlanNode *node)
+{
+    uint64_t down_ms = (uint64_t) node->down_s * 1000;
+    char human[32];
+    output_object(out, NULL);
+    output_number(out, "node", node->node);
+    output_text_as(out, "zone", text_of(node->zone), node->zone != NULL ? node->zone : "-");
+    output_text(out, "state", text_of(node->state));
+    output_number_as(out, ctl->format == OUTPUT_JSON ? "down_ms" : "down", down_ms,
+                     down_ms != 0 ? output_duration(down_ms, human) : "-");
+    output_number(out, "replicas", node->replicas);
+    output_number_as(out, "bytes", node->bytes, output_bytes(node->bytes, human));
+    put_known(out, "load", node->has_load, node->load, " %");
+    put_known(out, "disk", node->has_disk, node->disk, " %");
+    output_number(out, "leads", node->leads);
+    output_number_as(out, "bytes_per_s", node->rate, output_bytes(node->rate, human));
+    output_end(out);
+}
+
+static void put_move(struct output *out, const Railgun__PlanMove *move)
+{
+    char human[32];
+    output_object(out, NULL);
+    output_text(out, "stream", text_of(move->stream));
+    put_known(out, "from", move->has_from, move->from, "");
+    put_known(out, "to", move->has_to, move->to, "");
+    output_number_as(out, "bytes", move->bytes, output_bytes(move->bytes, human));
+    output_text(out, "why", text_of(move->why));
+    output_end(out);
+}
+
+static void put_wait_json(struct output *out, const Railgun__PlanWait *wait)
+{
+    output_object(out, NULL);
+    output_text(out, "reason", text_of(wait->kind));
+    output_text(out, "text", text_of(wait->text));
+    output_number(out, "stream_count", wait->stream_count);
+    output_list(out, "streams");
+    for (size_t i = 0; i < wait->n_streams; i++) {
+        output_text(out, NULL, text_of(wait->streams[i]));
+    }
+    output_end(out);
+    output_end(out);
+}
+
+/* These texts are too long for a table. */
+static void put_wait_lines(struct buf *out, const Railgun__PlanWait *wait)
+{
+    buf_append(out, text_of(wait->kind));
+    if (wait->stream_count != 0) {
+        buf_printf(out, ": %" PRIu32 " stream%s", wait->stream_count,
+                   wait->stream_count == 1 ? "" : "s");
+    }
+    for (size_t i = 0; i < wait->n_streams; i++) {
+        buf_printf(out, "%s%s", i == 0 ? ": " : ", ", wait->streams[i]);
+    }
+    buf_append_text(out, wait->stream_count > wait->n_streams ? ", ...\n  " : "\n  ");
+    buf_append(out, text_of(wait->text));
+    buf_append_byte(out, '\n');
+}
+
+static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
+{
+    const Railgun__ClusterPlan *plan = answer->plan;
+    bool is_json = ctl->format == OUTPUT_JSON;
+    struct output *out = output_new(ctl->format);
+    struct buf text = {0};
+    output_object(out, NULL);
+    put_settings(out, ctl, answer->settings);
+    output_number(out, "moving", plan->move_count);
+    output_list(out, "nodes");
+    for (size_t i = 0; i < plan->n_nodes; i++) {
+        put_node(out, ctl, plan->nodes[i]);
+    }
+    output_end(out);
+    if (is_json || plan->n_moves != 0) {
+        output_list(out, "moves");
+        for (size_t i = 0; i < plan->n_moves; i++) {
+            put_move(out, plan->moves[i]);
+        }
+        output_end(out);
+    }
+    if (is_json) {
+        output_list(out, "waiting");
+        for (size_t i = 0; i < plan->n_waits; i++) {
+            put_wait_json(out, plan->waits[i]);
+        }
+        output_end(out);
+    }
+    output_end(out);
+    output_render(&out, &text);
+    for (size_t i = 0; !is_json && i < plan->n_waits; i++) {
+        buf_append_text(&text, i == 0 ? "\nwaiting\n" : "");
+        put_wait_lines(&text, plan->waits[i]);
+    }
+    (void) output_write(buf_span(&text)); /* main reports a failure */
+    buf_release(&text);
+    return output_is_lost() ? CTL_FAILED : CTL_OK;
+}
+
+int cluster_plan(struct ctl *ctl, int argc, char **argv)
+{
+    static const char what[] = "get the plan of the cluster";
+    const struct command_help help = {
+        "adminctl cluster plan",
+        "Show which replicas the cluster is moving, and why others wait. It changes nothing. The "
+        "numbers of each node count the moves as done. `load` is in percent of the mean; `down` "
+        "counts towards repair_after."};
+    struct options_result args;
+    Railgun__ClusterOk *answer = NULL;
+    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
+        return args.exit_code;
+    }
+    int result = send_request(ctl, RAILGUN__CLUSTER__OP__PLAN, NULL, what, &answer);
+    for (int i = 0; result == 0 && (answer->plan == NULL || answer->plan->n_nodes == 0); i++) {
+        SCAN_FREE(&answer);
+        (void) poll(NULL, 0, AGAIN_MS);
+        result = i < TRIES ? send_request(ctl, RAILGUN__CLUSTER__OP__PLAN, NULL, what, &answer)
+                           : ctl_refuse(ERR_TIMEOUT, "cannot %s: its leader is new", what);
+    }
+    result = result == 0 ? plan_show(ctl, answer) : result;
+    SCAN_FREE(&answer);
+    return result;
+}
+
+/* --- cluster set --- */
+
+/* Returns false if the word is no setting with a value of its kind. */
+static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
+{
+    const char *equals = strchr(word, '=');
+    uint64_t leaves = 0;
+    if (equals == NULL) {
+        return false;
+    }
+    struct span name = span_make(word, (size_t) (equals - word));
+    struct span value = span_of(equals + 1);
+    if (span_is(name, "repair_after") || span_is(name, "repair-after")) {
+        settings->has_repair_after_ms = 1;
+        return str_to_duration_ms(value, &settings->repair_after_ms) == 0;
+    }
+    if (span_is(name, "balance")) {
+        settings->has_balance = 1;
+        settings->balance = span_is(value, "on");
+        return span_is(value, "on") || span_is(value, "off");
+    }
+    if (!span_is(name, "leaves") || str_to_u64(value, &leaves) != 0 || leaves > UINT32_MAX) {
+        return false;
+    }
+    settings->has_leaves = 1;
+    settings->leaves = (uint32_t) leaves;
+    return true;
+}
+
+int cluster_set(struct ctl *ctl, int argc, char **argv)
+{
+    const struct command_help help = {
+        "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N]",
+        "Change settings of the whole cluster, and show all of them.\nrepair_after: the replicas "
+        "of "
+        "a node that has been down for this long are replaced; 1s to 72h (default 15m).\nbalance: "
+        "move replicas and leaders so that the nodes have equal loads (default on).\nleaves: how "
+        "many nodes each node talks to directly; an even number from 2 to 1000 (default 16)."};
+    struct options_result args;
+    Railgun__ClusterSettings settings = RAILGUN__CLUSTER_SETTINGS__INIT;
+    Railgun__ClusterOk *answer = NULL;
+    if (!options_read(&help, NULL, 0, argc, argv, 0, OPTIONS_ARGUMENTS_MAX, &args)) {
+        return args.exit_code;
+    }
+    for (int i = 0; i < args.count; i++) {
+        if (!setting_read(args.arguments[i], &settings)) {
+            return ctl_usage("cluster set: give repair_after=TIME, balance=on, balance=off or "
+                             "leaves=N, not '%s'",
+                             args.arguments[i]);
+        }
+    }
+    int result =
+        send_request(ctl, RAILGUN__CLUSTER__OP__SET, &settings,
+                     args.count != 0 ? "change the settings" : "get the settings", &answer);
+    if (result != 0) {
+        return result;
+    }
+    struct output *out = output_new(ctl->format);
+    output_object(out, NULL);
+    put_settings(out, ctl, answer->settings);
+    output_end(out);
+    SCAN_FREE(&answer);
+    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+}

@@ -1,0 +1,349 @@
+/* plan: see the header. Has the steps that keep records safe: replace what is lost, empty the nodes
+ * that leave, and give each stream its replicas in as many zones as there are. Never changes a
+ * stream without a leader. That leader removes a voter only while most of the others are caught up
+ * (logd/cluster/regroup.c). */
+#include "raftd/leader/private.h"
+
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+
+enum {
+    LOOKS_MAX = 500000, /* at nodes, in all searches for targets of one decision */
+    SAVE_S = 60,
+    SAVE_DEAD_S = 3600,
+    FORGET_S = 72 * 3600,
+};
+
+/* What a stream needs, the most urgent first. */
+enum task {
+    TASK_NONE,
+    TASK_REPLACE,
+    TASK_EMPTY,
+    TASK_RESIZE,
+    TASK_SPREAD,
+    TASKS,
+};
+
+struct job {
+    uint32_t stream;
+    uint8_t task;
+    uint8_t at; /* the position of the replica that leaves; the stream's count: none */
+};
+
+/* --- what a stream needs --- */
+
+static bool has_gone(const struct plan_stream *stream)
+{
+    for (unsigned i = 0; i < stream->count; i++) {
+        if (stream->nodes[i] == PLAN_GONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The position of the replica that is worst for the stream: down, or in a crowded zone, or on a
+ * loaded node. */
+static unsigned find_worst(const struct plan *self, const struct plan_stream *stream,
+                           unsigned *ret_crowd)
+{
+    unsigned worst = 0;
+    double most = -1;
+    for (unsigned i = 0; i < stream->count; i++) {
+        const struct plan_node *node = &self->nodes[stream->nodes[i]];
+        const struct need need = target_need(stream, i, 0);
+        unsigned crowd = target_crowd(self, &need, stream->nodes[i]);
+        double load = plan_load(self, node);
+        double score = (stream->caught_up >> i & 1 ? 0 : CATALOG_REPLICAS_MAX) + crowd +
+                       load / (load + self->mean_load + 1);
+        if (score > most) {
+            most = score;
+            worst = i;
+            *ret_crowd = crowd;
+        }
+    }
+    return worst;
+}
+
+/* Could the replicas be in more zones, or more evenly in them? */
+static bool is_crowded(const struct plan *self, const struct plan_stream *stream)
+{
+    unsigned zones = 0;
+    unsigned most = 0;
+    for (unsigned i = 0; self->zones > 1 && i < stream->count; i++) {
+        uint16_t zone = self->nodes[stream->nodes[i]].zone;
+        unsigned same = 1;
+        for (unsigned k = 0; zone != PLAN_NONE && k < i; k++) {
+            same += self->nodes[stream->nodes[k]].zone == zone;
+        }
+        zones += same == 1;
+        most = same > most ? same : most;
+    }
+    return most > 1 && (zones < self->zones || (most - 1) * self->zones >= stream->count);
+}
+
+/* One replica changes at a time. While one is being copied, only that one may get another node. */
+static struct job job_of(struct plan *self, const struct plan_stream *stream)
+{
+    struct job job = {(uint32_t) (stream - self->streams), TASK_NONE, stream->count};
+    unsigned open = stream->is_settled ? ~0U : ~(unsigned) stream->voting;
+    unsigned stalled = stream->is_stalled ? plan_incoming(self, stream) : 0;
+    enum plan_wait down = PLAN_WAITS;
+    stalled = (stalled & open) != 0 ? stalled & open : stalled;
+    if (has_gone(stream) || (stream->count == 1 && stream->due > 1)) {
+        job.task = has_gone(stream) ? TASK_REPLACE : TASK_RESIZE;
+        return job;
+    }
+    for (uint8_t i = 0; i < stream->count; i++) {
+        const struct plan_node *node = &self->nodes[stream->nodes[i]];
+        bool is_open = (open >> i & 1) != 0;
+        if ((is_open && node->is_dead && !self->is_braked) ||
+            (!self->is_old_level && (stalled >> i & 1))) {
+            return (struct job){job.stream, TASK_REPLACE, i};
+        }
+        if (is_open && node->is_removing) {
+            job = (struct job){job.stream, TASK_EMPTY, i};
+        } else if (is_open && !node->is_up && node->is_known) {
+            down = self->is_old_level ? PLAN_WAIT_LEVEL
+                   : node->is_dead    ? PLAN_WAIT_MANY_DOWN
+                                      : PLAN_WAIT_REPAIR_AFTER;
+        }
+    }
+    if (job.task != TASK_NONE) {
+        return job;
+    }
+    if (stream->lost != 0) {
+        job.task = TASK_REPLACE;
+    } else if (stream->count != stream->due && stream->is_settled) {
+        job.task = TASK_RESIZE;
+    } else if (down != PLAN_WAITS) {
+        plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
+    } else if (stream->is_manual) {
+        plan_wait(self, PLAN_WAIT_MANUAL, stream);
+    } else if (stream->is_settled && is_crowded(self, stream)) {
+        job.task = TASK_SPREAD;
+    }
+    return job;
+}
+
+/* --- doing it --- */
+
+/* A new placement. */
+struct draft {
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    unsigned count;
+    uint16_t source;
+    bool is_queued; /* a target receives too many copies now */
+};
+
+static void draft_add(struct draft *self, const struct plan *plan, uint16_t node, bool copies)
+{
+    self->nodes[self->count++] = node;
+    self->is_queued = self->is_queued || (copies && plan->nodes[node].copies >= PLAN_COPIES_MAX);
+}
+
+static bool has_node(const struct plan_stream *stream, uint16_t node)
+{
+    for (unsigned i = 0; i < stream->count; i++) {
+        if (stream->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If a copy has no other target, the stream keeps the replica that was to leave. */
+static uint16_t way_back(const struct plan *self, const struct plan_stream *stream)
+{
+    uint16_t node = stream->source;
+    return !stream->is_settled && node < PLAN_GONE && self->nodes[node].is_up &&
+                   !self->nodes[node].is_removing && !has_node(stream, node)
+               ? node
+               : PLAN_NONE;
+}
+
+/* Find nodes for the replica that leaves, for those of removed nodes, and for missing ones. A node
+ * with a new disk keeps its position. Returns false if there are too few. */
+static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_stream *stream,
+                       struct job job)
+{
+    bool is_first_growth = job.task == TASK_RESIZE && stream->count == 1 && !stream->is_repaired;
+    struct need need =
+        target_need(stream, job.at, is_first_growth ? PERCENT_TARGET : PERCENT_URGENT);
+    uint16_t back = way_back(plan, stream);
+    need.is_urgent = true;
+    for (unsigned i = 0; i < max_u64(stream->count, stream->due); i++) {
+        uint16_t node = i < stream->count ? stream->nodes[i] : PLAN_NONE;
+        if (node < PLAN_GONE && i != job.at) {
+            draft_add(self, plan, node, stream->lost >> i & 1);
+            self->source = stream->lost >> i & 1 ? node : self->source;
+            continue;
+        }
+        self->source = node != PLAN_NONE ? node : self->source;
+        uint16_t target = need.other_count < stream->due ? target_choose(plan, &need) : PLAN_NONE;
+        target = target == PLAN_NONE && i < stream->count ? back : target;
+        back = target == back ? PLAN_NONE : back;
+        if (target != PLAN_NONE) {
+            draft_add(self, plan, target, true);
+            need.others[need.other_count++] = target;
+        } else if (i == job.at && i < stream->count && need.other_count < stream->due) {
+            return false;
+        }
+    }
+    if (stream->count == 1 && !plan->is_old_level) {
+        target_order(plan, self->nodes, self->count);
+    }
+    return self->count >= min_u64(stream->due, CATALOG_REPLICAS_USUAL) &&
+           (job.task != TASK_RESIZE || self->count != stream->count);
+}
+
+static bool draft_spread(struct draft *self, struct plan *plan, const struct plan_stream *stream)
+{
+    unsigned crowd = 0;
+    unsigned at = find_worst(plan, stream, &crowd);
+    const struct need need = target_need(stream, at, PERCENT_TARGET);
+    uint16_t target = balance_may_move(plan, stream, at) ? target_choose(plan, &need) : PLAN_NONE;
+    if (target == PLAN_NONE || target_crowd(plan, &need, target) >= crowd) {
+        return false;
+    }
+    for (unsigned i = 0; i < stream->count; i++) {
+        draft_add(self, plan, i == at ? target : stream->nodes[i], i == at);
+    }
+    self->source = stream->nodes[at];
+    return true;
+}
+
+/* Returns why the job cannot begin, or PLAN_WAITS. */
+static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, struct job job)
+{
+    struct draft draft = {.source = PLAN_NONE};
+    unsigned crowd = 0;
+    if (self->is_on_hold) {
+        return PLAN_WAIT_HOLD;
+    }
+    if (job.task == TASK_RESIZE && stream->count < stream->due &&
+        self->node_count <= max_u64(stream->count, CATALOG_REPLICAS_USUAL - 1)) {
+        return PLAN_WAIT_FEW_NODES;
+    }
+    if (!stream->has_leader || stream->is_frozen) {
+        return stream->is_new ? PLAN_WAIT_QUEUED : PLAN_WAIT_NO_LEADER;
+    }
+    if (job.task == TASK_SPREAD && !self->has_all_zones) {
+        return PLAN_WAIT_NO_ZONE; /* or setting the zones, one node at a time, would move data */
+    }
+    if (self->searches == 0) {
+        return PLAN_WAIT_QUEUED;
+    }
+    if (job.task == TASK_RESIZE && stream->count > stream->due) {
+        job.at = (uint8_t) find_worst(self, stream, &crowd);
+    }
+    if (job.task == TASK_SPREAD ? !draft_spread(&draft, self, stream)
+                                : !draft_fill(&draft, self, stream, job)) {
+        return stream->is_stalled ? PLAN_WAIT_STALLED : PLAN_WAIT_NO_TARGET;
+    }
+    self->is_replacing = true;
+    if (draft.is_queued || !plan_may_change(self)) {
+        return PLAN_WAIT_QUEUED;
+    }
+    loads_change(self, stream, draft.nodes, draft.count, draft.source);
+    return PLAN_WAITS;
+}
+
+static void job_run(struct plan *self, struct job job)
+{
+    struct plan_stream *stream = &self->streams[job.stream];
+    const struct plan_stream before = *stream;
+    enum plan_wait wait = job_do(self, stream, job);
+    if (wait != PLAN_WAITS) {
+        plan_wait(self, wait, stream);
+    }
+    for (unsigned i = 0; (wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED) && i < before.count;
+         i++) {
+        if (before.nodes[i] != PLAN_GONE) {
+            self->nodes[before.nodes[i]].movable++;
+        }
+    }
+}
+
+/* Is a copy proceeding that the stream needs to be whole, or a node to leave? */
+static bool is_replacement(const struct plan *self, const struct plan_stream *stream)
+{
+    return plan_incoming(self, stream) != 0 && !stream->is_stalled &&
+           (stream->source >= PLAN_GONE || has_node(stream, stream->source) ||
+            !plan_stays(&self->nodes[stream->source]));
+}
+
+void plan_decide(struct plan *self, struct history *history)
+{
+    struct job *jobs = NULL;
+    size_t count = 0;
+    size_t capacity = 0;
+    self->history = history;
+    self->searches = LOOKS_MAX / self->node_count;
+    loads_count(self);
+    for (size_t i = 0; i < self->stream_count; i++) {
+        struct job job = job_of(self, &self->streams[i]);
+        self->is_replacing = self->is_replacing || is_replacement(self, &self->streams[i]);
+        if (job.task != TASK_NONE) {
+            MEM_GROW(jobs, count, capacity, 64);
+            jobs[count++] = job;
+        }
+    }
+    /* Begin anywhere, so that streams without a target cannot use up the searches each time. */
+    size_t first = count > self->searches ? prng_below(&history->prng, count) : 0;
+    for (unsigned task = TASK_REPLACE; task < TASKS; task++) {
+        for (size_t i = 0; i < count; i++) {
+            if (jobs[(first + i) % count].task == task) {
+                job_run(self, jobs[(first + i) % count]);
+            }
+        }
+    }
+    mem_free(jobs);
+    if (!self->is_old_level && !self->is_on_hold) {
+        balance_all(self);
+    }
+}
+
+const char *plan_why(const struct plan *self, const struct plan_stream *stream)
+{
+    unsigned incoming = plan_incoming(self, stream);
+    if (stream->source == PLAN_NONE) {
+        return "add";
+    }
+    if (stream->source == PLAN_GONE || has_node(stream, stream->source) ||
+        self->nodes[stream->source].is_dead) {
+        return "replace";
+    }
+    const struct plan_node *source = &self->nodes[stream->source];
+    if (source->is_removing || stream->is_manual || incoming == 0) {
+        return source->is_removing ? "remove" : stream->is_manual ? "manual" : "finish";
+    }
+    unsigned at = (unsigned) __builtin_ctz(incoming);
+    const struct need need = target_need(stream, at, 0);
+    if (target_crowd(self, &need, stream->nodes[at]) < target_crowd(self, &need, stream->source)) {
+        return "zones";
+    }
+    return (double) source->disk_used * 100 > (double) source->disk_bytes * PERCENT_FULL
+               ? "disk"
+               : "balance";
+}
+
+/* --- nodes --- */
+
+/* Each change of a node goes to all daemons, so the time of a dead one is saved less often. */
+bool plan_saves_down(const struct plan *self, const struct plan_node *node, uint32_t *ret_down_s)
+{
+    uint32_t repair_after_s = cluster_repair_after_ms(&self->settings) / 1000;
+    uint64_t step_s = node->saved_down_s >= repair_after_s
+                          ? SAVE_DEAD_S
+                          : min_u64(SAVE_S, repair_after_s - node->saved_down_s);
+    *ret_down_s = (uint32_t) (node->history->down_ms / 1000);
+    return !self->is_old_level &&
+           (*ret_down_s < node->saved_down_s || *ret_down_s >= node->saved_down_s + step_s);
+}
+
+bool plan_forgets(const struct plan *self, const struct plan_node *node)
+{
+    return !self->is_old_level && !self->is_on_hold && !node->is_named &&
+           (node->is_removing || (node->is_dead && node->history->down_ms / 1000 >= FORGET_S));
+}

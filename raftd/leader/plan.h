@@ -1,0 +1,153 @@
+/* plan: decides which nodes have the replicas of each stream, and which of them leads. It reads no
+ * clock, sends nothing and keeps no queue: the caller describes nodes and streams as they are now,
+ * calls plan_decide, and proposes the changes. docs/operate/balance.md has the rules.
+ *
+ * Nodes are named by their index in `nodes`. */
+#ifndef RAFTD_LEADER_PLAN_H
+#define RAFTD_LEADER_PLAN_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/wire/mode.h"
+#include "raftd/catalog/items.h"
+#include "raftd/leader/history.h"
+
+enum {
+    PLAN_NONE = UINT16_MAX,     /* in place of a node */
+    PLAN_GONE = UINT16_MAX - 1, /* a node that was removed */
+    PLAN_CHANGES_MAX = 256,     /* of one decision */
+    PLAN_NAMED_MAX = 5,
+    PLAN_COPIES_MAX = 8, /* that a node receives at a time */
+};
+
+struct plan_node {
+    /* The caller sets these. */
+    uint32_t number;
+    uint16_t zone; /* the index of the first node with the same zone; PLAN_NONE: it has none */
+    bool has_disk; /* its logd has run */
+    bool is_known; /* it was asked for a report */
+    bool is_up;    /* its logd */
+    bool is_well;  /* it is up, and its disk is neither full nor slow */
+    bool is_drained;
+    bool is_removing;
+    uint32_t saved_down_s; /* as in the catalogue */
+    uint64_t disk_bytes;   /* 0: not known */
+    uint64_t disk_used;
+
+    /* Results. They count each move from its beginning. */
+    struct node_history *history; /* valid until the next decision */
+    bool is_dead;                 /* down for repair_after */
+    bool is_steady;               /* up for long enough to be a target */
+    bool is_unsure;               /* the size of one of its streams is not known */
+    bool is_named;                /* by a placement, or as a replica that leaves */
+    uint32_t replicas;
+    uint32_t leads;
+    uint32_t copies;   /* that it receives */
+    uint32_t movable;  /* of its streams: those that need a change, and have a target */
+    uint32_t partners; /* nodes that share a stream with it */
+    uint64_t bytes;
+    uint64_t copy_bytes;
+    uint64_t rate; /* of the streams that it leads */
+    double scale;  /* the mean disk size, divided by its own */
+};
+
+struct plan_stream {
+    uint64_t log_group;
+    uint64_t bytes;
+    uint64_t rate;
+    uint64_t progress;
+    uint16_t nodes[CATALOG_REPLICAS_MAX]; /* its placement; the first one is to lead */
+    uint16_t source;                      /* of a replica that is leaving; PLAN_NONE: none */
+    uint8_t count;
+    uint8_t due; /* how many replicas it should have */
+    /* A bit for each of `nodes`. */
+    uint8_t lost; /* the node has another disk now */
+    uint8_t voting;
+    uint8_t caught_up;
+    bool has_leader;
+    bool is_new; /* too young for a report */
+    bool is_settled;
+    bool is_manual;
+    bool is_repaired; /* by `stream repair`, which has left it one replica */
+    bool is_frozen;   /* it is being repaired, or the disk of its only replica is missing */
+    bool is_stalled;  /* result: its copy has made no progress for too long */
+};
+
+/* Why streams that should change do not. */
+enum plan_wait {
+    PLAN_WAIT_HOLD,
+    PLAN_WAIT_NO_LEADER,
+    PLAN_WAIT_MANY_DOWN,
+    PLAN_WAIT_REPAIR_AFTER,
+    PLAN_WAIT_LEVEL,
+    PLAN_WAIT_FEW_NODES,
+    PLAN_WAIT_NO_TARGET,
+    PLAN_WAIT_STALLED,
+    PLAN_WAIT_QUEUED,
+    PLAN_WAIT_NO_ZONE,
+    PLAN_WAIT_DISK_FULL,
+    PLAN_WAIT_BALANCE_OFF,
+    PLAN_WAIT_REPLACEMENTS,
+    PLAN_WAIT_UNEVEN,
+    PLAN_WAIT_MANUAL,
+    PLAN_WAITS
+};
+
+struct plan {
+    /* The caller sets these, and owns the arrays. */
+    struct plan_node *nodes;
+    size_t node_count;
+    struct plan_stream *streams;
+    size_t stream_count;
+    struct cluster_settings settings;
+    bool is_old_level; /* only replace lost disks and removed nodes, and let streams grow */
+    bool is_on_hold;
+    bool only_looks; /* change nothing */
+    uint64_t now_ms;
+
+    /* Results. */
+    uint32_t changes[PLAN_CHANGES_MAX]; /* indexes of the streams that have a new placement */
+    size_t change_count;
+    struct {
+        uint32_t count;
+        uint64_t log_groups[PLAN_NAMED_MAX]; /* 0: none */
+    } waits[PLAN_WAITS];
+    uint32_t moving;     /* streams whose replicas are changing */
+    double mean_load;    /* of the nodes that stay */
+    uint64_t base_bytes; /* what each replica weighs beside its own bytes */
+
+    /* Its own. */
+    struct history *history;
+    uint32_t *shared; /* for each pair of nodes: how many streams they share */
+    uint32_t staying; /* nodes that are neither dead nor being removed */
+    uint32_t zones;   /* of these nodes */
+    bool has_all_zones;
+    bool is_braked;
+    bool is_replacing;
+    size_t searches; /* for a target that this decision may still make */
+};
+
+/* Fill in the results, which must be zero, and give the changed streams their new placements. */
+void plan_decide(struct plan *self, struct history *history);
+/* Free what plan_decide has allocated. */
+void plan_release(struct plan *self);
+
+/* After plan_decide: choose nodes for a new stream, and count it on them. Takes nodes that are
+ * drained or down if there are no others. Returns false if too few nodes have a disk. */
+bool plan_found(struct plan *self, unsigned count, uint16_t ret_nodes[CATALOG_REPLICAS_MAX]);
+
+/* The weight of a node's replicas, as if its disk had the mean size. */
+double plan_load(const struct plan *self, const struct plan_node *node);
+/* A bit for each replica of the placement that is being copied. */
+unsigned plan_incoming(const struct plan *self, const struct plan_stream *stream);
+/* Why a stream's replicas are changing, in one word. */
+const char *plan_why(const struct plan *self, const struct plan_stream *stream);
+
+/* Should the catalogue get this node's time down now? */
+bool plan_saves_down(const struct plan *self, const struct plan_node *node, uint32_t *ret_down_s);
+/* Should this node be removed now, unless it is needed as a voter of the catalogue? */
+bool plan_forgets(const struct plan *self, const struct plan_node *node);
+
+#endif

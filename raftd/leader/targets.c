@@ -1,0 +1,173 @@
+/* targets: chooses the node for one new replica. */
+#include "raftd/leader/private.h"
+
+#include "common/base/minmax.h"
+
+enum {
+    PARTNERS_MAX = 24, /* with fewer pairs of nodes, two failures less often stop a stream */
+    SLACK = 2,         /* replicas above the limit of the load, so that an empty cluster has room */
+    SINGLE_SLACK = 16, /* the same for streams with one replica, which stay together if few */
+};
+
+struct need target_need(const struct plan_stream *stream, unsigned at, unsigned percent)
+{
+    struct need need = {.avoided = PLAN_NONE, .bytes = stream->bytes, .percent = percent};
+    for (unsigned i = 0; i < stream->count; i++) {
+        if (i == at) {
+            need.avoided = stream->nodes[i];
+        } else if (stream->nodes[i] != PLAN_GONE) {
+            need.others[need.other_count++] = stream->nodes[i];
+        }
+    }
+    return need;
+}
+
+static bool is_free(const struct plan *self, const struct need *need, uint16_t node)
+{
+    for (unsigned i = 0; i < need->other_count; i++) {
+        if (need->others[i] == node) {
+            return false;
+        }
+    }
+    return node != need->avoided && self->nodes[node].has_disk;
+}
+
+static bool has_room(const struct plan_node *node, uint64_t bytes, unsigned percent)
+{
+    double used = (double) node->disk_used + (double) node->copy_bytes + (double) bytes;
+    return node->disk_bytes == 0 || used * 100 < (double) node->disk_bytes * percent;
+}
+
+bool target_fits(const struct plan *self, const struct need *need, uint16_t node)
+{
+    const struct plan_node *it = &self->nodes[node];
+    return it->is_well && !it->is_drained && !it->is_removing &&
+           (it->is_steady || need->is_urgent) && is_free(self, need, node) &&
+           (self->is_old_level || has_room(it, need->bytes, need->percent));
+}
+
+unsigned target_crowd(const struct plan *self, const struct need *need, uint16_t node)
+{
+    uint16_t zone = self->nodes[node].zone;
+    unsigned crowd = 0;
+    for (unsigned i = 0; zone != PLAN_NONE && i < need->other_count; i++) {
+        crowd += self->nodes[need->others[i]].zone == zone;
+    }
+    return crowd;
+}
+
+unsigned target_strangers(const struct plan *self, const struct need *need, uint16_t node)
+{
+    unsigned strangers = 0;
+    for (unsigned i = 0; i < need->other_count; i++) {
+        uint16_t other = need->others[i];
+        strangers +=
+            self->shared[other * self->node_count + node] == 0 &&
+            max_u64(self->nodes[node].partners, self->nodes[other].partners) >= PARTNERS_MAX;
+    }
+    return strangers;
+}
+
+static bool is_heavy(const struct plan *self, const struct plan_node *node, unsigned slack)
+{
+    return plan_load(self, node) > 1.1 * (self->mean_load + slack * (double) self->base_bytes);
+}
+
+/* The best node so far. A lower rank wins, then a lower load. */
+struct choice {
+    uint16_t node;
+    unsigned rank;
+    double load;
+};
+
+static void offer(struct choice *best, uint16_t node, unsigned rank, double load)
+{
+    if (best->node == PLAN_NONE || rank < best->rank || (rank == best->rank && load < best->load)) {
+        *best = (struct choice){node, rank, load};
+    }
+}
+
+enum { RANK_BITS = 9 };
+
+static unsigned rank_of(const struct plan *self, const struct need *need, uint16_t node)
+{
+    const struct plan_node *it = &self->nodes[node];
+    return target_crowd(self, need, node) << 6 | (unsigned) !it->is_steady << 5 |
+           (unsigned) !has_room(it, need->bytes, PERCENT_TARGET) << 4 |
+           (unsigned) is_heavy(self, it, SLACK) << 3 | target_strangers(self, need, node);
+}
+
+uint16_t target_choose(struct plan *self, const struct need *need)
+{
+    struct choice best = {.node = PLAN_NONE};
+    self->searches -= self->searches != 0;
+    for (uint16_t node = 0; node < self->node_count; node++) {
+        if (target_fits(self, need, node)) {
+            offer(&best, node, rank_of(self, need, node), plan_load(self, &self->nodes[node]));
+        }
+    }
+    return best.node;
+}
+
+/* --- new streams --- */
+
+/* What speaks against a node. It may get a new stream nevertheless: otherwise three nodes could
+ * create none while one of them is drained. */
+static unsigned against(const struct plan_node *node)
+{
+    return (unsigned) !node->is_up << 4 | (unsigned) !node->is_well << 3 |
+           (unsigned) node->is_removing << 2 | (unsigned) node->is_drained << 1 |
+           (unsigned) !has_room(node, 0, PERCENT_URGENT);
+}
+
+static uint16_t found_next(const struct plan *self, const struct need *need, bool is_single)
+{
+    struct choice best = {.node = PLAN_NONE};
+    for (uint16_t node = 0; node < self->node_count; node++) {
+        const struct plan_node *it = &self->nodes[node];
+        if (!is_free(self, need, node)) {
+            continue;
+        }
+        if (is_single) {
+            offer(&best, node, against(it) << 1 | is_heavy(self, it, SINGLE_SLACK), it->number);
+        } else {
+            offer(&best, node, against(it) << RANK_BITS | (rank_of(self, need, node) & ~(1U << 5)),
+                  plan_load(self, it));
+        }
+    }
+    return best.node;
+}
+
+void target_order(const struct plan *self, uint16_t *nodes, unsigned count)
+{
+    for (unsigned i = 1; i < count; i++) {
+        const struct plan_node *first = &self->nodes[nodes[0]];
+        const struct plan_node *node = &self->nodes[nodes[i]];
+        if (node->leads < first->leads) {
+            uint16_t other = nodes[0];
+            nodes[0] = nodes[i];
+            nodes[i] = other;
+        }
+    }
+}
+
+bool plan_found(struct plan *self, unsigned count, uint16_t ret_nodes[CATALOG_REPLICAS_MAX])
+{
+    struct plan_stream stream = {.source = PLAN_NONE, .is_settled = true};
+    while (stream.count < count) {
+        const struct need need = target_need(&stream, stream.count, PERCENT_TARGET);
+        uint16_t node = found_next(self, &need, count == 1);
+        if (node == PLAN_NONE) {
+            return false;
+        }
+        stream.nodes[stream.count++] = node;
+    }
+    target_order(self, stream.nodes, count);
+    loads_put(self, &stream, 1);
+    self->mean_load +=
+        (double) count * (double) self->base_bytes / (double) max_u64(self->staying, 1);
+    for (unsigned i = 0; i < count; i++) {
+        ret_nodes[i] = stream.nodes[i];
+    }
+    return true;
+}

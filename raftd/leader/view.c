@@ -1,0 +1,295 @@
+/* view: see the header. Takes time in proportion to the number of streams. */
+#include "raftd/leader/view.h"
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum {
+    NEW_US = 10 * 1000 * 1000, /* a stream is in the reports after this time */
+    MOVES_MAX = 100,
+};
+
+static const struct {
+    const char *name;
+    const char *text;
+} waits[PLAN_WAITS] = {
+    [PLAN_WAIT_HOLD] = {"on_hold", "nothing moves until: adminctl cluster resume"},
+    [PLAN_WAIT_NO_LEADER] = {"no_leader", "a stream changes only while it has a leader: see "
+                                          "adminctl cluster status"},
+    [PLAN_WAIT_MANY_DOWN] = {"many_down",
+                             "over a fifth of the nodes are down, or were until a moment ago, so "
+                             "none is replaced. If one is lost for good: adminctl node remove"},
+    [PLAN_WAIT_REPAIR_AFTER] = {"repair_after", "a node is down; its replicas are replaced when it "
+                                                "has been down for repair_after"},
+    [PLAN_WAIT_LEVEL] = {"level", "a node is down; it is replaced only by adminctl node remove, "
+                                  "until: adminctl cluster upgrade"},
+    [PLAN_WAIT_FEW_NODES] = {"few_nodes", "they get more replicas when more nodes have joined"},
+    [PLAN_WAIT_NO_TARGET] = {"no_target",
+                             "no node can take a replica: it must be up, not drained, in the right "
+                             "zone, and have free space. Mend a node, or add one"},
+    [PLAN_WAIT_STALLED] = {"stalled", "a copy makes no progress, and no other node can take it: "
+                                      "read the log of logd on its target"},
+    [PLAN_WAIT_QUEUED] = {"queued", "they begin when other copies are done"},
+    [PLAN_WAIT_NO_ZONE] = {"no_zone", "replicas are spread over the zones when all nodes have one: "
+                                      "set cluster.zone"},
+    [PLAN_WAIT_DISK_FULL] = {"disk_full",
+                             "a disk is 85 % full, and none of its replicas can move to one that "
+                             "stays below 80 %. Add a node, or let streams keep less"},
+    [PLAN_WAIT_BALANCE_OFF] = {"balance_off", "loads differ, or a disk is full, but balancing is "
+                                              "off: adminctl cluster set balance=on"},
+    [PLAN_WAIT_REPLACEMENTS] = {"replacements", "balancing waits until the replacements are done"},
+    [PLAN_WAIT_UNEVEN] = {"uneven",
+                          "loads differ, but no move helps now: a node has just come up, the zones "
+                          "differ in size, or the streams are too large or may not move"},
+    [PLAN_WAIT_MANUAL] = {"manual", "an operator chose their nodes, so they are not balanced "
+                                    "until: adminctl stream move NAME --auto"},
+};
+
+struct view {
+    struct plan *plan;
+    const struct cluster_node *nodes;
+    const struct reports *reports;
+    struct hash64 *by_number; /* struct plan_node */
+    uint64_t now_us;
+};
+
+/* --- reading --- */
+
+static void read_nodes(struct view *self)
+{
+    struct hash *zones = hash_new(); /* the first struct plan_node of each */
+    for (size_t i = 0; i < self->plan->node_count; i++) {
+        const struct cluster_node *known = &self->nodes[i];
+        const struct report *report =
+            self->reports != NULL ? reports_find(self->reports, known->node) : NULL;
+        struct plan_node *node = &self->plan->nodes[i];
+        struct span zone = span_of(known->zone);
+        struct daemon_report logd;
+        if (hash_get(zones, zone) == NULL) {
+            (void) hash_put(zones, zone, node); /* it was not in the table */
+        }
+        const struct plan_node *first = hash_get(zones, zone);
+        *node = (struct plan_node){.number = known->node,
+                                   .zone = zone.size != 0 ? (uint16_t) (first - self->plan->nodes)
+                                                          : PLAN_NONE,
+                                   .has_disk = !uuid_is_nil(&known->disk),
+                                   .is_known = report != NULL,
+                                   .is_up = report != NULL && report->logd != REPORT_LOGD_DOWN,
+                                   .is_well = report != NULL && report->is_up &&
+                                              reports_can_take_replicas(self->reports, known->node),
+                                   .is_drained = known->drained != 0,
+                                   .is_removing = known->is_removing,
+                                   .saved_down_s = known->down_s};
+        if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
+            node->disk_bytes = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_BYTES);
+            node->disk_used = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_USED);
+        }
+        (void) hash64_put(self->by_number, known->node, node); /* each node comes once */
+    }
+    hash_destroy(&zones);
+}
+
+static uint16_t index_of(const struct view *self, uint32_t number)
+{
+    const struct plan_node *node = hash64_get(self->by_number, number);
+    return node != NULL ? (uint16_t) (node - self->plan->nodes) : PLAN_GONE;
+}
+
+/* Find the members that are to leave. */
+static void read_members(const struct view *self, const struct catalog_placement *placement,
+                         struct plan_stream *stream)
+{
+    for (unsigned i = 0; i < placement->member_count; i++) {
+        const struct catalog_replica *member = &placement->members[i];
+        uint16_t node = index_of(self, member->node);
+        bool is_wanted = false;
+        for (unsigned k = 0; k < placement->wanted.count; k++) {
+            const struct catalog_replica *wanted = &placement->wanted.items[k];
+            is_wanted = is_wanted || (wanted->node == member->node &&
+                                      wanted->incarnation == member->incarnation);
+        }
+        if (!is_wanted && stream->source == PLAN_NONE) {
+            stream->source = node;
+        }
+        if (node != PLAN_GONE) {
+            self->plan->nodes[node].is_named = true;
+        }
+    }
+}
+
+static void read_stream(const struct view *self, const struct catalog_stream *known,
+                        struct plan_stream *stream)
+{
+    const struct catalog_placement *placement = known->placement;
+    const struct catalog_replicas *replicas =
+        placement != NULL ? &placement->wanted : &known->founders;
+    uint32_t numbers[CATALOG_REPLICAS_MAX];
+    struct stream_state state = {0};
+    if (self->reports != NULL) {
+        reports_stream(self->reports, known, &state);
+    }
+    *stream = (struct plan_stream){
+        .log_group = known->log_group,
+        .bytes = state.bytes,
+        .rate = state.rate,
+        .progress = state.progress,
+        .source = PLAN_NONE,
+        .count = (uint8_t) stream_wanted_nodes(known, numbers),
+        .due = (uint8_t) catalog_stream_replicas_due(known),
+        .has_leader = state.leader != 0,
+        .is_new = state.leader == 0 && self->now_us - known->created_us < NEW_US,
+        .is_settled = placement == NULL || placement->is_settled,
+        .is_manual = placement != NULL && placement->is_manual,
+        .is_repaired = placement != NULL && placement->repair.count != 0};
+    for (unsigned i = 0; i < stream->count; i++) {
+        stream->nodes[i] = index_of(self, numbers[i]);
+        if (stream->nodes[i] != PLAN_GONE) {
+            /* The catalogue does not say on which disk the first streams of node 1 began. */
+            const struct cluster_node *node = &self->nodes[stream->nodes[i]];
+            const struct uuid *disk =
+                replicas->count != 0 ? &replicas->items[i].disk : &node->first_disk;
+            stream->lost |= (uint8_t) ((unsigned) !uuid_equal(disk, &node->disk) << i);
+        }
+        for (unsigned k = 0; stream->has_leader && k < state.voters.count; k++) {
+            if (state.voters.nodes[k] == numbers[i]) {
+                stream->voting |= (uint8_t) (1U << i);
+                stream->caught_up |= (uint8_t) ((state.voters.caught_up >> k & 1) << i);
+            }
+        }
+    }
+    /* The disk of an only replica may come back, with the records. */
+    stream->is_frozen = (placement != NULL && placement->repair.is_pending) ||
+                        (stream->count == 1 && stream->lost != 0);
+    if (!stream->is_settled) {
+        read_members(self, placement, stream);
+    }
+}
+
+void view_read(struct plan *plan, const struct catalog *catalog, const struct reports *reports,
+               uint64_t now_us)
+{
+    static const struct cluster_node alone = {.node = CLUSTER_FOUNDER};
+    const struct cluster_table *table = catalog_nodes(catalog);
+    bool is_alone = table == NULL || table->node_count == 0;
+    struct view self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us};
+    const struct catalog_stream *stream;
+    plan->settings = catalog_mode(catalog)->settings;
+    plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
+    plan->is_on_hold = catalog_is_on_hold(catalog);
+    plan->node_count = is_alone ? 1 : table->node_count;
+    plan->nodes = MEM_NEW_ARRAY(plan->node_count, struct plan_node);
+    plan->streams = MEM_NEW_ARRAY(
+        catalog_stream_count(catalog) + catalog_deleted_count(catalog) + 1, struct plan_stream);
+    read_nodes(&self);
+    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+        read_stream(&self, stream, &plan->streams[plan->stream_count++]);
+    }
+    hash64_destroy(&self.by_number);
+}
+
+void view_release(struct plan *plan)
+{
+    plan_release(plan);
+    mem_free(plan->nodes);
+    mem_free(plan->streams);
+    *plan = (struct plan){0};
+}
+
+/* --- writing --- */
+
+static void write_node(const struct plan *plan, const struct cluster_table *table, size_t at,
+                       struct buf *out)
+{
+    const struct plan_node *node = &plan->nodes[at];
+    size_t item = pb_begin(out, CLUSTER_PLAN__NODES);
+    pb_append_varint(out, PLAN_NODE__NODE, node->number);
+    if (node->zone != PLAN_NONE) {
+        pb_append_bytes(out, PLAN_NODE__ZONE, span_of(table->nodes[at].zone));
+    }
+    pb_append_bytes(out, PLAN_NODE__STATE,
+                    span_of(node->is_removing  ? "removing"
+                            : !node->is_up     ? "down"
+                            : node->is_drained ? "drained"
+                                               : "up"));
+    pb_append_varint(out, PLAN_NODE__DOWN_S, node->history->down_ms / 1000);
+    pb_append_varint(out, PLAN_NODE__REPLICAS, node->replicas);
+    pb_append_varint(out, PLAN_NODE__LEADS, node->leads);
+    pb_append_varint(out, PLAN_NODE__BYTES, node->bytes);
+    pb_append_varint(out, PLAN_NODE__RATE, node->rate);
+    if (plan->mean_load > 0) {
+        double load = 100 * plan_load(plan, node) / plan->mean_load + 0.5;
+        pb_append_varint(out, PLAN_NODE__LOAD, load < UINT32_MAX ? (uint32_t) load : UINT32_MAX);
+    }
+    if (node->disk_bytes != 0 && node->disk_used <= node->disk_bytes) {
+        pb_append_varint(out, PLAN_NODE__DISK,
+                         (uint64_t) (100 * (double) node->disk_used / (double) node->disk_bytes));
+    }
+    pb_end(out, item);
+}
+
+static void write_move(const struct plan *plan, const struct catalog *catalog,
+                       const struct plan_stream *stream, struct buf *out)
+{
+    unsigned incoming = plan_incoming(plan, stream);
+    unsigned joining = incoming & ~(unsigned) stream->voting;
+    size_t item = pb_begin(out, CLUSTER_PLAN__MOVES);
+    pb_append_bytes(out, PLAN_MOVE__STREAM,
+                    span_of(catalog_find_log_group(catalog, stream->log_group)->key));
+    if (stream->source < PLAN_GONE) {
+        pb_append_varint(out, PLAN_MOVE__FROM, plan->nodes[stream->source].number);
+    }
+    if (incoming != 0) {
+        uint16_t node = stream->nodes[__builtin_ctz(joining != 0 ? joining : incoming)];
+        pb_append_varint(out, PLAN_MOVE__TO, plan->nodes[node].number);
+    }
+    pb_append_varint(out, PLAN_MOVE__BYTES, stream->bytes);
+    pb_append_bytes(out, PLAN_MOVE__WHY, span_of(plan_why(plan, stream)));
+    pb_end(out, item);
+}
+
+void view_write(const struct plan *plan, const struct catalog *catalog, struct buf *out)
+{
+    unsigned moves = 0;
+    for (size_t i = 0; i < plan->node_count; i++) {
+        write_node(plan, catalog_nodes(catalog), i, out);
+    }
+    for (size_t i = 0; i < plan->stream_count && moves < MOVES_MAX; i++) {
+        if (!plan->streams[i].is_settled) {
+            write_move(plan, catalog, &plan->streams[i], out);
+            moves++;
+        }
+    }
+    pb_append_varint(out, CLUSTER_PLAN__MOVE_COUNT, plan->moving);
+    for (enum plan_wait kind = 0; kind < PLAN_WAITS; kind++) {
+        const uint64_t *log_groups = plan->waits[kind].log_groups;
+        if (plan->waits[kind].count == 0) {
+            continue;
+        }
+        size_t item = pb_begin(out, CLUSTER_PLAN__WAITS);
+        pb_append_bytes(out, PLAN_WAIT__KIND, span_of(waits[kind].name));
+        pb_append_bytes(out, PLAN_WAIT__TEXT, span_of(waits[kind].text));
+        for (unsigned i = 0; i < PLAN_NAMED_MAX && log_groups[i] != 0; i++) {
+            pb_append_bytes(out, PLAN_WAIT__STREAMS,
+                            span_of(catalog_find_log_group(catalog, log_groups[i])->key));
+        }
+        pb_append_varint(out, PLAN_WAIT__STREAM_COUNT,
+                         log_groups[0] != 0 ? plan->waits[kind].count : 0);
+        pb_end(out, item);
+    }
+}
+
+void view_write_none(struct buf *out)
+{
+    size_t item = pb_begin(out, CLUSTER_PLAN__WAITS);
+    pb_append_bytes(out, PLAN_WAIT__KIND, span_of("reports"));
+    pb_append_bytes(out, PLAN_WAIT__TEXT,
+                    span_of("the catalogue has a new leader, which asks the nodes: try again"));
+    pb_end(out, item);
+}
+
+const char *view_wait_name(enum plan_wait kind)
+{
+    return waits[kind].name;
+}

@@ -1,0 +1,569 @@
+/* The rules by which replicas move. tests/sim/plan tests them together, on a large cluster. */
+#include "tests/lib/test.h"
+
+#include <string.h>
+
+#include "raftd/leader/plan.h"
+
+enum { NODES_MAX = 60, STREAMS_MAX = 1200, MINUTE = 60, REPAIR_AFTER = 15 * MINUTE };
+static const uint64_t GB = 1000000000;
+
+/* Nodes are named by their index. No copy ends before `finish` is called. */
+struct site {
+    struct plan_node nodes[NODES_MAX];
+    size_t node_count;
+    struct plan_stream streams[STREAMS_MAX];
+    size_t stream_count;
+    struct plan input; /* only the settings */
+    struct plan plan;
+    struct plan_node results[NODES_MAX];
+    struct history history;
+    bool is_stuck; /* copies make no progress */
+};
+
+static void site_begin(struct site *self)
+{
+    memset(self, 0, sizeof(*self));
+}
+
+static void site_end(struct site *self)
+{
+    plan_release(&self->plan);
+    history_release(&self->history);
+}
+
+static void add_nodes(struct site *self, size_t count)
+{
+    for (size_t end = self->node_count + count; self->node_count < end; self->node_count++) {
+        self->nodes[self->node_count] =
+            (struct plan_node){.number = (uint32_t) self->node_count + 1,
+                               .zone = PLAN_NONE,
+                               .has_disk = true,
+                               .is_known = true,
+                               .is_up = true,
+                               .is_well = true,
+                               .disk_bytes = 1000 * GB};
+    }
+}
+
+static void whole(struct plan_stream *stream)
+{
+    stream->voting = stream->caught_up = (uint8_t) ((1U << stream->count) - 1);
+    stream->is_settled = stream->has_leader = true;
+    stream->source = PLAN_NONE;
+}
+
+/* `nodes` has a digit for each replica. Returns the first stream. */
+static struct plan_stream *add_streams(struct site *self, size_t count, const char *nodes,
+                                       uint64_t bytes)
+{
+    struct plan_stream *first = &self->streams[self->stream_count];
+    for (size_t end = self->stream_count + count; self->stream_count < end; self->stream_count++) {
+        struct plan_stream *stream = &self->streams[self->stream_count];
+        *stream = (struct plan_stream){.log_group = 1024 + self->stream_count, .bytes = bytes};
+        for (; nodes[stream->count] != '\0'; stream->count++) {
+            stream->nodes[stream->count] = (uint16_t) (nodes[stream->count] - '0');
+        }
+        stream->due = stream->count;
+        whole(stream);
+    }
+    return first;
+}
+
+static void set_up(struct site *self, size_t node, bool is_up)
+{
+    self->nodes[node].is_up = self->nodes[node].is_well = is_up;
+}
+
+static void set_zones(struct site *self, const char *zones)
+{
+    for (size_t i = 0; zones[i] != '\0'; i++) {
+        self->nodes[i].zone = (uint16_t) (strchr(zones, zones[i]) - zones);
+    }
+}
+
+/* Decide every 10 s, and once at the beginning. Returns the number of changes. */
+static size_t pass(struct site *self, unsigned seconds)
+{
+    size_t changes = 0;
+    for (unsigned second = 0; second <= seconds; second += 10) {
+        self->input.now_ms += second != 0 ? 10000 : 0;
+        for (size_t i = 0; i < self->stream_count; i++) {
+            self->streams[i].progress += !self->is_stuck;
+            self->streams[i].is_stalled = false;
+        }
+        plan_release(&self->plan);
+        memcpy(self->results, self->nodes, sizeof(self->nodes));
+        self->plan = self->input;
+        self->plan.nodes = self->results;
+        self->plan.node_count = self->node_count;
+        self->plan.streams = self->streams;
+        self->plan.stream_count = self->stream_count;
+        plan_decide(&self->plan, &self->history);
+        changes += self->plan.change_count;
+    }
+    return changes;
+}
+
+static void finish(struct site *self)
+{
+    for (size_t i = 0; i < self->stream_count; i++) {
+        if (!self->streams[i].is_settled) {
+            whole(&self->streams[i]);
+        }
+    }
+}
+
+/* Let all copies end until nothing changes any more. Returns the number of changes. */
+static size_t settle(struct site *self)
+{
+    size_t all = 0;
+    for (size_t changes = 1; changes != 0; all += changes) {
+        ck_assert_uint_lt(all, 10 * STREAMS_MAX);
+        finish(self);
+        changes = pass(self, MINUTE);
+    }
+    return all;
+}
+
+static const char *nodes_of(const struct plan_stream *stream)
+{
+    static char text[CATALOG_REPLICAS_MAX + 1];
+    for (unsigned i = 0; i <= stream->count; i++) {
+        text[i] = (char) (i < stream->count ? '0' + stream->nodes[i] : 0);
+    }
+    return text;
+}
+
+static uint32_t waiting(const struct site *self, enum plan_wait kind)
+{
+    return self->plan.waits[kind].count;
+}
+
+/* Nodes that have been up for a minute, with balancing off. */
+static void begin_quiet(struct site *self, size_t nodes)
+{
+    add_nodes(self, nodes);
+    self->input.settings.is_balance_off = true;
+    ck_assert_uint_eq(pass(self, MINUTE), 0);
+}
+
+/* --- replacing --- */
+
+TEST_WITH(site, a_node_is_replaced_when_it_has_been_down_for_repair_after)
+{
+    begin_quiet(site, 4);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    set_up(site, 1, false);
+    ck_assert_uint_eq(pass(site, REPAIR_AFTER - 10), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_REPAIR_AFTER), 1);
+    ck_assert_uint_eq(pass(site, 10), 1);
+    ck_assert_str_eq(nodes_of(stream), "032");
+    ck_assert_str_eq(plan_why(&site->plan, stream), "replace");
+}
+
+TEST_WITH(site, a_stream_without_a_leader_does_not_change)
+{
+    begin_quiet(site, 4);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    stream->has_leader = false;
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_eq(pass(site, 0), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_LEADER), 1);
+}
+
+TEST_WITH(site, one_replica_of_a_stream_changes_at_a_time)
+{
+    begin_quiet(site, 6);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = site->nodes[2].is_removing = true;
+    ck_assert_uint_eq(pass(site, MINUTE), 1);
+    ck_assert_uint_eq(settle(site), 1);
+    ck_assert_str_eq(nodes_of(stream), "043");
+}
+
+TEST_WITH(site, a_lost_disk_gets_its_replicas_again_at_once)
+{
+    begin_quiet(site, 3);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    stream->lost = 2;
+    ck_assert_uint_eq(pass(site, MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "012");
+    ck_assert_uint_eq(site->results[1].copies, 1);
+}
+
+TEST_WITH(site, no_node_is_replaced_while_many_are_down_unless_it_is_removed)
+{
+    begin_quiet(site, 8);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    add_streams(site, 1, "345", GB);
+    set_up(site, 0, false);
+    set_up(site, 3, false);
+    ck_assert_uint_eq(pass(site, 2 * REPAIR_AFTER), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_MANY_DOWN), 2);
+    stream->nodes[0] = PLAN_GONE;
+    ck_assert_uint_eq(pass(site, 4 * MINUTE), 1);
+    ck_assert_uint_eq(pass(site, 2 * MINUTE), 1); /* now only one is down */
+}
+
+TEST_WITH(site, a_node_that_flaps_is_replaced)
+{
+    size_t changes = 0;
+    begin_quiet(site, 4);
+    add_streams(site, 1, "012", GB);
+    for (int round = 0; round < 4; round++) {
+        ck_assert_uint_eq(changes, 0);
+        set_up(site, 1, true);
+        changes += pass(site, 4 * MINUTE);
+        set_up(site, 1, false);
+        changes += pass(site, 4 * MINUTE);
+    }
+    ck_assert_uint_eq(changes, 1);
+}
+
+TEST_WITH(site, five_minutes_up_reset_the_time_down)
+{
+    begin_quiet(site, 4);
+    add_streams(site, 1, "012", GB);
+    for (int round = 0; round < 3; round++) {
+        set_up(site, 1, false);
+        ck_assert_uint_eq(pass(site, 14 * MINUTE), 0);
+        set_up(site, 1, true);
+        ck_assert_uint_eq(pass(site, 5 * MINUTE), 0);
+    }
+}
+
+TEST_WITH(site, a_new_leader_goes_on_with_the_time_down_that_the_catalogue_has)
+{
+    uint32_t down_s;
+    begin_quiet(site, 4);
+    add_streams(site, 1, "012", GB);
+    set_up(site, 1, false);
+    (void) pass(site, 50);
+    ck_assert(!plan_saves_down(&site->plan, &site->results[1], &down_s));
+    (void) pass(site, 10 * MINUTE - 50);
+    ck_assert(plan_saves_down(&site->plan, &site->results[1], &site->nodes[1].saved_down_s));
+    history_release(&site->history);
+    site->input.now_ms += 3600 * 1000; /* without a leader */
+    ck_assert_uint_eq(pass(site, 5 * MINUTE - 10), 0);
+    ck_assert_uint_eq(pass(site, 10), 1);
+}
+
+TEST_WITH(site, a_node_is_forgotten_when_it_is_empty_and_was_removed_or_down_for_three_days)
+{
+    begin_quiet(site, 4);
+    add_streams(site, 1, "0", GB)->has_leader = false;
+    add_streams(site, 1, "2", GB);
+    site->nodes[0].saved_down_s = site->nodes[1].saved_down_s = 72 * 3600 - 20;
+    set_up(site, 0, false);
+    set_up(site, 1, false);
+    site->nodes[2].is_removing = true;
+    history_release(&site->history);
+    ck_assert_uint_eq(pass(site, 10), 1);
+    ck_assert(!plan_forgets(&site->plan, &site->results[1]));
+    ck_assert(!plan_forgets(&site->plan, &site->results[2]));
+    (void) settle(site);
+    ck_assert(!plan_forgets(&site->plan, &site->results[0])); /* it has the last copy */
+    ck_assert(plan_forgets(&site->plan, &site->results[1]));
+    ck_assert(plan_forgets(&site->plan, &site->results[2]));
+}
+
+TEST_WITH(site, a_node_receives_eight_copies_at_a_time)
+{
+    begin_quiet(site, 4);
+    add_streams(site, 20, "012", GB);
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_eq(pass(site, MINUTE), 8);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_QUEUED), 12);
+    ck_assert_uint_eq(settle(site), 12);
+}
+
+TEST_WITH(site, a_copy_without_progress_gets_another_target)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_eq(pass(site, 10 * MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "032");
+    site->is_stuck = true;
+    ck_assert_uint_eq(pass(site, 4 * MINUTE), 0);
+    ck_assert_uint_eq(pass(site, 2 * MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "042");
+    site->nodes[1].is_removing = false;
+    set_up(site, 3, false);
+    ck_assert_uint_eq(pass(site, 6 * MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "012"); /* there is no other, so it stays where it was */
+}
+
+TEST_WITH(site, a_replacement_may_fill_a_disk_further_than_a_stream_that_grows)
+{
+    begin_quiet(site, 4);
+    add_streams(site, 3, "012", 40 * GB);
+    add_streams(site, 1, "0", GB)->due = 3;
+    site->nodes[1].is_removing = true;
+    site->nodes[3].disk_used = 850 * GB;
+    ck_assert_uint_eq(pass(site, MINUTE), 2); /* the copies under way count */
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_TARGET), 2);
+}
+
+TEST_WITH(site, nothing_moves_while_the_cluster_is_on_hold)
+{
+    add_nodes(site, 5);
+    add_streams(site, 20, "012", GB)->lost = 1;
+    site->nodes[4].is_removing = true;
+    site->input.is_on_hold = true;
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_HOLD), 1);
+    ck_assert(!plan_forgets(&site->plan, &site->results[4]));
+}
+
+TEST_WITH(site, below_level_3_only_missing_replicas_are_added)
+{
+    add_nodes(site, 5);
+    add_streams(site, 20, "012", GB)->nodes[0] = PLAN_GONE;
+    add_streams(site, 1, "0", GB)->due = 3;
+    site->input.is_old_level = true;
+    ck_assert_uint_eq(settle(site), 2);
+    set_up(site, 1, false);
+    ck_assert_uint_eq(pass(site, 2 * REPAIR_AFTER), 0);
+}
+
+/* --- numbers and zones --- */
+
+TEST_WITH(site, a_stream_grows_to_five_replicas_and_shrinks_to_three)
+{
+    begin_quiet(site, 5);
+    set_zones(site, "aabbc");
+    struct plan_stream *stream = add_streams(site, 1, "024", GB);
+    stream->due = 5;
+    ck_assert_uint_eq(settle(site), 1);
+    ck_assert_uint_eq(stream->count, 5);
+    stream->due = 3;
+    ck_assert_uint_eq(settle(site), 2); /* one at a time, and those of crowded zones */
+    ck_assert_uint_eq(stream->count, 3);
+    ck_assert_ptr_nonnull(strchr(nodes_of(stream), '4'));
+}
+
+TEST_WITH(site, replicas_spread_over_the_zones_once_all_nodes_have_one)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    set_zones(site, "aabc");
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_ZONE), 1);
+    set_zones(site, "aabcb");
+    add_streams(site, 5, "3", GB); /* node 4 has less, but its zone has a replica */
+    ck_assert_uint_eq(pass(site, 0), 1);
+    ck_assert_str_eq(plan_why(&site->plan, stream), "zones");
+    ck_assert_uint_eq(settle(site), 0);
+    ck_assert_str_eq(nodes_of(stream), "312");
+}
+
+/* --- new streams --- */
+
+TEST_WITH(site, new_streams_and_their_leaders_are_spread_over_nodes_and_zones)
+{
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    begin_quiet(site, 6);
+    set_zones(site, "aabbcc");
+    (void) pass(site, 0);
+    for (int i = 0; i < 60; i++) {
+        ck_assert(plan_found(&site->plan, 3, nodes));
+        ck_assert_uint_eq(1U << nodes[0] / 2 | 1U << nodes[1] / 2 | 1U << nodes[2] / 2, 7);
+    }
+    for (size_t i = 0; i < 6; i++) {
+        ck_assert_uint_eq(site->results[i].replicas, 30);
+        ck_assert_uint_eq(site->results[i].leads, 10);
+    }
+}
+
+static unsigned found(struct site *self, unsigned count)
+{
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    unsigned bits = 0;
+    (void) pass(self, 0);
+    bool is_found = plan_found(&self->plan, count, nodes);
+    for (unsigned i = 0; is_found && i < count; i++) {
+        bits |= 1U << nodes[i];
+    }
+    return bits;
+}
+
+TEST_WITH(site, a_new_stream_takes_any_node_if_necessary)
+{
+    begin_quiet(site, 5);
+    site->nodes[0].is_drained = true;
+    site->nodes[1].is_well = false;
+    ck_assert_uint_eq(found(site, 3), 0x1c);
+    ck_assert_uint_eq(found(site, 1), 0x04);
+    set_up(site, 2, false);
+    ck_assert_uint_eq(found(site, 3), 0x19);
+    set_up(site, 3, false);
+    ck_assert_uint_eq(found(site, 3), 0x13);
+    ck_assert_uint_eq(found(site, 5), 0x1f);
+    site->nodes[4].has_disk = false;
+    ck_assert_uint_eq(found(site, 5), 0);
+}
+
+TEST_WITH(site, a_node_shares_its_streams_with_few_others)
+{
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    struct prng prng;
+    prng_init(&prng, 1);
+    begin_quiet(site, NODES_MAX);
+    for (int i = 0; i < 6000; i++) {
+        ck_assert(plan_found(&site->plan, 3, nodes));
+        site->results[prng_below(&prng, NODES_MAX)].bytes += 1 << 18; /* loads vary */
+    }
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        ck_assert_uint_le(site->results[i].partners, 35);
+    }
+}
+
+/* --- balancing --- */
+
+TEST_WITH(site, new_nodes_fill_after_half_a_minute_with_four_copies_at_a_time)
+{
+    add_nodes(site, 3);
+    for (int i = 0; i < 20; i++) {
+        add_streams(site, 1, "012", GB);
+        add_streams(site, 1, "120", GB);
+        add_streams(site, 1, "201", GB);
+    }
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    add_nodes(site, 3);
+    ck_assert_uint_eq(pass(site, 20), 0);
+    (void) pass(site, MINUTE);
+    ck_assert_uint_eq(site->plan.moving, 12);
+    (void) settle(site);
+    for (size_t i = 0; i < 6; i++) {
+        ck_assert_uint_ge(site->results[i].replicas, 29);
+        ck_assert_uint_le(site->results[i].replicas, 31);
+        ck_assert_uint_le(site->results[i].leads, 11);
+    }
+}
+
+TEST_WITH(site, a_move_counts_from_its_beginning)
+{
+    add_nodes(site, 4);
+    add_streams(site, 4, "012", GB);
+    (void) pass(site, 2 * MINUTE);
+    ck_assert_uint_eq(site->plan.moving, 3);
+}
+
+TEST_WITH(site, a_move_shifts_at_most_half_the_difference)
+{
+    add_nodes(site, 4);
+    add_streams(site, 1, "012", GB);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_UNEVEN), 1);
+}
+
+TEST_WITH(site, loads_that_differ_little_move_nothing)
+{
+    add_nodes(site, 4);
+    add_streams(site, 100, "012", GB);
+    add_streams(site, 100, "123", GB);
+    add_streams(site, 100, "230", GB);
+    add_streams(site, 100, "301", GB);
+    add_streams(site, 9, "012", GB);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+}
+
+TEST_WITH(site, a_larger_disk_gets_more_replicas)
+{
+    add_nodes(site, 8);
+    site->nodes[7].disk_bytes *= 2;
+    add_streams(site, 90, "012", GB);
+    (void) settle(site);
+    ck_assert_uint_ge(site->results[7].replicas, 56);
+}
+
+TEST_WITH(site, balancing_skips_streams_that_are_single_or_manual_or_not_whole)
+{
+    add_nodes(site, 8);
+    add_streams(site, 10, "0", GB);
+    add_streams(site, 10, "013", GB);
+    add_streams(site, 10, "014", GB);
+    for (int i = 0; i < 10; i++) {
+        add_streams(site, 1, "012", GB)->is_manual = true;
+        add_streams(site, 1, "012", GB)->caught_up = 1;
+    }
+    set_up(site, 3, false);
+    site->nodes[4].is_drained = true;
+    ck_assert_uint_eq(pass(site, 2 * MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_MANUAL), 10);
+}
+
+TEST_WITH(site, a_node_whose_streams_have_no_leader_does_not_count_as_empty)
+{
+    add_nodes(site, 6);
+    for (int i = 0; i < 10; i++) {
+        add_streams(site, 1, "012", GB);
+        add_streams(site, 1, "345", 0)->has_leader = false;
+    }
+    (void) pass(site, MINUTE);
+    ck_assert_uint_eq(site->plan.moving, 0);
+}
+
+TEST_WITH(site, balancing_waits_only_for_replacements_that_can_proceed)
+{
+    add_nodes(site, 6);
+    add_streams(site, 20, "012", GB);
+    struct plan_stream *stream = add_streams(site, 1, "345", GB);
+    stream->lost = 1;
+    ck_assert_uint_eq(pass(site, 4 * MINUTE), 1);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_REPLACEMENTS), 1);
+    whole(stream);
+    stream->lost = 1;
+    stream->is_frozen = true;
+    ck_assert_uint_gt(pass(site, 0), 1);
+}
+
+TEST_WITH(site, balancing_keeps_the_zones)
+{
+    add_nodes(site, 5);
+    set_zones(site, "abccc");
+    add_streams(site, 30, "012", GB);
+    (void) settle(site);
+    ck_assert_uint_eq(site->results[0].replicas + site->results[1].replicas, 60);
+    ck_assert_uint_ge(site->results[4].replicas, 9);
+}
+
+TEST_WITH(site, a_full_node_gives_away_only_what_it_must)
+{
+    add_nodes(site, 6);
+    for (int i = 0; i < 20; i++) {
+        add_streams(site, 1, (const char *[]){"012", "120", "201"}[i % 3], 10 * GB);
+        add_streams(site, 1, (const char *[]){"345", "453", "534"}[i % 3], 10 * GB);
+    }
+    site->nodes[0].disk_used = 855 * GB; /* and it stays so: the journal frees space late */
+    site->nodes[3].disk_used = site->nodes[4].disk_used = 795 * GB;
+    for (int round = 0; round < 10; round++) {
+        (void) settle(site);
+    }
+    ck_assert_uint_eq(site->results[0].replicas, 19);
+    ck_assert_uint_le(site->results[3].replicas + site->results[4].replicas, 40);
+    (void) pass(site, 60 * MINUTE);
+    ck_assert_uint_eq(site->results[0].replicas, 18);
+}
+
+TEST_WITH(site, busy_streams_get_different_leaders)
+{
+    add_nodes(site, 3);
+    for (int i = 0; i < 3; i++) {
+        add_streams(site, 1, "012", GB)->rate = 1000000;
+    }
+    ck_assert_uint_eq(settle(site), 2);
+    ck_assert_uint_eq(site->results[1].leads, 1);
+    ck_assert_uint_eq(site->results[2].leads, 1);
+}
+
+TEST_WITH(site, with_balancing_off_neither_replicas_nor_leaders_move)
+{
+    begin_quiet(site, 6);
+    add_streams(site, 30, "012", GB);
+    site->nodes[0].disk_used = 900 * GB;
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_BALANCE_OFF), 1);
+}
