@@ -33,6 +33,7 @@ static const struct manual_command commands[] = {
     {"stream", cmd_stream, "create, list, change and delete streams"},
     {"pub", cmd_pub, "publish a text, the lines of a file or of standard input"},
     {"read", cmd_read, "print the records of a stream in order, without a group"},
+    {"get", cmd_get, "print the newest record of a key"},
     {"consume", cmd_consume, "consume messages as a member of a group"},
     {"group", cmd_group, "create, list and control consumer groups"},
     {"push", cmd_push, "post the records of a stream to a URL"},

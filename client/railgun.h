@@ -323,7 +323,8 @@ int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_
  * After any other error the next call tries again, also after RG_ERR_STREAM_DELETED: it may have
  * been undeleted. Returns RG_ERR_USAGE inside a callback. */
 int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_record *ret_record);
-/* The offset of the next record, and the end of the stream as far as the reader knows. */
+/* The offset of the next record, and the end of the stream as far as the reader knows. With
+ * options, the offset also rises while nothing comes: all is read when it has reached the end. */
 uint64_t rg_reader_offset(const struct rg_reader *reader);
 uint64_t rg_reader_end(const struct rg_reader *reader);
 /* The ID of the stream: 16 bytes, valid as long as the reader. NULL: unknown, because the first
@@ -831,8 +832,8 @@ struct rg_blocked_key {
     uint64_t behind;  /* its messages from this offset on were passed over; 0: none */
 };
 struct rg_keyed_info {
-    uint64_t waiting;           /* messages that wait for an earlier one of their key */
-    uint64_t keys, keys_behind; /* keys with unfinished messages; with some passed over */
+    uint64_t waiting;                  /* messages that wait for an earlier one of their key */
+    uint64_t keys, keys_behind;        /* keys with unfinished messages; with some passed over */
     struct rg_blocked_key blocked[10]; /* those with the most waiting messages */
     size_t blocked_count;
 };

@@ -36,6 +36,7 @@
 #include "logd/ids/cold.h"
 #include "logd/catalog/parking.h"
 #include "logd/stream/read_index.h"
+#include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/rereader.h"
@@ -66,6 +67,7 @@ void logd_options_default(struct logd_options *self)
         .tail_bytes = 32 << 20,
         .cold_bytes = 2 << 20,
         .ids_bytes = 192 << 20,
+        .keys_bytes = 128 << 20,
         .waiting_bytes_max = 64 << 20,
         .waiting_max = 16384,
         .parked_max = 1024,
@@ -485,6 +487,7 @@ static void logd_make_counters(struct logd *self)
         .parked = metrics_counter(metrics, "railgun_parked_total"),
         .waited = metrics_counter(metrics, "railgun_publish_waited_total"),
         .reads = metrics_counter(metrics, "railgun_reads_total"),
+        .scanned = metrics_counter(metrics, "railgun_read_scanned_records_total"),
         .tail_hits = metrics_counter(metrics, "railgun_read_tail_hits_total"),
         .cold_reads = metrics_counter(metrics, "railgun_read_cold_total"),
         .corrupt_ranges = metrics_counter(metrics, "railgun_corrupt_ranges"),
@@ -690,6 +693,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->readers = readers_new(self);
     self->read_index = read_index_new(self);
     self->pace = pace_new(self);
+    self->last_keys = last_keys_pool_new(self);
     self->parking = parking_new(self);
     self->retention = retention_new(self);
     self->release = release_new(self);
@@ -786,6 +790,7 @@ void logd_close(struct logd **self)
     readers_destroy(&logd->readers);
     read_index_destroy(&logd->read_index);
     pace_destroy(&logd->pace);
+    last_keys_pool_destroy(&logd->last_keys);
     retention_destroy(&logd->retention);
     links_destroy_all(logd);
     replica_set_destroy(&logd->replicas);

@@ -8,9 +8,10 @@
 
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
+#include "common/base/clock.h"
 #include "common/base/err.h"
 
-enum { WRITE_AT_BYTES = 64 << 10 };
+enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 10 };
 
 /* Write what was collected. `next`: the offset that follows. */
 static void print_flush(struct printing *self, uint64_t next)
@@ -44,6 +45,22 @@ static bool is_at_end(const struct rg_reader *reader)
     return rg_reader_offset(reader) >= rg_reader_end(reader) && rg_reader_end(reader) != 0;
 }
 
+/* Wait for a record before the end. With a filter, the reader may get on without finding one: then
+ * the time starts again. */
+static int wait_for_record(struct rg_reader *reader, uint32_t wait_ms, struct rg_record *ret_record)
+{
+    int result = RG_ERR_AGAIN;
+    uint64_t since_us = timesource_monotonic_us(timesource_system());
+    for (uint64_t now_us = since_us;
+         result == RG_ERR_AGAIN && !is_at_end(reader) && now_us - since_us <= wait_ms * 1000ULL;) {
+        uint64_t before = rg_reader_offset(reader);
+        result = rg_reader_next(reader, LOOK_MS, ret_record);
+        now_us = timesource_monotonic_us(timesource_system());
+        since_us = rg_reader_offset(reader) != before ? now_us : since_us;
+    }
+    return result;
+}
+
 int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reader)
 {
     int exit_code = CTL_OK;
@@ -60,7 +77,9 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
             if (!self->follow && is_at_end(reader)) {
                 break;
             }
-            result = rg_reader_next(reader, wait_ms, &record);
+            result = self->follow || !self->is_selective
+                         ? rg_reader_next(reader, wait_ms, &record)
+                         : wait_for_record(reader, wait_ms, &record);
         }
         if (result == RG_ERR_AGAIN) {
             if (self->follow) {

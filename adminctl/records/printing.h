@@ -11,9 +11,10 @@
 struct printing {
     const char *format; /* as in format.h; not used with `json` */
     bool json;
-    uint64_t count; /* at most so many records */
-    uint64_t to;    /* stop before this offset; 0: at the end of the stream */
-    bool follow;    /* never stop at the end */
+    uint64_t count;    /* at most so many records */
+    uint64_t to;       /* stop before this offset; 0: at the end of the stream */
+    bool follow;       /* never stop at the end */
+    bool is_selective; /* the reader leaves records out */
 
     /* The first offset that was not written, after errors, too; 0: unknown. */
     uint64_t next;

@@ -1,13 +1,17 @@
 /* read: reads a stream page by page, and requests pages ahead. Every Read asks for the same number
  * of records, N. The next Read begins N records later. If an answer has fewer than N records (large
- * or damaged ones), all later Reads are dropped and sent again. A reader belongs to its caller;
- * only the pages are added by the I/O thread. Must never keep more pages than its limit. */
+ * or damaged ones), all later Reads are dropped and sent again. A reader that leaves out records has
+ * one Read at a time. A reader belongs to its caller; only the pages are added by the I/O thread.
+ * Must never keep more pages than its limit. */
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "client/base/client.h"
@@ -21,6 +25,7 @@ enum {
     READ_BYTES_MAX = 4 << 20, /* largest page */
     /* The number of records to ask for is chosen so that a page usually has this size. */
     READ_BYTES_USUAL = 256 << 10,
+    READ_BYTES_SELECTED = 1 << 20, /* largest page with a filter */
     READ_RECORDS_FIRST = 4096,
     READ_PAGES_GROW = 32,
     READ_RETRY_US = 100 * 1000,
@@ -47,7 +52,9 @@ struct ask {
 struct rg_reader {
     struct rg_client *client;
     char *stream;
-    uint64_t offset; /* offset of the caller's next record; 0: unknown */
+    struct buf selection; /* the fields filter, key and last_per_key of each Read; empty: none */
+    uint64_t page_next;   /* where the page after the current one begins */
+    uint64_t offset;      /* offset of the caller's next record; 0: unknown */
     /* the stream to which the offset belongs; its name may be given to another stream */
     struct stream_pin pin;
     _Atomic uint64_t end;
@@ -58,8 +65,9 @@ struct rg_reader {
     unsigned first;
     unsigned ask_count;
     uint32_t page_records; /* records to ask for */
-    unsigned whole_pages;  /* complete pages since page_records was changed */
-    struct waiter waiter;  /* signalled when one of the following fields changes */
+    uint32_t page_bytes_max;
+    unsigned whole_pages; /* complete pages since page_records was changed */
+    struct waiter waiter; /* signalled when one of the following fields changes */
     struct list pages;
     size_t page_count;
     uint64_t page_bytes;
@@ -90,12 +98,18 @@ static bool reader_foresee(struct rg_reader *self, struct rg_start *ret_from)
     }
     const struct ask *last = reader_ask_at(self, self->ask_count - 1);
     uint64_t next = last->from.value + self->page_records;
-    if (last->from.at != RG_START_OFFSET ||
+    if (last->from.at != RG_START_OFFSET || self->selection.size != 0 ||
         next >= atomic_load_explicit(&self->end, memory_order_relaxed)) {
         return false;
     }
     *ret_from = (struct rg_start){RG_START_OFFSET, next};
     return true;
+}
+
+static bool reader_has_seen_all(const struct rg_reader *self)
+{
+    return self->from.at == RG_START_OFFSET &&
+           self->from.value >= atomic_load_explicit(&self->end, memory_order_relaxed);
 }
 
 /* Send more Reads, as long as there is room. */
@@ -105,7 +119,10 @@ static void reader_go_on(struct rg_reader *self)
     while (self->page_bytes < AHEAD_BYTES_MAX &&
            self->page_count + self->ask_count < AHEAD_PAGES_MAX && self->ask_count < READS_MAX &&
            !self->has_failed && !self->client->is_closing && reader_foresee(self, &from)) {
-        reader_ask(self, from, self->ask_count == 0 ? reader_wait_ms(self) : 0);
+        /* A Read that may wait gets a smaller page. */
+        bool may_wait =
+            self->selection.size != 0 ? reader_has_seen_all(self) : self->ask_count == 0;
+        reader_ask(self, from, may_wait ? reader_wait_ms(self) : 0);
     }
 }
 
@@ -113,9 +130,7 @@ static void reader_go_on(struct rg_reader *self)
  * the connection, even after the reader is closed. */
 static void reader_go_ahead(struct rg_reader *self)
 {
-    bool is_at_end = self->from.at == RG_START_OFFSET &&
-                     self->from.value >= atomic_load_explicit(&self->end, memory_order_relaxed);
-    if (self->ask_count != 0 || !is_at_end) {
+    if (self->ask_count != 0 || !reader_has_seen_all(self)) {
         reader_go_on(self);
     }
 }
@@ -155,15 +170,18 @@ static void reader_learn(struct rg_reader *self, const struct hot_delivery *head
     }
 }
 
-/* Store the page that answers the first Read, which ends that Read. Returns false if the page is
- * malformed. */
-static bool reader_put_page(struct rg_reader *self, struct call *call)
+/* Store the page that answers the first Read, which ends that Read. Returns 0, ERR_PROTOCOL, or
+ * ERR_UNSUPPORTED if the server has ignored the selection. */
+static int reader_put_page(struct rg_reader *self, struct call *call)
 {
     struct hot_delivery head;
     if (call->ret_field != RAILGUN__FRAME__BODY_READ_OK ||
         hot_read_ok_read(call->ret_body.bytes, &head) < 0 || head.next_offset == 0 ||
         (head.count != 0 && head.next_offset <= head.base_offset)) {
-        return false;
+        return ERR_PROTOCOL;
+    }
+    if (self->selection.size != 0 && !head.is_filtered) {
+        return ERR_UNSUPPORTED;
     }
     stream_pin_set(&self->pin, head.stream_id);
     self->from = (struct rg_start){RG_START_OFFSET, head.next_offset};
@@ -176,7 +194,7 @@ static bool reader_put_page(struct rg_reader *self, struct call *call)
     if (head.count == 0) {
         self->is_at_end = true;
         slice_release(&call->ret_body);
-        return true;
+        return 0;
     }
     struct page *page = MEM_NEW(struct page);
     page->body = call->ret_body;
@@ -185,8 +203,10 @@ static bool reader_put_page(struct rg_reader *self, struct call *call)
     list_push_back(&self->pages, &page->of_pages);
     self->page_count++;
     self->page_bytes += page->body.bytes.size;
-    reader_learn(self, &head);
-    return true;
+    if (self->selection.size == 0) {
+        reader_learn(self, &head);
+    }
+    return 0;
 }
 
 /* Handle the answer to a Read. On the I/O thread, lock held. */
@@ -197,8 +217,8 @@ static void reader_answered(struct call *call)
     answered->is_answered = true;
     while (self->ask_count > 0 && reader_ask_at(self, 0)->is_answered && !self->has_failed) {
         struct ask *ask = reader_ask_at(self, 0);
-        if (ask->call.result == 0 && !reader_put_page(self, &ask->call)) {
-            ask->call.result = ERR_PROTOCOL;
+        if (ask->call.result == 0) {
+            ask->call.result = reader_put_page(self, &ask->call);
         }
         if (ask->call.result < 0) {
             reader_forget(self, 1);
@@ -226,7 +246,7 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
     read.has_max_records = true;
     read.max_records = self->page_records;
     read.has_max_bytes = true;
-    read.max_bytes = READ_BYTES_MAX;
+    read.max_bytes = self->page_bytes_max;
     read.has_wait_ms = true;
     read.wait_ms = wait_ms;
     ask->reader = self;
@@ -238,6 +258,7 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
     ask->call.ud = ask;
     buf_reset(&ask->call.body);
     scan_pack(&ask->call.body, &read.base);
+    buf_append(&ask->call.body, buf_span(&self->selection));
     uint64_t deadline_us = client_request_deadline(client, client_now_us());
     call_start(client, &ask->call, deadline_us + (uint64_t) wait_ms * 1000);
 }
@@ -257,6 +278,9 @@ static int reader_refused(struct rg_reader *self, const struct call *call)
     struct error_answer answer;
     struct span body = call->ret_body.bytes;
     int code = call->result;
+    if (code == ERR_UNSUPPORTED && call->ret_field == RAILGUN__FRAME__BODY_READ_OK) {
+        return error_note(code, "this server cannot read by key: upgrade it");
+    }
     if (call->ret_field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) < 0) {
         return error_note(code, "%s", rg_error_text(code));
     }
@@ -285,6 +309,7 @@ static bool reader_take_page(struct rg_reader *self)
     self->page_count--;
     self->page_bytes -= page->body.bytes.size;
     self->offset = page->head.base_offset;
+    self->page_next = page->head.next_offset;
     walk_close(&self->walk);
     walk_open_read_ok(&self->walk, &page->body, &page->head);
     mem_free(page);
@@ -332,9 +357,43 @@ static bool reader_forgives(struct rg_reader *self, uint64_t until_us)
     return true;
 }
 
+/* Encode the options as fields of a Read. Returns 0, or an error that is noted. */
+static int selection_put(struct buf *out, const struct rg_read_options *options)
+{
+    struct span filter = span_of(options->filter != NULL ? options->filter : "");
+    const char *problem = pb_is_text(filter) ? key_filter_check(filter) : "it is not UTF-8";
+    if (problem != NULL) {
+        return error_note(ERR_BAD_REQUEST, "filter: %s", problem);
+    }
+    if (options->key.data == NULL && options->key.size != 0) {
+        return error_note(ERR_USAGE, "the key's data is NULL, but its size is not 0");
+    }
+    if (options->key.size > KEY_READ_SIZE_MAX) {
+        return error_note(ERR_TOO_LARGE, "a key to read by has at most %d bytes",
+                          KEY_READ_SIZE_MAX);
+    }
+    if (filter.size != 0) {
+        pb_append_bytes(out, READ__FILTER, filter);
+    }
+    if (options->key.size != 0) {
+        pb_append_bytes(out, READ__KEY, span_make(options->key.data, options->key.size));
+    }
+    if (options->last_per_key) {
+        pb_append_varint(out, READ__LAST_PER_KEY, 1);
+    }
+    return 0;
+}
+
 int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start start,
                    struct rg_reader **ret_reader)
 {
+    return rg_reader_open_with(client, stream, start, NULL, ret_reader);
+}
+
+int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
+                        const struct rg_read_options *options, struct rg_reader **ret_reader)
+{
+    struct buf selection = {0};
     int result = client_check_blocking(client, "rg_reader_open");
     if (result < 0) {
         return result;
@@ -343,6 +402,7 @@ int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start
         return error_note(ERR_USAGE, "rg_reader_open: an argument is NULL");
     }
     result = error_check_names(stream, NULL);
+    result = result == 0 && options != NULL ? selection_put(&selection, options) : result;
     if (result < 0) {
         return result;
     }
@@ -350,7 +410,12 @@ int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start
     self->client = client;
     self->stream = mem_strdup(stream);
     self->from = start;
-    self->page_records = READ_RECORDS_FIRST;
+    self->selection = selection;
+    self->page_records = selection.size != 0 ? READ_RECORDS_MAX : READ_RECORDS_FIRST;
+    self->page_bytes_max = selection.size != 0 ? READ_BYTES_SELECTED : READ_BYTES_MAX;
+    if (options != NULL && options->last_per_key && options->key.size != 0) {
+        self->page_bytes_max = 1; /* one record always comes; frontd reserves room for the page */
+    }
     if (start.at == RG_START_DEFAULT) {
         self->from.at = RG_START_FIRST;
     }
@@ -390,7 +455,9 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
     struct rg_client *client = self->client;
     while (!reader_take_page(self)) {
         if (self->has_failed && !reader_forgives(self, until_us)) {
-            return reader_refused(self, reader_take_failure(self));
+            int error = reader_refused(self, reader_take_failure(self));
+            /* a new leader collects the keys first */
+            return error == ERR_OVERLOADED && self->selection.size != 0 ? ERR_AGAIN : error;
         }
         if (client->is_closing) {
             return error_note(ERR_CLOSED, "the client is closed");
@@ -402,6 +469,7 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
         reader_go_on(self);
         if (!client_wait(client, &self->waiter.cond, until_us, (struct on_cancel){0}) &&
             list_is_empty(&self->pages) && !self->has_failed) {
+            self->offset = self->is_at_end ? self->from.value : self->offset;
             return error_note(ERR_AGAIN, "nothing came");
         }
     }
@@ -447,7 +515,7 @@ int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_reco
         reader_read_again(reader); /* the rest of this page cannot be parsed */
         return error_note(ERR_PROTOCOL, "a page of the stream cannot be read");
     }
-    reader->offset = ret_record->offset + 1;
+    reader->offset = reader->walk.left != 0 ? reader->walk.offset : reader->page_next;
     return 0;
 }
 
@@ -486,7 +554,64 @@ void rg_reader_close(struct rg_reader **reader)
     }
     walk_close(&self->walk);
     waiter_release(&self->waiter);
+    buf_release(&self->selection);
     mem_free(self->stream);
     mem_free(self);
     client_unref(client);
+}
+
+/* --- the last record of a key --- */
+
+static struct rg_bytes bytes_moved(struct rg_bytes part, struct rg_bytes from, const uint8_t *to)
+{
+    size_t at = part.size != 0 ? (size_t) ((const char *) part.data - (const char *) from.data) : 0;
+    return (struct rg_bytes){part.data != NULL ? to + at : NULL, part.size};
+}
+
+/* Returns 0 or ERR_NO_MEMORY. */
+static int record_copy(const struct rg_record *record, struct rg_record **ret_copy)
+{
+    struct rg_record *copy = mem_try_new(sizeof(*copy) + record->raw.size);
+    if (copy == NULL) {
+        return error_note(ERR_NO_MEMORY, "no memory for the record");
+    }
+    uint8_t *raw = memcpy(copy + 1, record->raw.data, record->raw.size);
+    *copy = *record;
+    copy->payload = bytes_moved(record->payload, record->raw, raw);
+    copy->id = bytes_moved(record->id, record->raw, raw);
+    copy->key = bytes_moved(record->key, record->raw, raw);
+    copy->raw.data = raw;
+    *ret_copy = copy;
+    return 0;
+}
+
+int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
+           struct rg_record **ret_record)
+{
+    const struct rg_read_options options = {.key = key, .last_per_key = true};
+    struct rg_reader *reader = NULL;
+    struct rg_record record;
+    if (ret_record == NULL || stream == NULL || key.size == 0) {
+        return error_note(ERR_USAGE, "rg_get: an argument is NULL, or the key is empty");
+    }
+    *ret_record = NULL;
+    int result = rg_reader_open_with(client, stream, (struct rg_start){0}, &options, &reader);
+    if (reader == NULL) {
+        return result;
+    }
+    client_lock(client); /* the one answer is there, and no other Read is open */
+    bool has_none = list_is_empty(&reader->pages) && !reader->has_failed;
+    client_unlock(client);
+    if (!has_none && (result = rg_reader_next(reader, 0, &record)) == 0) {
+        result = record_copy(&record, ret_record);
+    }
+    rg_reader_close(&reader);
+    return result;
+}
+
+void rg_record_free(struct rg_record **record)
+{
+    if (record != NULL) {
+        MEM_FREE(*record);
+    }
 }

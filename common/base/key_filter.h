@@ -13,6 +13,8 @@
 
 enum { KEY_FILTER_SIZE_MAX = 1024, KEY_FILTER_MATCHERS_MAX = 16, KEY_MATCHER_WORDS_MAX = 16 };
 
+enum { KEY_READ_SIZE_MAX = 4096 }; /* longest key that a read may name */
+
 struct key_filter;
 
 /* Returns NULL if the text is a valid filter or empty, otherwise a short reason for people. */

@@ -1,7 +1,8 @@
-/* read: GET /v1/streams/S/records, as JSON Lines or as Server-Sent Events. A reader asks for page
- * after page through its session, which checks its rights. At the end of the stream it joins a
- * *tail*: one waiting Read for all readers at the same offset, so that idle readers cost logd
- * nothing. A reader keeps its rights meanwhile, because auth ends a connection that loses any. */
+/* read: GET /v1/streams/S/records, as JSON Lines or as Server-Sent Events, and the last record of a
+ * key. A reader asks for page after page through its session, which checks its rights. At the end
+ * of the stream it joins a *tail*: one waiting Read for all readers at the same offset, whatever
+ * their filters, so that idle readers cost logd nothing. A reader keeps its rights meanwhile,
+ * because auth ends a connection that loses any. */
 #include "frontd/api/records.h"
 
 #include <inttypes.h>
@@ -9,6 +10,7 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -17,6 +19,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/to_logd.h"
@@ -31,6 +34,8 @@ enum {
     EVENT_BYTES = 128,          /* besides its record */
     TAIL_WAIT_MS = 3000,        /* short: a cut link shows only after it and timeouts.request */
     WAIT_MS_MAX = 300000,
+    HELD_BYTES = 2 << 20,
+    POSITION_MS = 2000, /* between two IDs that stand for records which a filter has left out */
 };
 
 struct readers {
@@ -59,6 +64,17 @@ struct reader {
     bool is_events;
     bool may_wait;            /* JSON Lines: for the first record */
     struct wheel_timer timer; /* ends that wait */
+
+    /* for reads by key; the texts belong to the call */
+    const char *filter_text; /* NULL: none */
+    struct key_filter *filter;
+    const char *key; /* NULL: any */
+    bool last_per_key;
+    bool has_limit;
+    bool is_get;
+    struct buf held;  /* JSON Lines: they wait until Railgun-Next-Offset is known */
+    uint64_t told;    /* events: the offset after the last ID */
+    uint64_t told_ms; /* when there was last an ID without an event */
 };
 
 struct page {
@@ -67,6 +83,7 @@ struct page {
     uint64_t next;
     uint64_t end; /* of the stream */
     struct span stream_id;
+    struct span skips;
     struct span meta;
     struct span batch;
 };
@@ -77,16 +94,23 @@ static struct page page_of(struct span meta, struct span batch)
     /* logd's messages are well-formed */
     (void) PB_READ(meta, PB_TO(READ_OK__BASE_OFFSET, &page.base),
                    PB_TO(READ_OK__COUNT, &page.count), PB_TO(READ_OK__NEXT_OFFSET, &page.next),
-                   PB_TO(READ_OK__END_OFFSET, &page.end),
+                   PB_TO(READ_OK__END_OFFSET, &page.end), PB_TO(READ_OK__SKIPS, &page.skips),
                    PB_TO(READ_OK__STREAM_ID, &page.stream_id));
     return page;
 }
 
-/* Write the first `count` records of the page. `events_of` is the stream's ID, or NULL for JSON
- * Lines. */
-static void page_write(const struct page *page, uint64_t count, const struct uuid *events_of,
-                       struct buf *out)
+static bool is_by_key(const struct reader *self)
 {
+    return self->filter != NULL || self->key != NULL || self->last_per_key;
+}
+
+/* Write the records of the page that the reader wants, and move the reader behind them. */
+static void page_write(const struct page *page, struct reader *reader, struct buf *out)
+{
+    const struct uuid *events_of = reader->is_events ? &reader->at.stream_id : NULL;
+    struct span key = span_of(reader->key != NULL ? reader->key : "");
+    struct span skips = page->skips;
+    uint64_t offset = page->base;
     struct span marks = page->meta;
     struct span batch = page->batch;
     struct span mark;
@@ -99,7 +123,18 @@ static void page_write(const struct page *page, uint64_t count, const struct uui
     if (events_of != NULL) {
         uuid_format(events_of, id);
     }
-    for (uint64_t i = 0; i < count && batch_next(&batch, &record) == 1; i++) {
+    for (uint64_t i = 0; i < page->count && batch_next(&batch, &record) == 1; i++, offset++) {
+        offset += skips.size != 0 ? hot_skip_take(&skips) : 0;
+        if (reader->left == 0 || offset >= reader->end) {
+            reader->at.offset = min_u64(offset, reader->end);
+            return;
+        }
+        if ((key.size != 0 && !span_equal(key, record.key)) ||
+            !key_filter_matches(reader->filter, record.key)) {
+            continue; /* the page is from a tail */
+        }
+        reader->left--;
+        reader->told = offset + 1;
         while (has_mark && after <= i) {
             (void) PB_READ(mark, PB_TO(TIME_MARK__TS_US, &ts_us));
             has_mark = pb_next_bytes(&marks, READ_OK__TIMES, &mark);
@@ -109,14 +144,15 @@ static void page_write(const struct page *page, uint64_t count, const struct uui
             buf_append_text(out, "id: ");
             buf_append_text(out, id);
             buf_append_byte(out, ':');
-            json_unsigned(out, page->base + i);
+            json_unsigned(out, offset);
             buf_append_text(out, "\ndata: ");
         }
-        record_json_write(out, page->base + i, ts_us, &record);
+        record_json_write(out, offset, ts_us, &record);
         if (events_of != NULL) {
             buf_append_byte(out, '\n');
         }
     }
+    reader->at.offset = min_u64(page->next, reader->end);
 }
 
 static void put_read(struct buf *out, struct span name, const struct uuid *stream_id,
@@ -149,6 +185,15 @@ static void reader_ask(struct reader *self, struct position from)
     uint64_t records = min_u64(min_u64(self->left, self->end - self->at.offset), PAGE_RECORDS);
     put_read(&read, span_of(web_param(self->call, "stream")), &self->at.stream_id, from,
              max_u64(records, 1), PAGE_BYTES);
+    if (self->filter != NULL) {
+        pb_append_bytes(&read, READ__FILTER, span_of(self->filter_text));
+    }
+    if (self->key != NULL) {
+        pb_append_bytes(&read, READ__KEY, span_of(self->key));
+    }
+    if (self->last_per_key) {
+        pb_append_varint(&read, READ__LAST_PER_KEY, 1);
+    }
     (void) web_ask(self->call, 0, RAILGUN__FRAME__BODY_READ, buf_span(&read));
     buf_release(&read);
 }
@@ -156,6 +201,7 @@ static void reader_ask(struct reader *self, struct position from)
 /* --- tails --- */
 
 static void reader_take(struct reader *self, const struct page *page, struct span events);
+static void reader_room(struct web_call *call);
 
 /* With many readers, take only the beginning of the page. They get the rest from the next tail. */
 static void tail_cut(const struct tail *self, struct page *page)
@@ -171,6 +217,7 @@ static void tail_cut(const struct tail *self, struct page *page)
                            &page->batch, &count); /* it has a record */
     }
     page->count = count;
+    page->next = page->base + count;
 }
 
 static void tail_done(struct request *request, enum bus_outcome outcome,
@@ -183,10 +230,13 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     struct page page = is_read ? page_of(reply->meta, reply->body.bytes) : (struct page){0};
     (void) hash_remove(self->of->tails, span_make(&self->at, sizeof(self->at)));
     tail_cut(self, &page);
-    page_write(&page, page.count, &self->at.stream_id, &events);
+    struct reader all = {.at = self->at, .left = UINT64_MAX, .end = UINT64_MAX, .is_events = true};
+    page_write(&page, &all, &events);
     while ((node = list_pop_front(&self->readers)) != NULL) {
         struct reader *reader = LIST_ENTRY(node, struct reader, of_tail);
-        if (is_read) {
+        if (is_read && reader->last_per_key && page.count != 0) {
+            reader_room(reader->call); /* only logd knows which of them are the last ones */
+        } else if (is_read) {
             reader_take(reader, &page, buf_span(&events));
         } else if (outcome == BUS_OK && reply->meta.size != 0) {
             web_fail_with(reader->call, reply->meta);
@@ -237,6 +287,18 @@ static bool tail_join(struct reader *reader)
 
 /* --- a reader --- */
 
+/* Without data, an ID is no event. But a browser resumes there if it gets no other. */
+static void reader_tell_position(struct reader *self)
+{
+    char id[UUID_TEXT_SIZE];
+    char text[UUID_TEXT_SIZE + 32];
+    uuid_format(&self->at.stream_id, id);
+    (void) snprintf(text, sizeof(text), "id: %s:%" PRIu64 "\n\n", id, self->at.offset - 1);
+    web_write(self->call, span_of(text));
+    self->told = self->at.offset;
+    self->told_ms = loop_now_ms(self->call->frontd->loop);
+}
+
 static void reader_begin(struct reader *self, uint64_t stream_end)
 {
     char id[UUID_TEXT_SIZE];
@@ -245,9 +307,7 @@ static void reader_begin(struct reader *self, uint64_t stream_end)
     web_add_header(self->call, "Railgun-Stream-Id", span_of(id));
     if (self->is_events) {
         web_begin(self->call, WEB_EVENTS);
-        /* Without data, this is no event. But a browser resumes here if it gets no other. */
-        (void) snprintf(text, sizeof(text), "id: %s:%" PRIu64 "\n\n", id, self->at.offset - 1);
-        web_write(self->call, span_of(text));
+        reader_tell_position(self);
         return;
     }
     uint64_t available = stream_end > self->at.offset ? stream_end - self->at.offset : 0;
@@ -255,7 +315,7 @@ static void reader_begin(struct reader *self, uint64_t stream_end)
     wheel_cancel(loop_wheel(self->call->frontd->loop), &self->timer);
     (void) snprintf(text, sizeof(text), "%" PRIu64, self->end);
     web_add_header(self->call, "Railgun-Next-Offset", span_of(text));
-    web_begin(self->call, WEB_JSON_LINES);
+    web_begin(self->call, self->is_get ? WEB_JSON : WEB_JSON_LINES);
 }
 
 static void reader_room(struct web_call *call)
@@ -264,30 +324,58 @@ static void reader_room(struct web_call *call)
     reader_ask(self, position_of(&self->at));
 }
 
+/* Keep the lines of a read by key until it is known where the response ends. */
+static void reader_hold(struct reader *self, struct span lines, uint64_t stream_end)
+{
+    buf_append(&self->held, lines);
+    bool has_any = self->held.size != 0;
+    bool is_done = self->left == 0 || (self->has_limit && self->held.size >= HELD_BYTES) ||
+                   (self->at.offset >= stream_end && (has_any || !self->may_wait));
+    if (self->is_get && !has_any) {
+        web_fail(self->call, ERR_NOT_FOUND, "the stream has no record with this key");
+    } else if (is_done || (has_any && !self->has_limit)) {
+        reader_begin(self, is_done ? self->at.offset : stream_end);
+        web_write(self->call, buf_span(&self->held));
+        buf_release(&self->held);
+    }
+}
+
 /* `events` is the whole page as events if it comes from a tail, else empty. */
 static void reader_take(struct reader *self, const struct page *page, struct span events)
 {
     struct web_call *call = self->call;
     struct readers *readers = call->part;
+    bool holds = is_by_key(self) && !self->is_events && !web_has_begun(call);
     if (!web_has_begun(call)) {
         (void) uuid_from_bytes(page->stream_id, &self->at.stream_id); /* logd sends 16 bytes */
         self->at.offset = page->count != 0 ? page->base : page->next;
-        if (page->count != 0 || !self->may_wait) {
+        if (!holds && (page->count != 0 || !self->may_wait)) {
             reader_begin(self, page->end);
         }
+    } else if (self->last_per_key && !self->is_events) {
+        self->end = page->end; /* else a key that has changed meanwhile would be missing */
     }
-    uint64_t count = min_u64(page->count, min_u64(self->left, self->end - self->at.offset));
     /* Decided before the page is written, so that logd reads while the client does. */
     bool has_room = web_has_room(call);
     bool is_in_step = self->is_events && events.size != 0; /* with the other readers of a tail */
-    if (!is_in_step || count != page->count) {
-        page_write(page, count, self->is_events ? &self->at.stream_id : NULL, &readers->text);
+    if (is_in_step && !is_by_key(self) && self->left >= page->count) {
+        self->left -= page->count;
+        self->told = self->at.offset = page->next;
+    } else {
+        page_write(page, self, &readers->text);
         events = buf_span(&readers->text);
     }
-    web_write(call, events);
-    self->left -= count;
-    self->at.offset += count;
-    if (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end)) {
+    if (holds) {
+        reader_hold(self, events, page->end);
+    } else {
+        web_write(call, events);
+    }
+    if (self->is_events && self->told < self->at.offset &&
+        loop_now_ms(call->frontd->loop) - self->told_ms >= POSITION_MS) {
+        reader_tell_position(self); /* or retention might pass the offset where it resumes */
+    }
+    if (self->is_get ||
+        (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end))) {
         web_end(call);
     } else if (has_room && ((!is_in_step && self->at.offset < page->end) || !tail_join(self))) {
         reader_room(call);
@@ -311,7 +399,10 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
 
 static void reader_answer(struct web_call *call, const struct web_answer *answer)
 {
-    if (answer->type == RAILGUN__FRAME__BODY_READ_OK) {
+    if (answer->type == RAILGUN__FRAME__BODY_READ_OK && is_by_key(call->ud) &&
+        pb_find_varint(answer->body, READ_OK__FILTERED) == 0) {
+        web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
+    } else if (answer->type == RAILGUN__FRAME__BODY_READ_OK) {
         struct page page = page_of(answer->body, answer->batch);
         reader_take(call->ud, &page, (struct span){0});
     } else if (answer->type == RAILGUN__FRAME__BODY_GO_AWAY) {
@@ -324,6 +415,8 @@ static void reader_end(struct web_call *call)
     struct reader *self = call->ud;
     list_remove(&self->of_tail);
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    key_filter_destroy(&self->filter);
+    buf_release(&self->held);
     mem_free(self);
 }
 
@@ -361,24 +454,61 @@ static bool read_from(struct reader *self, struct position *ret_from)
     return true;
 }
 
-static void read_records(struct web_call *call)
+/* Returns false after web_fail. */
+static bool read_keys(struct reader *self)
+{
+    char detail[100];
+    const char *text = self->filter_text = web_param(self->call, "filter");
+    const char *problem = text == NULL                 ? NULL
+                          : text[0] == 0               ? "it is empty; write # as %23"
+                          : !pb_is_text(span_of(text)) ? "it is not UTF-8"
+                                                       : key_filter_check(span_of(text));
+    self->key = web_param(self->call, "key");
+    if (problem != NULL || (self->key != NULL && self->key[0] == 0)) {
+        (void) snprintf(detail, sizeof(detail), "%s: %s", problem != NULL ? "filter" : "key",
+                        problem != NULL ? problem : "it is empty");
+        web_fail(self->call, ERR_BAD_REQUEST, detail);
+        return false;
+    }
+    self->filter = key_filter_new(span_of(text != NULL ? text : ""));
+    return web_param_flag(self->call, "last_per_key", &self->last_per_key);
+}
+
+static struct reader *reader_new(struct web_call *call)
 {
     static const struct web_events events = {
         .on_answer = reader_answer, .on_room = reader_room, .on_end = reader_end};
     struct reader *self = MEM_NEW(struct reader);
-    struct position from;
-    uint64_t wait_ms = 0;
     *self = (struct reader){.call = call, .left = UINT64_MAX, .end = UINT64_MAX};
     list_init(&self->of_tail);
     wheel_timer_init(&self->timer, reader_on_timer, self);
     call->ud = self;
     call->events = &events;
-    if (!read_from(self, &from) || !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
+    return self;
+}
+
+static void read_last(struct web_call *call)
+{
+    struct reader *self = reader_new(call);
+    if (read_keys(self)) {
+        self->is_get = self->last_per_key = true;
+        reader_ask(self, (struct position){RAILGUN__START__AT__AT_FIRST, 0});
+    }
+}
+
+static void read_records(struct web_call *call)
+{
+    struct reader *self = reader_new(call);
+    struct position from;
+    uint64_t wait_ms = 0;
+    if (!read_from(self, &from) || !read_keys(self) ||
+        !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
         !web_param_duration(call, "wait", WAIT_MS_MAX, &wait_ms)) {
         return;
     }
     self->is_events = web_header_has(call, "Accept", WEB_EVENTS);
     self->may_wait = !self->is_events && wait_ms != 0 && self->left != 0;
+    self->has_limit = self->left != UINT64_MAX;
     if (self->may_wait) {
         call->ends_with_client = true; /* else one that gives up counts until the wait is over */
         loop_timer_start(call->frontd->loop, &self->timer, wait_ms);
@@ -403,7 +533,9 @@ static void readers_close(void *part)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/streams/{stream}/records", read_records, "from limit wait", 0},
+    {"GET", "/v1/streams/{stream}/records", read_records, "from limit wait filter key last_per_key",
+     0},
+    {"GET", "/v1/streams/{stream}/keys/{key}", read_last, NULL, 0},
     {0},
 };
 

@@ -42,6 +42,7 @@ struct repairer;
 struct group_index;
 struct ids_pool;
 struct lag;
+struct last_keys_pool;
 struct leads;
 struct neighbours;
 struct parking;
@@ -81,6 +82,7 @@ struct logd_options {
     uint64_t cold_bytes;
     uint64_t db_cache_bytes;
     uint64_t ids_bytes;         /* message IDs in memory, of all streams */
+    uint64_t keys_bytes;        /* tables with the last record of each key, of all streams */
     uint64_t waiting_bytes_max; /* bytes of publishes that wait for space in the journal */
     uint64_t waiting_max;
     uint64_t parked_max; /* requests that wait for the catalogue */
@@ -122,7 +124,7 @@ struct logd_now {
 struct logd_counters { /* pointers into the metrics */
     uint64_t *publishes, *records, *bytes, *refused, *overloaded, *parked, *waited;
     uint64_t *reads, *tail_hits, *cold_reads, *corrupt_ranges, *configs, *saves, *checkpoints;
-    uint64_t *unknown_events;
+    uint64_t *scanned, *unknown_events;
     uint64_t *trimmed, *purged, *states;
     uint64_t *clock_jumps;
     struct histogram *publish_latency;
@@ -196,6 +198,7 @@ struct logd {
     struct ids_pool *ids;
     struct readers *readers;
     struct read_index *read_index;
+    struct last_keys_pool *last_keys;
     struct pace *pace;
     struct parking *parking;
     struct retention *retention;

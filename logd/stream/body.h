@@ -139,6 +139,7 @@ struct stream {
     struct list held_link;
     struct list readers; /* reads that wait for records */
     struct list pace_link;
+    struct last_keys *last_keys; /* NULL: nobody has asked for the last record of a key */
 
     enum stream_unsaved unsaved;
     struct list unsaved_link;

@@ -2,6 +2,8 @@
  * stream, each with a timer. Never waits when there is something to read. */
 #include "logd/stream/readers.h"
 
+#include <stdio.h>
+
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -13,7 +15,9 @@
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
+#include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
+#include "logd/stream/search.h"
 
 enum {
     READ_RECORDS_DEFAULT = 10000,
@@ -22,6 +26,8 @@ enum {
     READ_BYTES_MAX = 4 << 20,
     READ_WAIT_MS_MAX = 60000,
     STORE_WAIT_MS = 5000, /* for the object store */
+    KEYS_WAIT_MS = 1000,  /* for the table of last records */
+    PICK_KEPT_BYTES = 2 << 20,
 };
 
 struct reader {
@@ -35,15 +41,20 @@ struct reader {
     /* the read begins at this time, and its offset is not known yet */
     uint64_t from_ts_us;
     bool is_from_time;
+    bool is_from_first;
     bool is_from_end;     /* its offset was counted from the end of the stream */
+    bool may_wait;        /* at the end of the stream */
     bool has_waited;      /* for new records */
     bool waits_for_store; /* for an older record: see pace_read and stream_read */
+    bool waits_for_keys;  /* see last_keys_get */
+    struct search search;
     struct wheel_timer timer;
 };
 
 struct readers {
     struct logd *logd;
     uint32_t waiting;
+    struct pick pick; /* of the current search */
 };
 
 struct readers *readers_new(struct logd *logd)
@@ -55,27 +66,37 @@ struct readers *readers_new(struct logd *logd)
 
 void readers_destroy(struct readers **self)
 {
+    if (*self != NULL) {
+        pick_release(&(*self)->pick);
+    }
     MEM_FREE(*self);
 }
 
 /* --- the answer --- */
 
+/* reader->offset is where the next read begins. */
 static void read_answer_page(const struct reader *reader, const struct stream_page *page)
 {
     struct stream *stream = reader->stream;
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, READ_OK__BASE_OFFSET, reader->offset);
+    pb_append_varint(meta, READ_OK__BASE_OFFSET,
+                     page->count != 0 ? page->base_offset : reader->offset);
     pb_append_varint(meta, READ_OK__COUNT, page->count);
-    pb_append_varint(meta, READ_OK__NEXT_OFFSET, reader->offset + page->count);
+    pb_append_varint(meta, READ_OK__NEXT_OFFSET, reader->offset);
     pb_append_varint(meta, READ_OK__FIRST_OFFSET, stream->first_offset);
     pb_append_varint(meta, READ_OK__END_OFFSET, stream->next_offset);
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
+    if (search_is_set(&reader->search)) {
+        pick_append_skips(&logd->readers->pick, meta, READ_OK__SKIPS);
+        pb_append_varint(meta, READ_OK__FILTERED, 1);
+    }
     /* Records never change. But a page that reaches the end also says that there are no more,
-     * unless the reader has waited for it: then a majority has just committed them. */
-    bool is_last = reader->offset + page->count >= stream->next_offset;
+     * unless the reader has waited for it: then a majority has just committed them. The last
+     * record of a key says the same. */
+    bool is_last = reader->offset >= stream->next_offset || reader->search.last_per_key;
     if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
         read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
                           &page->batch);
@@ -95,19 +116,49 @@ static void answer_corrupt(const struct reader *reader, uint64_t last)
     answer_error(reader->stream->logd, reader->ticket, &answer);
 }
 
+/* Returns 0 after an answer, ERR_AGAIN if the reader goes on waiting, or another error. */
+static int search_answer(struct reader *reader, uint64_t *ret_corrupt_last)
+{
+    struct stream *stream = reader->stream;
+    struct pick *pick = &stream->logd->readers->pick;
+    int error = search_run(&reader->search, stream, &reader->offset, reader->records_max,
+                           reader->bytes_max, pick, ret_corrupt_last);
+    reader->waits_for_keys = error == ERR_OVERLOADED;
+    if (error == 0 && pick->page.count == 0 && reader->offset == stream->next_offset &&
+        reader->may_wait && !search_is_spent(&reader->search)) {
+        error = ERR_AGAIN;
+    } else if (error == 0) {
+        read_answer_page(reader, &pick->page);
+    }
+    pick_reset(pick);
+    if (pick->records.capacity > PICK_KEPT_BYTES) {
+        pick_release(pick);
+    }
+    return reader->waits_for_keys ? ERR_AGAIN : error;
+}
+
 /* Answer with records from reader->offset on. There must be some. Returns false if nothing was
- * answered, because the object store has to send them first. */
+ * answered: the object store has to send them first, or none of them is wanted. */
 static bool read_answer(struct reader *reader)
 {
     struct stream *stream = reader->stream;
     struct stream_page page = {0};
     uint64_t corrupt_last = 0;
     int error = 0;
+    if (reader->is_from_first && reader->offset < stream->first_offset &&
+        search_is_set(&reader->search)) {
+        reader->offset = stream->first_offset; /* retention went on while it waited */
+    }
     if (reader->is_from_time) {
         error = stream_find_time(stream, reader->from_ts_us, &reader->offset);
         reader->is_from_time = error == ERR_AGAIN;
     }
-    if (error == 0 && reader->offset != stream->next_offset) {
+    if (error == 0 && reader->offset != stream->next_offset && search_is_set(&reader->search)) {
+        error = search_answer(reader, &corrupt_last);
+        if (error == 0) {
+            return true;
+        }
+    } else if (error == 0 && reader->offset != stream->next_offset) {
         error = pace_read(stream, reader->offset, reader->records_max, reader->bytes_max, &page,
                           &corrupt_last);
     }
@@ -115,6 +166,7 @@ static bool read_answer(struct reader *reader)
         return false;
     }
     if (error == 0) {
+        reader->offset += page.count;
         read_answer_page(reader, &page);
         stream_page_release(&page);
         return true;
@@ -124,6 +176,9 @@ static bool read_answer(struct reader *reader)
         return true;
     }
     struct answer_error answer = {.error = error};
+    if (error == ERR_QUOTA) {
+        answer.detail = "the stream's keys do not fit into memory.keys of logd";
+    }
     if (error == ERR_OUT_OF_RANGE) {
         answer.first_offset = stream->first_offset;
         answer.next_offset = stream->next_offset;
@@ -142,6 +197,7 @@ static void reader_free(struct reader *reader)
     wheel_cancel(loop_wheel(logd->loop), &reader->timer);
     list_remove(&reader->link);
     logd->readers->waiting--;
+    search_release(&reader->search);
     mem_free(reader);
 }
 
@@ -153,11 +209,19 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     struct stream_page empty = {0};
     uint64_t last;
     bool is_evicted = chunks_is_evicted(stream->logd->chunks, &stream->id, reader->offset);
-    if (reader->waits_for_store && !is_evicted &&
-        stream_is_corrupt(stream, reader->offset, &last)) {
+    if (reader->waits_for_keys && !reader->has_waited) {
+        answer_error(stream->logd, reader->ticket,
+                     &(struct answer_error){.error = ERR_OVERLOADED,
+                                            .detail = "the stream's keys are being collected"});
+    } else if (reader->waits_for_store && !is_evicted &&
+               stream_is_corrupt(stream, reader->offset, &last)) {
         answer_corrupt(reader, last);
     } else if (reader->waits_for_store && list_is_linked(&stream->pace_link) && !is_evicted) {
         loop_timer_start(stream->logd->loop, timer, STORE_WAIT_MS); /* other reads go first */
+        return;
+    } else if (reader->waits_for_store && reader->wait_ms != STORE_WAIT_MS) {
+        reader->wait_ms = STORE_WAIT_MS; /* it has waited for the keys first */
+        loop_timer_start(stream->logd->loop, timer, STORE_WAIT_MS - KEYS_WAIT_MS);
         return;
     } else if (reader->waits_for_store) {
         answer_error(reader->stream->logd, reader->ticket,
@@ -171,6 +235,7 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
 void readers_wake(struct stream *stream)
 {
     struct list waiting;
+    last_keys_turn(stream);
     list_take_all(&waiting, &stream->readers);
     LIST_FOREACH (&waiting, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
@@ -186,6 +251,7 @@ void readers_wake(struct stream *stream)
 void readers_refuse(struct stream *stream, int error)
 {
     read_index_refuse(stream, error);
+    last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
         answer_error(stream->logd, reader->ticket, &(struct answer_error){.error = error});
@@ -196,6 +262,7 @@ void readers_refuse(struct stream *stream, int error)
 void readers_forget(struct stream *stream)
 {
     read_index_refuse(stream, 0);
+    last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
         reader_free(LIST_ENTRY(node, struct reader, link));
     }
@@ -263,7 +330,8 @@ static uint64_t read_bounded(uint64_t wanted, uint64_t absent, uint64_t most)
     return wanted == 0 ? absent : wanted < most ? wanted : most;
 }
 
-static void readers_wait(struct readers *self, const struct reader *wanted)
+/* Takes the reader's search. */
+static void readers_wait(struct readers *self, struct reader *wanted)
 {
     struct logd *logd = self->logd;
     if (self->waiting >= logd->options.readers_max) {
@@ -275,6 +343,7 @@ static void readers_wait(struct readers *self, const struct reader *wanted)
     }
     struct reader *reader = MEM_NEW(struct reader);
     *reader = *wanted;
+    wanted->search = (struct search){0};
     list_init(&reader->link);
     list_push_back(&reader->stream->readers, &reader->link);
     wheel_timer_init(&reader->timer, reader_on_timer, reader);
@@ -282,15 +351,40 @@ static void readers_wait(struct readers *self, const struct reader *wanted)
     self->waiting++;
 }
 
+static void readers_begin(struct readers *self, struct reader *reader)
+{
+    uint64_t end = reader->stream->next_offset;
+    if ((reader->is_from_time || reader->offset != end) && read_answer(reader)) {
+        return;
+    }
+    if (reader->is_from_time || reader->offset != end) {
+        reader->waits_for_store = true;
+        reader->may_wait = false;
+        reader->wait_ms = reader->waits_for_keys ? KEYS_WAIT_MS : STORE_WAIT_MS;
+        readers_wait(self, reader);
+    } else if (reader->may_wait) {
+        reader->has_waited = true;
+        readers_wait(self, reader);
+    } else {
+        struct stream_page empty = {0};
+        read_answer_page(reader, &empty);
+    }
+}
+
 void readers_handle(struct readers *self, struct bus_message *message, struct stream *stream)
 {
     struct logd *logd = self->logd;
     (*logd->count.reads)++;
     struct read_meta meta;
+    const char *problem = NULL;
+    char detail[100];
     struct answer_error refusal = {0};
     struct reader reader = {.stream = stream, .ticket = message->ticket};
     if (read_meta_read(message->meta, &meta) != 0) {
         refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = "Read"};
+    } else if ((problem = search_init(&reader.search, message->meta)) != NULL) {
+        (void) snprintf(detail, sizeof(detail), "filter or key: %s", problem);
+        refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = detail};
     } else if (stream_is_gone(stream)) {
         refusal.error = ERR_STREAM_DELETED;
     } else if (stream_is_other(stream, meta.stream_id)) {
@@ -300,28 +394,21 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
         refusal.error = read_find_start(stream, &meta, &reader.offset);
         reader.is_from_time = refusal.error == ERR_AGAIN;
         reader.is_from_end = meta.at == RAILGUN__START__AT__AT_LAST_N;
+        reader.is_from_first = meta.at == RAILGUN__START__AT__AT_FIRST ||
+                               (meta.at == RAILGUN__START__AT__AT_DEFAULT && meta.offset == 0);
         reader.from_ts_us = meta.ts_us;
         refusal.error = reader.is_from_time ? 0 : refusal.error;
     }
     if (refusal.error != 0) {
         answer_error(logd, message->ticket, &refusal);
+        search_release(&reader.search);
         return;
     }
     reader.records_max =
         (uint32_t) read_bounded(meta.records_max, READ_RECORDS_DEFAULT, READ_RECORDS_MAX);
     reader.bytes_max = read_bounded(meta.bytes_max, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(meta.wait_ms, 0, READ_WAIT_MS_MAX);
-    if (reader.is_from_time || reader.offset != stream->next_offset) {
-        if (!read_answer(&reader)) {
-            reader.waits_for_store = true;
-            reader.wait_ms = STORE_WAIT_MS;
-            readers_wait(self, &reader);
-        }
-    } else if (reader.wait_ms == 0 || logd->draining) {
-        struct stream_page empty = {0};
-        read_answer_page(&reader, &empty);
-    } else {
-        reader.has_waited = true;
-        readers_wait(self, &reader);
-    }
+    reader.may_wait = reader.wait_ms != 0 && !logd->draining;
+    readers_begin(self, &reader);
+    search_release(&reader.search);
 }

@@ -1,0 +1,29 @@
+/* search: finds the records for a read with `filter`, `key` or `last_per_key`. */
+#ifndef LOGD_STREAM_SEARCH_H
+#define LOGD_STREAM_SEARCH_H
+
+#include "common/base/key_filter.h"
+#include "logd/stream/pick.h"
+
+struct search {
+    struct key_filter *filter; /* NULL: none */
+    struct buf key;            /* empty: any */
+    bool last_per_key;
+    uint64_t scanned; /* bytes, in all calls */
+};
+
+/* Read the fields of a Read. Returns NULL, or what is wrong with them. */
+const char *search_init(struct search *self, struct span read);
+void search_release(struct search *self);
+/* Does it leave out any records? */
+bool search_is_set(const struct search *self);
+/* Has it scanned as much as one request may? */
+bool search_is_spent(const struct search *self);
+
+/* Add the matching records from *offset on to the empty pick, and move *offset behind those that
+ * were scanned. Returns 0 if it has moved, even without a match. Errors: those of pace_read and
+ * last_keys_get. With ERR_CORRUPT, the records from *offset to *ret_corrupt_last are damaged. */
+int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
+               uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last);
+
+#endif
