@@ -6,8 +6,10 @@
 #include <openssl/sha.h>
 #include <strings.h>
 
+#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/json.h"
+#include "common/base/search.h"
 #include "common/base/text.h"
 #include "common/show/record_json.h"
 #include "common/wire/push_secret.h"
@@ -67,10 +69,11 @@ void batch_add(struct batch *self, const struct target *target, const struct rg_
         self->epoch = record->epoch;
         self->is_single = target->is_single;
     } else {
-        INVARIANT(!self->is_single && record->offset == self->next);
+        INVARIANT(!self->is_single && record->offset >= self->next);
         buf_append_text(&self->body, ", ");
     }
     self->next = record->offset + 1;
+    buf_append(&self->offsets, span_make(&record->offset, sizeof(record->offset)));
     if (!self->is_single) {
         append_record(&self->body, record);
         return;
@@ -82,6 +85,14 @@ void batch_add(struct batch *self, const struct target *target, const struct rg_
                target->entry->stream, 0, target->stream_id, 0);
     buf_printf(&self->headers, "Railgun-Offset: %" PRIu64 "%cRailgun-Epoch: %" PRIu64 "%c",
                record->offset, 0, record->epoch, 0);
+}
+
+uint64_t batch_count_below(const struct batch *self, uint64_t offset)
+{
+    const uint64_t *offsets = (const void *) self->offsets.data;
+    size_t count;
+    SEARCH_SORTED(count, batch_count(self), offsets[count] < offset);
+    return count;
 }
 
 /* --- the request --- */
@@ -126,6 +137,8 @@ void batch_finish(struct batch *self, const struct target *target, uint64_t now_
                target->entry->group_id, self->from, self->first, self->next);
     if (batch_count(self) == 0) {
         buf_printf(&content, "_%" PRIu64, now_s); /* each of these must be looked at */
+    } else if (batch_count(self) != self->next - self->first) {
+        buf_printf(&content, "_%" PRIx64, hash_bytes(buf_span(&self->offsets), 0));
     }
     buf_printf(&self->headers, "webhook-id: %s%cwebhook-timestamp: %" PRIu64 "%cwebhook-signature:",
                buf_text(&content), 0, now_s, 0);
@@ -141,5 +154,6 @@ void batch_release(struct batch *self)
 {
     buf_release(&self->body);
     buf_release(&self->headers);
+    buf_release(&self->offsets);
     *self = (struct batch){0};
 }

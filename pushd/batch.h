@@ -7,22 +7,26 @@
 #include "pushd/target.h"
 
 struct batch { /* zeroed: empty */
-    /* It has the offsets from `first` to before `next`. They are equal if it has no record. */
+    /* Its first offset, and the one after its last. They are equal if it has no record. Between
+     * them, a filter may have left records out. */
     uint64_t first;
     uint64_t next;
-    uint64_t from; /* `first`, or lower if only dead letters lie between */
+    uint64_t from;     /* `first`, or lower if only dead letters and such records lie between */
+    uint64_t restarts; /* of the consumer, before the first record was taken */
     uint64_t epoch;
     bool is_single;
+    struct buf offsets; /* array of uint64_t */
     struct buf body;
     struct buf headers; /* texts, each with its NUL */
 };
 
 static inline uint64_t batch_count(const struct batch *self)
 {
-    return self->next - self->first;
+    return self->offsets.size / sizeof(uint64_t);
 }
+uint64_t batch_count_below(const struct batch *self, uint64_t offset);
 
-/* Add the record with the next offset, or the first one. */
+/* Add a record with a higher offset, or the first one. */
 void batch_add(struct batch *self, const struct target *target, const struct rg_record *record);
 /* Complete body and headers. `from` must be set. `now_s`: seconds since 1970. */
 void batch_finish(struct batch *self, const struct target *target, uint64_t now_s);

@@ -11,6 +11,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
+enum { SCAN_LOOK_MS = 10, SCAN_IDLE_MAX = 1000 };
+
 void member_init(struct member *self, const struct target *target, struct task *task)
 {
     self->task = task;
@@ -26,6 +28,16 @@ void member_release(struct member *self)
     mem_free(self->namespace_);
     mem_free(self->stream);
     mem_free(self->group);
+    mem_free(self->filter);
+}
+
+void member_set_filter(struct member *self, const struct target *target)
+{
+    const char *filter = target->entry->spec->filter != NULL ? target->entry->spec->filter : "";
+    if (strcmp(filter, self->filter != NULL ? self->filter : "") != 0) {
+        mem_free(self->filter);
+        self->filter = filter[0] != 0 ? mem_strdup(filter) : NULL;
+    }
 }
 
 static int noted(struct member *self, int error)
@@ -92,7 +104,7 @@ void member_leave(struct member *self, struct clients *clients)
     clients_return(clients, &self->client);
 }
 
-int member_are_dead(struct member *self, uint64_t first, uint64_t next, bool *ret_are_dead)
+static int are_dead(struct member *self, uint64_t first, uint64_t next, bool *ret_are_dead)
 {
     for (bool goes_on = first != 0; goes_on && first < next;) {
         struct rg_dead_letters letters = {0};
@@ -112,12 +124,46 @@ int member_are_dead(struct member *self, uint64_t first, uint64_t next, bool *re
     return 0;
 }
 
+int member_are_unwanted(struct member *self, uint64_t first, uint64_t next, bool *ret_are_unwanted)
+{
+    if (self->filter == NULL || first == 0) {
+        return are_dead(self, first, next, ret_are_unwanted);
+    }
+    const struct rg_read_options options = {.filter = self->filter};
+    struct rg_reader *reader = NULL;
+    struct rg_record record;
+    bool is_unwanted = true;
+    int error = noted(self, rg_reader_open_with(self->client, self->stream,
+                                                (struct rg_start){RG_START_OFFSET, first}, &options,
+                                                &reader));
+    for (unsigned idle = 0; error == 0 && is_unwanted && rg_reader_offset(reader) < next;) {
+        uint64_t before = rg_reader_offset(reader);
+        error = noted(self, rg_reader_next(reader, SCAN_LOOK_MS, &record));
+        idle = rg_reader_offset(reader) == before ? idle + 1 : 0;
+        if (error == 0 && record.offset < next) {
+            error = are_dead(self, record.offset, record.offset + 1, &is_unwanted);
+        } else if (error == RG_ERR_AGAIN && idle < SCAN_IDLE_MAX) {
+            error = 0;
+        }
+    }
+    rg_reader_close(&reader);
+    *ret_are_unwanted = error == 0 && is_unwanted;
+    return error == RG_ERR_OUT_OF_RANGE || error == RG_ERR_CORRUPT ? 0 : error;
+}
+
 int member_find_end(struct member *self, uint64_t *ret_next)
 {
     struct rg_group_info info = {0};
     int error = rg_group_info(self->client, self->stream, self->group, &info);
     if (error == 0) {
-        *ret_next = info.lag == 0 && !info.paused ? info.floor + 1 : 0;
+        /* With a filter, the lag also counts records that are not scanned yet. */
+        uint64_t open = info.in_flight + info.redelivery + info.delayed;
+        *ret_next =
+            (self->filter != NULL ? open : info.lag) == 0 && !info.paused ? info.floor + 1 : 0;
+        if (info.gap_records + info.skipped != self->lost_seen) { /* the event may be on its way */
+            self->lost_seen = info.gap_records + info.skipped;
+            self->lost_last = info.floor;
+        }
         rg_group_info_free(&info);
     }
     return noted(self, error);

@@ -17,6 +17,9 @@ struct member {
     char *stream;
     char *group;
     uint64_t group_id;
+    char *filter;       /* of the group; NULL: none. Set it only between calls */
+    uint64_t lost_seen; /* removed and damaged records that the group had counted */
+    uint64_t lost_last; /* they are at or below this offset */
     struct rg_client *client;
     struct rg_consumer *consumer;   /* NULL: it has not joined */
     char problem[ANSWER_TEXT_SIZE]; /* why the last call has failed */
@@ -32,14 +35,16 @@ struct member {
 void member_init(struct member *self, const struct target *target, struct task *task);
 /* Call it after member_leave, or after its client was closed. */
 void member_release(struct member *self);
+void member_set_filter(struct member *self, const struct target *target);
 
 /* --- These block. They return 0 or an error of the library, and then set `problem`. --- */
 
 /* Join, or join again. */
 int member_join(struct member *self, struct clients *clients);
 void member_leave(struct member *self, struct clients *clients);
-/* Are all records from `first` to before `next` dead letters? */
-int member_are_dead(struct member *self, uint64_t first, uint64_t next, bool *ret_are_dead);
+/* Are all records from `first` to before `next` dead letters, or left out by the filter? For records
+ * that cannot be read, the answer is no. */
+int member_are_unwanted(struct member *self, uint64_t first, uint64_t next, bool *ret_are_unwanted);
 /* The offset of the group's next record; 0 if the group is paused, or has unfinished ones. */
 int member_find_end(struct member *self, uint64_t *ret_next);
 /* RG_ERR_OUT_OF_RANGE: the stream has no such record, or it is damaged. */

@@ -3,12 +3,13 @@
  *
  * It holds records only for one request: afterwards, each is acknowledged or given back. It takes
  * none meanwhile, so the library drops what it says about records that the server has taken back.
- * Must never send a `from` that skips anything but dead letters. */
+ * Must never send a `from` that skips anything but dead letters and filtered records. */
 #include "pushd/push.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client/consume/wakeup.h"
 #include "common/base/backoff.h"
 #include "common/base/clock.h"
 #include "common/base/hash.h"
@@ -45,6 +46,7 @@ struct push {
     uint64_t epoch;       /* in which the following was learned; 0: standing by */
     uint64_t last_epoch;  /* the last one in which it was active */
     uint64_t next;        /* the receiver's position; 0: unknown */
+    uint64_t restarts;    /* of the consumer, before the batch that led to `next` */
     uint64_t wanted;      /* where the receiver wants to go on */
     uint64_t records_max; /* of the next batch */
     uint64_t failures;    /* in a row */
@@ -164,11 +166,12 @@ static void pause_because(struct push *self, const char *problem)
 static void move_work(void *ud)
 {
     struct push *self = ud;
-    bool are_dead = false;
-    self->error = self->wanted < self->batch.first
-                      ? member_are_dead(&self->member, self->wanted, self->batch.first, &are_dead)
-                      : 0;
-    if (self->error == 0 && !are_dead) {
+    bool are_unwanted = false;
+    self->error =
+        self->wanted < self->batch.first
+            ? member_are_unwanted(&self->member, self->wanted, self->batch.first, &are_unwanted)
+            : 0;
+    if (self->error == 0 && !are_unwanted) {
         self->error = member_seek(&self->member, self->wanted);
     }
 }
@@ -183,6 +186,7 @@ static void moved(struct push *self)
         log_info("push goes on where the receiver is", NAMES " from=%" PRIu64 " to=%" PRIu64,
                  NAMES_OF(self), self->batch.from, self->wanted);
         self->next = self->wanted;
+        self->restarts = UINT64_MAX; /* what lies before the next batch is checked */
     }
     if (self->error == 0 && ++self->moves > MOVES_MAX) {
         note_failure(self, "the receiver asks for another offset each time: does it store 'next'?");
@@ -209,6 +213,7 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
         return;
     }
     self->next = offset;
+    self->restarts = batch->restarts;
     if (offset == batch->from && (offset != batch->next || !is_taken)) {
         note_failure(self, "the receiver has taken nothing");
         try_again(self, target_backoff_ms(&self->target, self->failures));
@@ -217,7 +222,7 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
     if (offset > batch->first) {
         /* if this is lost, the records come again, and the receiver says where it is */
         (void) rg_ack(self->member.consumer, batch->first, offset - 1);
-        *self->context->records_total += offset - batch->first;
+        *self->context->records_total += batch_count_below(batch, offset);
     }
     self->moves = is_taken && batch->from >= self->refused ? 0 : self->moves;
     note_success(self);
@@ -297,21 +302,36 @@ static bool leaves_out(const struct push *self)
     return !self->batch.is_single && self->next != 0 && self->next < self->batch.first;
 }
 
-/* If anything but dead letters is left out, `from` jumps: the receiver must notice the loss. */
+/* Is it known, without a look at the records, that the group has lost none from `offset` on? Then
+ * its filter has left them out, or they are dead letters. They may be removed by now. */
+static bool is_only_filtered(const struct push *self, uint64_t offset, uint64_t restarts)
+{
+    if (self->member.filter == NULL) {
+        return false;
+    }
+    struct consumer_losses losses = consumer_losses_of(self->member.consumer);
+    return losses.restarts == restarts &&
+           offset > max_u64(losses.lost_last, self->member.lost_last);
+}
+
+/* If wanted records are left out, `from` jumps: the receiver must notice the loss. */
 static void from_work(void *ud)
 {
     struct push *self = ud;
     struct batch *batch = &self->batch;
-    bool are_dead = false;
+    bool are_unwanted = false;
     self->error = 0;
     if (batch_count(batch) == 0) {
         self->error = member_find_end(&self->member, &batch->first);
         batch->next = batch->first;
     }
     if (self->error == 0 && leaves_out(self)) {
-        self->error = member_are_dead(&self->member, self->next, batch->first, &are_dead);
+        are_unwanted = is_only_filtered(self, self->next, self->restarts);
+        self->error = are_unwanted ? 0
+                                   : member_are_unwanted(&self->member, self->next, batch->first,
+                                                         &are_unwanted);
     }
-    batch->from = are_dead ? self->next : batch->first;
+    batch->from = are_unwanted ? self->next : batch->first;
 }
 
 static void from_found(struct push *self)
@@ -325,27 +345,31 @@ static void from_found(struct push *self)
     }
 }
 
-/* Take records that follow each other. */
+/* Take records that follow each other, but for those that the filter has left out. */
 static void fill(struct push *self)
 {
     struct batch *batch = &self->batch;
     struct rg_record record;
     uint64_t most = self->target.is_single ? 1 : self->records_max;
+    uint64_t restarts = consumer_losses_of(self->member.consumer).restarts;
     while (batch_count(batch) < most && batch->body.size < MEMBER_BATCH_BYTES &&
            rg_consumer_next(self->member.consumer, 0, &record) == 0) {
         if (record.offset < batch->next || record.epoch != batch->epoch) {
             batch_release(batch); /* the server has taken these back */
-        } else if (batch_count(batch) != 0 && record.offset > batch->next) {
+        } else if (batch_count(batch) != 0 && record.offset > batch->next &&
+                   !is_only_filtered(self, batch->next, restarts)) {
             /* it begins the next batch; fails only if the consumer is closed */
             (void) rg_nack(self->member.consumer, record.offset, record.offset, 0, false);
             break;
         }
         batch_add(batch, &self->target, &record);
     }
+    batch->restarts = restarts;
 }
 
 static void send_next(struct push *self)
 {
+    member_set_filter(&self->member, &self->target);
     fill(self);
     if (batch_count(&self->batch) == 0 && self->target.is_single) {
         return;
@@ -360,10 +384,10 @@ static void send_next(struct push *self)
     } else if (now_ms(self) < self->wait_until_ms) {
         try_again(self, self->wait_until_ms - now_ms(self));
         self->wait_until_ms = 0; /* the server waits now, and an operator can end that */
-    } else if (leaves_out(self)) {
+    } else if (leaves_out(self) && !is_only_filtered(self, self->next, self->restarts)) {
         call(self, from_work, from_found);
     } else {
-        self->batch.from = self->batch.first;
+        self->batch.from = leaves_out(self) ? self->next : self->batch.first;
         post(self);
     }
 }

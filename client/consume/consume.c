@@ -148,6 +148,11 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
     } else if (type == EVENT(ACK_WAIT)) {
         keeper_set_ack_wait(self, event->count);
     }
+    atomic_fetch_add(&self->restarts, type == EVENT(SEEK) || type == EVENT(ACTIVE));
+    if ((type == EVENT(GAP) || type == EVENT(CORRUPT)) && event->range != NULL &&
+        event->range->last > atomic_load(&self->lost_last)) {
+        atomic_store(&self->lost_last, event->range->last);
+    }
     if (type == EVENT(SEEK)) {
         self->seeks++;
         ranges_destroy(&self->remembered);

@@ -113,7 +113,8 @@ struct rg_consumer {
     /* in-memory groups: settled by sync acknowledgements, which a new group does not know; NULL:
      * none */
     struct ranges *remembered;
-    uint64_t seeks;       /* how often the position of the group was set */
+    _Atomic uint64_t restarts, lost_last; /* see struct consumer_losses */
+    uint64_t seeks;                       /* how often the position of the group was set */
     uint64_t claim_epoch; /* in which it was active when its attachment ended; 0: it stood by */
     bool has_moved;       /* that attachment ended because its server did so in an orderly way */
 

@@ -198,6 +198,12 @@ void consumer_wake(struct rg_consumer *self)
     }
 }
 
+struct consumer_losses consumer_losses_of(const struct rg_consumer *consumer)
+{
+    return (struct consumer_losses){atomic_load(&consumer->restarts),
+                                    atomic_load(&consumer->lost_last)};
+}
+
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud)
 {
     if (consumer != NULL && !consumer->client->is_forked) {

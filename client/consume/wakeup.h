@@ -2,10 +2,20 @@
 #ifndef CLIENT_CONSUME_WAKEUP_H
 #define CLIENT_CONSUME_WAKEUP_H
 
+#include <stdint.h>
+
 struct rg_consumer;
 
 /* `wake` is called whenever rg_consumer_next may have a new message. It runs on any thread, with the
  * client's lock held: it must not call the library. `consumer` may be NULL. */
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud);
+
+/* What has made the group leave out offsets, other than its filter and its dead letters. It is
+ * current for every message that was taken before the call, although events may still be queued. */
+struct consumer_losses {
+    uint64_t restarts;  /* counts seeks, and how often the consumer became active */
+    uint64_t lost_last; /* the highest offset that was reported as removed or damaged */
+};
+struct consumer_losses consumer_losses_of(const struct rg_consumer *consumer);
 
 #endif

@@ -200,20 +200,13 @@ static void take_headers(struct reading *reading, struct record_json_header *hea
     *ret_count = count;
 }
 
-const char *record_json_parse(uint8_t *line, size_t size, struct record_json_header *headers,
-                              struct record_json *ret_record, record_json_unknown_fn *unknown,
-                              void *ud)
+void record_json_take(struct parser *from, struct record_json_header *headers,
+                      struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
 {
-    struct reading reading = {{.at = line, .end = line + size}, unknown, ud};
+    struct reading reading = {*from, unknown, ud};
     struct parser *parser = &reading.parser;
     struct record_json record = {.headers = headers};
     struct text field;
-    const struct text_encoding encoding = text_encoding_of(span_make(line, size));
-    parser->at += encoding.unit == 1 ? encoding.mark_size : 0; /* files may have been joined */
-    struct span text = text_trim(span_make(parser->at, (size_t) (parser->end - parser->at)));
-    if (!parser_take(parser, '{') || span_is(text, "{")) {
-        (void) parser_fail(parser, RECORD_JSON_NO_OBJECT);
-    }
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
         if (span_is(span_make(field.data, field.size), "headers")) {
             take_headers(&reading, headers, &record.header_count);
@@ -223,14 +216,30 @@ const char *record_json_parse(uint8_t *line, size_t size, struct record_json_hea
             skip_field(&reading, field, false);
         }
     }
+    *from = *parser;
+    *ret_record = record;
+}
+
+const char *record_json_parse(uint8_t *line, size_t size, struct record_json_header *headers,
+                              struct record_json *ret_record, record_json_unknown_fn *unknown,
+                              void *ud)
+{
+    struct parser whole = {.at = line, .end = line + size};
+    struct parser *parser = &whole;
+    const struct text_encoding encoding = text_encoding_of(span_make(line, size));
+    parser->at += encoding.unit == 1 ? encoding.mark_size : 0; /* files may have been joined */
+    struct span text = text_trim(span_make(parser->at, (size_t) (parser->end - parser->at)));
+    if (!parser_take(parser, '{') || span_is(text, "{")) {
+        (void) parser_fail(parser, RECORD_JSON_NO_OBJECT);
+    }
+    record_json_take(parser, headers, ret_record, unknown, ud);
     parser_space(parser);
     if (parser->problem == NULL && parser->at != parser->end) {
         (void) parser_fail(parser, "something follows the JSON object: each needs a line of its "
                                    "own, which ends with \\n or \\r\\n");
     }
-    if (parser->problem == NULL && record.payload.data == NULL) {
+    if (parser->problem == NULL && ret_record->payload.data == NULL) {
         (void) parser_fail(parser, "it has no payload");
     }
-    *ret_record = record;
     return parser->problem;
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/json_reader.h"
 #include "common/base/span.h"
 #include "common/wire/batch.h"
 
@@ -49,5 +50,8 @@ typedef void record_json_unknown_fn(void *ud, struct span field, bool is_of_head
 const char *record_json_parse(uint8_t *line, size_t size, struct record_json_header *headers,
                               struct record_json *ret_record, record_json_unknown_fn *unknown,
                               void *ud);
+/* The same for an object inside other JSON, after its `{`. It may lack the payload. */
+void record_json_take(struct parser *from, struct record_json_header *headers,
+                      struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud);
 
 #endif

@@ -16,6 +16,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/api/commit.h"
 #include "frontd/api/receipts.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
@@ -83,8 +84,10 @@ static void append_delivery(struct buf *out, const Railgun__Deliver *deliver, st
     struct batch_record record;
     size_t time = 0;
     size_t again = 0;
+    uint64_t skipped = 0;
     for (uint32_t i = 0; batch_next(&batch, &record) == 1; i++) {
-        receipt->offset = deliver->base_offset + i;
+        skipped += i < deliver->n_skips ? deliver->skips[i] : 0;
+        receipt->offset = deliver->base_offset + i + skipped;
         while (time + 1 < deliver->n_times && deliver->times[time + 1]->after <= i) {
             time++;
         }
@@ -232,6 +235,7 @@ static void fetch(struct web_call *call)
     pb_append_bytes(&consume, CONSUME__STREAM, span_of(web_param(call, "stream")));
     pb_append_bytes(&consume, CONSUME__GROUP, span_of(web_param(call, "group")));
     pb_append_bytes(&consume, CONSUME__CONSUMER, span_of(name != NULL ? name : "http"));
+    pb_append_varint(&consume, CONSUME__TAKES_SKIPS, 1);
     size_t credit = pb_begin(&consume, CONSUME__CREDIT);
     pb_append_varint(&consume, CREDIT__MESSAGES, limit);
     pb_append_varint(&consume, CREDIT__BYTES, FETCH_BYTES);
@@ -324,7 +328,6 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
                    problem);
         web_fail(call, ERR_BAD_REQUEST, buf_text(&body));
     } else if (web_param_duration(call, time, ms_max, &ms)) {
-        const struct receipt *receipts = (const void *) self->receipts.data;
         pb_append_bytes(&body, SETTLE__STREAM, span_of(web_param(call, "stream")));
         pb_append_bytes(&body, SETTLE__GROUP, span_of(web_param(call, "group")));
         pb_append_varint(&body, SETTLE__OP, op);
@@ -332,13 +335,7 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
         if (ms != UINT64_MAX) {
             pb_append_varint(&body, SETTLE__MS, ms);
         }
-        for (size_t i = 0; i < self->receipts.size / sizeof(*receipts); i++) {
-            size_t begin = pb_begin(&body, SETTLE__RECEIPTS);
-            pb_append_bytes(&body, RECEIPT__LEASE,
-                            span_make(receipts[i].lease, RECEIPT_LEASE_SIZE));
-            pb_append_varint(&body, RECEIPT__OFFSET, receipts[i].offset);
-            pb_end(&body, begin);
-        }
+        receipts_encode(buf_span(&self->receipts), &body, SETTLE__RECEIPTS);
         (void) web_ask(call, 0, BODY(SETTLE), buf_span(&body));
     }
     buf_release(&body);
@@ -363,11 +360,52 @@ static void extend(struct web_call *call)
     settle(call, RAILGUN__SETTLE__OP__EXTEND, "lease", LEASE_MS_MAX);
 }
 
+/* --- commit --- */
+
+static void commit_answer(struct web_call *call, const struct web_answer *answer)
+{
+    const struct commit_counts *counts = call->ud;
+    struct buf out = {0};
+    if (answer->type == BODY(TXN_OK)) {
+        buf_printf(&out, "{\"done\":%zu,\"records\":%zu}\n", counts->receipts, counts->records);
+        web_respond(call, 200, WEB_JSON, buf_span(&out));
+    }
+    buf_release(&out);
+}
+
+static void commit_end(struct web_call *call)
+{
+    mem_free(call->ud);
+}
+
+static void commit(struct web_call *call)
+{
+    static const struct web_events events = {.on_answer = commit_answer, .on_end = commit_end};
+    struct buf txn = {0};
+    call->ud = MEM_NEW(struct commit_counts);
+    call->events = &events;
+    pb_append_bytes(&txn, TXN__STREAM, span_of(web_param(call, "stream")));
+    pb_append_bytes(&txn, TXN__GROUP, span_of(web_param(call, "group")));
+    const char *problem = commit_read(call->body, &txn, call->ud);
+    if (problem != NULL) {
+        buf_reset(&txn);
+        buf_printf(&txn,
+                   "the body must be {\"receipts\": [...], \"outputs\": [{\"stream\": NAME, "
+                   "\"records\": [...]}]}: %s",
+                   problem);
+        web_fail(call, ERR_BAD_REQUEST, buf_text(&txn));
+    } else {
+        (void) web_ask(call, 0, BODY(TXN), buf_span(&txn));
+    }
+    buf_release(&txn);
+}
+
 static const struct web_route routes[] = {
     {"POST", "/v1/streams/{stream}/groups/{group}/fetch", fetch, "limit wait lease consumer", 0},
     {"POST", "/v1/streams/{stream}/groups/{group}/ack", ack, NULL, 0},
     {"POST", "/v1/streams/{stream}/groups/{group}/nack", nack, "delay reject reason", 0},
     {"POST", "/v1/streams/{stream}/groups/{group}/extend", extend, "lease", 0},
+    {"POST", "/v1/streams/{stream}/groups/{group}/commit", commit, NULL, 0},
     {0},
 };
 

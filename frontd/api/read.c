@@ -454,15 +454,20 @@ static bool read_from(struct reader *self, struct position *ret_from)
     return true;
 }
 
+static const char *filter_problem(struct span text)
+{
+    if (text.size == 0 || text.data[text.size - 1] == '.' || text.data[text.size - 1] == ',') {
+        return "it seems to be cut off: in a URL, write # as %23";
+    }
+    return pb_is_text(text) ? key_filter_check(text) : "it is not UTF-8";
+}
+
 /* Returns false after web_fail. */
 static bool read_keys(struct reader *self)
 {
     char detail[100];
     const char *text = self->filter_text = web_param(self->call, "filter");
-    const char *problem = text == NULL                 ? NULL
-                          : text[0] == 0               ? "it is empty; write # as %23"
-                          : !pb_is_text(span_of(text)) ? "it is not UTF-8"
-                                                       : key_filter_check(span_of(text));
+    const char *problem = text != NULL ? filter_problem(span_of(text)) : NULL;
     self->key = web_param(self->call, "key");
     if (problem != NULL || (self->key != NULL && self->key[0] == 0)) {
         (void) snprintf(detail, sizeof(detail), "%s: %s", problem != NULL ? "filter" : "key",
@@ -509,8 +514,9 @@ static void read_records(struct web_call *call)
     self->is_events = web_header_has(call, "Accept", WEB_EVENTS);
     self->may_wait = !self->is_events && wait_ms != 0 && self->left != 0;
     self->has_limit = self->left != UINT64_MAX;
+    /* else a client that gives up counts until the wait or the search is over */
+    call->ends_with_client = self->may_wait || is_by_key(self);
     if (self->may_wait) {
-        call->ends_with_client = true; /* else one that gives up counts until the wait is over */
         loop_timer_start(call->frontd->loop, &self->timer, wait_ms);
     }
     reader_ask(self, from);

@@ -4,9 +4,10 @@
 #include <inttypes.h>
 
 #include "common/base/hex.h"
-#include "common/base/json_reader.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 void receipt_append(struct buf *out, const struct receipt *receipt)
 {
@@ -38,8 +39,7 @@ static void take_receipt(struct parser *parser, struct buf *out)
     parser_space(parser);
 }
 
-/* Take the rest of a list. */
-static void take_list(struct parser *parser, struct buf *out)
+void receipts_take_list(struct parser *parser, struct buf *out)
 {
     if (parser_take(parser, ']')) {
         return;
@@ -63,11 +63,11 @@ const char *receipts_read(struct span body, struct buf *out)
             if (!span_is(span_make(name.data, name.size), "receipts")) {
                 (void) parser_fail(&parser, "its only member is receipts; options go in the URL");
             } else if (parser_expect(&parser, '[')) {
-                take_list(&parser, out);
+                receipts_take_list(&parser, out);
             }
         }
     } else if (parser_take(&parser, '[')) {
-        take_list(&parser, out);
+        receipts_take_list(&parser, out);
     } else {
         do {
             take_receipt(&parser, out);
@@ -79,4 +79,15 @@ const char *receipts_read(struct span body, struct buf *out)
     }
     buf_release(&copy);
     return parser.problem;
+}
+
+void receipts_encode(struct span read, struct buf *out, uint32_t number)
+{
+    const struct receipt *receipts = (const void *) read.data;
+    for (size_t i = 0; i < read.size / sizeof(*receipts); i++) {
+        size_t begin = pb_begin(out, number);
+        pb_append_bytes(out, RECEIPT__LEASE, span_make(receipts[i].lease, RECEIPT_LEASE_SIZE));
+        pb_append_varint(out, RECEIPT__OFFSET, receipts[i].offset);
+        pb_end(out, begin);
+    }
 }

@@ -58,6 +58,8 @@ static void add_facts(struct buf *out, const Railgun__Error *error)
     add_number(out, "first_offset", error->has_first_offset, error->first_offset);
     add_number(out, "next_offset", error->has_next_offset, error->next_offset);
     add_number(out, "offset", error->has_offset, error->offset);
+    add_number(out, "output", error->has_output, error->output);
+    add_number(out, "record", error->has_output && error->has_record, error->record);
     if (error->range != NULL) {
         buf_append_text(out, ",\"range\":");
         message_json(out, &error->range->base);

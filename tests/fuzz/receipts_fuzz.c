@@ -1,7 +1,8 @@
-/* receipts_fuzz: any bytes as the body of an acknowledgement. Receipts that are accepted must be the
- * same after writing and reading them. */
+/* receipts_fuzz: any bytes as the body of an acknowledgement, and of a commit. Receipts that are
+ * accepted must be the same after writing and reading them. */
 #include "common/base/invariant.h"
 
+#include "frontd/api/commit.h"
 #include "frontd/api/receipts.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -22,6 +23,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const char *problem = receipts_read(buf_span(&text), &again);
         INVARIANT(problem == NULL && span_equal(buf_span(&read), buf_span(&again)));
     }
+    struct commit_counts counts;
+    INVARIANT(commit_read(span_make(data, size), &text, &counts) != NULL ||
+              (counts.receipts != 0 && counts.records >= counts.outputs));
     buf_release(&read);
     buf_release(&text);
     buf_release(&again);

@@ -50,7 +50,9 @@ interface Stream {
   last_record: string; first_offset: number; next_offset: number; records: number; bytes: number;
   replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
+  outbox?: WaitingOutputs[]; outputs_dropped?: number;
 }
+interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
 interface GroupItem {
   stream: string; group: string; description?: string; lag: Maybe; in_flight: Maybe;
   members: Maybe; push_url?: string; push_state?: string;
@@ -64,6 +66,10 @@ interface Group {
   delayed: number; dead: number; redelivered_total: number; is_paused: boolean; paused: string;
   next_due: string; gap_records: number;
   members: Member[]; spec?: Settings; push_state?: string; push_error?: string;
+  waiting?: number; blocked_keys?: BlockedKey[];
+}
+interface BlockedKey {
+  key: string; offset: number; state: string; failed: number; waiting: number; behind: number;
 }
 interface PendingRange {
   first: number; last: number; state: string; consumer?: string; attempt?: number;

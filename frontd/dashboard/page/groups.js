@@ -161,6 +161,19 @@ function memberTable() {
   ], { size: 10 });
 }
 
+/** @param {string[]} names @returns {Table<BlockedKey>} */
+function blockedTable(names) {
+  return new Table("No key is blocked.", [
+    { title: "Key", cell: (row) => row.key },
+    { title: "Waits for offset", cell: (row) => recordLink(names, row.offset) },
+    { title: "State", cell: (row) => format.words(row.state) },
+    { title: "Failures", value: (row) => row.failed, format: format.count, minor: true },
+    { title: "Waiting", value: (row) => row.waiting, format: format.count },
+    { title: "Passed over from", cell: (row) => (row.behind ? String(row.behind) : ""),
+      minor: true },
+  ], { size: 10 });
+}
+
 /** @param {Route} route */
 export function group(route) {
   const { names, signal } = route;
@@ -172,6 +185,9 @@ export function group(route) {
     new Chart("Records per second", UNITS.rate, history, { done: "done", again: "redelivered" }),
   ];
   const members = memberTable();
+  const blocked = blockedTable(names);
+  const blockedCard = card("Blocked keys", blocked.element);
+  blockedCard.hidden = true;
   const [tiles, actions] = [h("div", { class: "tiles" }), h("div", { class: "actions" })];
   const [warning, settings] = [h("p", { class: "notice" }), h("div")];
   const load = async () => {
@@ -184,22 +200,28 @@ export function group(route) {
     const again = rates.of("again", info.redelivered_total);
     record(history, { lag: info.lag, inFlight: info.in_flight, done, again });
     charts.forEach((chart) => chart.draw());
-    patch(actions,
+    const { mode, filter } = info.spec ?? {};
+    patch(actions, typeof mode === "string" && badge("mode", format.words(mode)),
+      typeof filter === "string" && filter !== "" && badge("filter", `filter: ${filter}`),
       info.push_state && !info.is_paused && pushBadge(info.push_state),
       ...controls(names, info.is_paused));
     patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info));
     patch(tiles, tile("Lag", format.count(info.lag)), tile("Done", format.rate(done), "/s"),
       tile("In flight", format.count(info.in_flight)),
       tile("To be retried", format.count(info.redelivery + info.delayed)),
+      info.waiting !== undefined && tile("Waiting for their key", format.count(info.waiting)),
       tile("Dead letters", format.count(info.dead)),
       tile("Done up to offset", format.count(info.floor)));
     members.show(info.members);
+    blockedCard.hidden = info.blocked_keys === undefined;
+    blocked.show(info.blocked_keys ?? []);
     patch(settings, facts(format.settings(info.spec ?? {})));
   };
   return [
     heading([link("Streams", ["streams"]), link(names[1], names.slice(0, 2))], names[3], actions),
     live(signal, load, warning, tiles, columns(...charts.map((chart) => chart.element)),
-      card("Members", members.element), columns(pending(route), deadLetters(route)),
+      blockedCard, card("Members", members.element),
+      columns(pending(route), deadLetters(route)),
       card("Settings", settings)),
   ];
 }

@@ -8,23 +8,29 @@ import { followed, messageRow, messageTable } from "./message.js";
 import { streamHeading } from "./streams.js";
 
 const PAGE = 50;
-// Streams have no index of keys, so a search reads the records: in blocks, and only so many.
-const BLOCK = 5000;
-const SEARCHED_MAX = 200_000;
+// A search for the newest matches goes back in growing steps, but only so many offsets at a time.
+const STEP_FIRST = 4096;
+const SEARCHED_MAX = 10_000_000;
+const STEP_RECORDS_MAX = 2000;
 
-/** @typedef {{name: string, key: string, signal: AbortSignal}} Search */
+/** @typedef {{key?: string, filter?: string, last_per_key?: string}} Selection */
+/** @typedef {{name: string, by: Selection, signal: AbortSignal}} Search */
 /** The matching records among those from `low` to before `high`. */
 /** @typedef {{found: Message[], low: number, high: number}} Result */
 
+/** @param {Search} search */
+const isByKey = ({ by }) => Object.values(by).some(Boolean);
+
 /**
- * Read one block, and keep a page of it: the first or the last that match.
+ * Read the matching records from `from` to before `before`.
  * @param {Search} search @param {string | number} from @param {number} limit
- * @param {boolean} keepsLast @returns {Promise<Result | undefined>} nothing if there is no record
+ * @returns {Promise<Result>}
  */
-async function readBlock({ name, key, signal }, from, limit, keepsLast) {
-  /** @type {Result | undefined} */
-  let result;
-  const response = await request(["streams", name, "records"], { from, limit }, { signal });
+async function read({ name, by, signal }, from, limit, before = Infinity) {
+  const response = await request(["streams", name, "records"], { from, limit, ...by }, { signal });
+  const high = Math.min(Number(response.headers.get("Railgun-Next-Offset")), before);
+  /** @type {Message[]} */
+  const found = [];
   for await (const some of lines(response)) {
     for (const line of some) {
       /** @type {Message & {status?: number}} */
@@ -32,29 +38,17 @@ async function readBlock({ name, key, signal }, from, limit, keepsLast) {
       if (record.offset === undefined || record.status) {
         throw new Refusal(record.status ?? 500, JSON.parse(line)); // it ends the body
       }
-      result ??= { found: [], low: record.offset, high: 0 };
-      result.high = record.offset + 1;
-      if (key !== "" && record.key !== key) continue;
-      if (result.found.push(record) > PAGE + 1) result.found.splice(keepsLast ? 0 : -1, 1);
+      if (record.offset < before) found.push(record);
     }
   }
-  return result;
+  return { found, low: Number(from) || (found[0]?.offset ?? high), high };
 }
 
 /** @param {Search} search @param {Stream} info @param {string} from @returns {Promise<Result>} */
 async function forwards(search, info, from) {
-  const size = search.key === "" ? PAGE : BLOCK;
   const end = info.next_offset;
-  const start = Number(from) < info.first_offset ? "first" : from;
-  const all = (Number(from) >= end ? undefined : await readBlock(search, start, size, false))
-    ?? { found: [], low: end, high: end };
-  while (all.found.length < PAGE && all.high < Math.min(end, all.low + SEARCHED_MAX)) {
-    const block = await readBlock(search, all.high, size, false);
-    if (block === undefined) break;
-    all.found.push(...block.found);
-    all.high = block.high;
-  }
-  return { ...all, found: all.found.slice(0, PAGE), high: all.found[PAGE]?.offset ?? all.high };
+  return Number(from) >= end ? { found: [], low: end, high: end }
+    : read(search, Number(from) < info.first_offset ? "first" : from, PAGE);
 }
 
 /** @param {Search} search @param {Stream} info @param {number} high @returns {Promise<Result>} */
@@ -63,10 +57,17 @@ async function backwards(search, info, high) {
   /** @type {Message[]} */
   let found = [];
   let low = high;
+  let step = isByKey(search) ? STEP_FIRST : PAGE;
   while (found.length < PAGE && low > least) {
-    const from = Math.max(least, low - (search.key === "" ? PAGE : BLOCK));
-    found = [...((await readBlock(search, from, low - from, true))?.found ?? []), ...found];
+    const from = Math.max(least, low - step);
+    const part = await read(search, from, Math.min(low - from, STEP_RECORDS_MAX), low);
+    if (part.high < low && low - from > 1) { // too many match: the newest ones are missing
+      step = Math.ceil((low - from) / 4);
+      continue;
+    }
+    found = [...part.found, ...found];
     low = from;
+    step *= 2;
   }
   const page = found.slice(-PAGE);
   return { found: page, low: found.length > PAGE ? page[0].offset ?? low : low, high };
@@ -78,14 +79,14 @@ async function page(search, { names, query }, info) {
   const before = Math.min(Number(query.get("before")) || Infinity, info.next_offset);
   const { found, low, high } = from === "latest"
     ? await backwards(search, info, before) : await forwards(search, info, from);
-  const older = button("Older", () => go(names, { before: low, key: search.key }));
-  const newer = button("Newer", () => go(names, { from: high, key: search.key }));
+  const older = button("Older", () => go(names, { before: low, ...search.by }));
+  const newer = button("Newer", () => go(names, { from: high, ...search.by }));
   older.disabled = low <= info.first_offset;
   newer.disabled = high >= info.next_offset;
   const rows = (from === "latest" ? found.reverse() : found).map(messageRow);
   if (rows.length > 0 && query.has("open")) rows[0].open = true;
-  const range = search.key !== "" && low < high
-    ? ` with this key from offset ${low} to ${high - 1}` : "";
+  const range = isByKey(search) && low < high
+    ? ` found from offset ${low} to ${high - 1}` : "";
   return [
     Number(from) < info.first_offset &&
       h("p", { class: "notice" }, `The records before offset ${info.first_offset} were removed.`),
@@ -96,24 +97,32 @@ async function page(search, { names, query }, info) {
 }
 
 /** @param {Search} search @param {Stream} info */
-function following({ name, key, signal }, info) {
+function following({ name, by, signal }, info) {
   // With an offset instead of "latest", nothing is missed if the first connection is lost.
   const from = Math.max(info.first_offset, info.next_offset - 10);
-  return followed("Offset", ["streams", name, "records"], { from }, signal, (type, data) =>
-    (type === "message" && (key === "" || data.key === key) ? data : undefined));
+  return followed("Offset", ["streams", name, "records"], { from, ...by }, signal, (type, data) =>
+    (type === "message" ? data : undefined));
 }
 
 /** @param {Route} route */
 export function records(route) {
   const { names, query, signal } = route;
-  const search = { name: names[1], key: query.get("key") ?? "", signal };
+  const by = Object.fromEntries(["key", "filter", "last_per_key"]
+    .map((name) => [name, query.get(name) ?? ""]));
+  const search = { name: names[1], by, signal };
   const isFollowing = query.has("follow");
   const start = positionInput("Start at", "Newest record", query.get("from") ?? "latest");
-  const key = h("input", { value: search.key, placeholder: "any", spellcheck: "false" });
-  const controls = form(() => go(names, { from: start.value(), key: key.value }),
-    ...start.fields, field("Key", key), h("button", { class: "primary" }, "Show"),
+  const key = h("input", { value: by.key, placeholder: "any", spellcheck: "false" });
+  const filter = h("input", { value: by.filter, placeholder: "eu.*.paid", spellcheck: "false" });
+  const which = h("select", {}, h("option", { value: "" }, "All"),
+    h("option", { value: "true" }, "Last of each key"));
+  which.value = by.last_per_key;
+  const chosen = () => ({ key: key.value, filter: filter.value, last_per_key: which.value });
+  const controls = form(() => go(names, { from: start.value(), ...chosen() }),
+    ...start.fields, field("Key", key), field("Filter", filter), field("Records", which),
+    h("button", { class: "primary" }, "Show"),
     button(isFollowing ? "Stop following" : "Follow live",
-      () => go(names, { key: key.value, follow: isFollowing ? "" : 1 })));
+      () => go(names, { ...chosen(), follow: isFollowing ? "" : 1 })));
   controls.className = "controls";
   const result = h("div", {}, h("p", { class: "empty", role: "status" }, "Reading…"));
   /** @param {import("./dom.js").Child[]} children */

@@ -106,6 +106,15 @@ export function stream({ names: [, name], signal }) {
       cell: (row) => badge(row.state ?? (row.role === "leader" ? "up" : "unknown")) },
     { title: "Entries behind", value: (row) => row.entries_behind, format: format.count },
   ]);
+  /** @type {Table<WaitingOutputs>} */
+  const outbox = new Table("", [
+    { title: "Target", cell: ({ target }) => (target ? link(target, ["streams", target]) : "?") },
+    { title: "Records", value: (row) => row.records, format: format.count },
+    { title: "Size", value: (row) => row.bytes, format: format.bytes, minor: true },
+    { title: "Why", cell: (row) => row.reason || "They are on their way." },
+  ]);
+  const outboxCard = card("Outputs that wait", outbox.element);
+  outboxCard.hidden = true;
   const [tiles, about, settings] = [h("div", { class: "tiles" }), h("div"), h("div")];
   const warning = h("p", { class: "notice" });
   const load = async () => {
@@ -122,7 +131,11 @@ export function stream({ names: [, name], signal }) {
       tile("First offset", format.count(info.first_offset)),
       tile("Next offset", format.count(info.next_offset)));
     patch(warning, info.copying && "Replicas are being copied to other nodes. ",
-      ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `));
+      ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `),
+      Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +
+        "could not be stored, because the target was removed. ");
+    outboxCard.hidden = !info.outbox?.length;
+    outbox.show(info.outbox ?? []);
     const leaving = (info.leaving ?? []).map((one) => ({ ...one, role: `${one.role}, leaving` }));
     replicas.show([...info.replicas, ...leaving]);
     patch(about, facts(details(info).filter(([, value]) => value !== "")));
@@ -131,6 +144,7 @@ export function stream({ names: [, name], signal }) {
   return [
     ...streamHeading(name, "Summary"),
     live(signal, load, warning, tiles, columns(...charts.map((chart) => chart.element)),
+      outboxCard,
       columns(card("Replicas", replicas.element), card("Groups", groupList(signal, name))),
       card("Details", about), card("Settings", settings)),
   ];

@@ -14,7 +14,19 @@ import sys
 import time
 from pathlib import Path
 
-from http_wire import EVENTS, LINES, RECORDS, Wire, ask, bearer, ctl, lines_of, pid_of, wait_for
+from http_wire import (
+    EVENTS,
+    LINES,
+    RECORDS,
+    Response,
+    Wire,
+    ask,
+    bearer,
+    ctl,
+    lines_of,
+    pid_of,
+    wait_for,
+)
 
 CHUNKED = LINES | {"Transfer-Encoding": "chunked"}
 
@@ -132,6 +144,70 @@ def events() -> None:
     assert "event: problem" in early.until("STREAM_DELETED") and early.chunk() == b""
     ctl("stream", "ensure", "orders")
     ask("GET", RECORDS, EVENTS | {"Last-Event-ID": f"{stream_id}:0"}).problem(409, "STREAM_CHANGED")
+
+
+def keyed_lines(*keys: str, payload: str = "x") -> bytes:
+    return "".join(json.dumps({"key": key, "payload": payload}) + "\n" for key in keys).encode()
+
+
+def by_key() -> None:
+    def found(query: str) -> tuple[list[int], int]:
+        response = ask("GET", f"{RECORDS}?{query}")
+        offsets = [record["offset"] for record in response.records()]
+        return offsets, int(response.headers["Railgun-Next-Offset"])
+
+    ask("POST", RECORDS, LINES, keyed_lines("us.a", "eu.a", "us.a", "eu.b/\u00e4", "eu.a")).json()
+    ask("POST", RECORDS, LINES, keyed_lines(*["big"] * 12, payload="x" * 500_000)).json()
+    assert found("filter=eu.%23") == ([2, 4, 5], 18)
+    assert found("filter=eu.*&limit=2") == ([2, 4], 5)
+    assert found("key=us.a&from=2&limit=5") == ([3], 18)
+    assert found("filter=none") == ([], 18) == found("filter=none&wait=1ms")
+    assert found("last_per_key") == ([3, 4, 5, 17], 18)
+    assert found("key=big&limit=99") == ([6, 7, 8, 9, 10], 11)  # too much to hold back
+    assert ask("GET", "/v1/streams/orders/keys/eu.b%2F%C3%A4").json()["offset"] == 4
+    ask("GET", "/v1/streams/orders/keys/eu").problem(404, "NOT_FOUND")
+    ask("GET", "/v1/streams/orders/keys/eu.a", bearer("ann", "--role", "write")).problem(403, "DENIED")
+    for bad in ("filter=eu.", "filter=eu*", "filter=%ff", "key=", "key=" + "k" * 5000):
+        ask("GET", f"{RECORDS}?{bad}").problem(400, "BAD_REQUEST")
+    following = Wire().follow(RECORDS + "?filter=eu.a")
+    last = Wire().follow(RECORDS + "?filter=eu.a&last_per_key")
+    waiting = Wire().begin("GET", RECORDS + "?key=eu.a&from=6&wait=100s")
+    assert re.findall(r":(\d+)\ndata", following.until(":17\n\n")) == ["2", "5"]  # it resumes there
+    assert re.findall(r":(\d+)\ndata", last.until("data")) == ["5"]
+    ask("POST", RECORDS, LINES, keyed_lines("us.a")).json()
+    ask("POST", RECORDS, LINES, keyed_lines("eu.a", "us.a", "eu.a")).json()
+    assert re.findall(r":(\d+)\ndata", following.until(":21\ndata")) == ["19", "21"]
+    assert re.findall(r":(\d+)\ndata", last.until("data")) == ["21"]
+    assert [record["offset"] for record in waiting.response().records()] == [19, 21]
+
+
+def processing() -> None:
+    group = "/v1/streams/orders/groups/g"
+
+    def fetch() -> dict[int, str]:
+        messages = ask("POST", group + "/fetch?limit=9&wait=100s").json()["messages"]
+        return {each["offset"]: each["receipt"] for each in messages}
+
+    def commit(receipts: list[str], *targets: str, **record: str) -> Response:
+        outputs = [{"stream": name, "records": [{"payload": "p"} | record]} for name in targets]
+        body = json.dumps({"receipts": receipts, "outputs": outputs})
+        return ask("POST", group + "/commit", body=body.encode())
+
+    ctl("stream", "ensure", "out")
+    ask("PUT", group, body=b'{"mode": "keyed", "filter": "eu.#"}').json(201)
+    ask("POST", RECORDS, LINES, keyed_lines("eu.a", "us.a", "eu.a", "eu.b")).json()
+    held = fetch()
+    assert list(held) == [1, 4]
+    assert commit([held[1]], "out", "none").json(404)["output"] == 1
+    commit([held[1]], "out", kye="typo").problem(400, "BAD_REQUEST")
+    commit([], "out").problem(400, "BAD_REQUEST")
+    assert commit([held[4], held[1]], "out", key="k").json() == {"done": 2, "records": 1}
+    commit([held[1]], "out").problem(409, "STALE_DELIVERY")
+    assert ask("GET", "/v1/streams/out/records").payloads() == ["p"]
+    held = fetch()
+    assert list(held) == [3]
+    assert commit([held[3]]).json() == {"done": 1, "records": 0}
+    assert ask("GET", group).json()["lag"] == 0
 
 
 def crowd() -> None:

@@ -13,7 +13,7 @@ ROUTE = re.compile(r'\{"([A-Z]+)",\s*"(/v1/[^"]*)",\s*\w+,\s*(?:NULL|"([^"]*)")'
 TYPES: dict[str, tuple[type, ...]] = {
     "object": (dict,), "array": (list,), "string": (str,), "integer": (int,),
     "number": (int, float), "boolean": (bool,), "null": (type(None),)}
-NAMES = {"stream": "orders", "group": "g", "topic": "t"}
+NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k"}
 GROUP = "/v1/streams/{stream}/groups/{group}"
 description = ask("GET", "/v1/openapi.json").json()
 
@@ -125,6 +125,12 @@ def succeed(method: str, path: str) -> Response:
     if path in (f"{GROUP}/ack", f"{GROUP}/nack", f"{GROUP}/extend"):
         fetched = call("POST", f"{GROUP.format_map(NAMES)}/fetch?limit=1&wait=100s")
         return call(method, url, body=fetched.json()["messages"][0]["receipt"].encode())
+    if path == f"{GROUP}/commit":
+        fetched = call("POST", f"{GROUP.format_map(NAMES)}/fetch?limit=1&wait=100s")
+        receipts = [fetched.json()["messages"][0]["receipt"]]
+        return call(method, url, body=json.dumps({"receipts": receipts}).encode())
+    if path.endswith("/keys/{key}"):
+        call("POST", "/v1/streams/orders/records?key=k")
     queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all"}
     return call(method, url + queries.get(path, ""))
 

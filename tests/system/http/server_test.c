@@ -48,6 +48,16 @@ TEST_WITHIN(http_events_resume_without_a_gap_and_notice_a_replaced_stream, LONG)
     run_case(NODE_UP("frontd timeouts.heartbeat=1s"), "events");
 }
 
+TEST_WITHIN(http_reads_and_follows_by_filter_and_key, LONG)
+{
+    run_case(NODE_UP(), "by_key");
+}
+
+TEST_WITHIN(http_works_through_a_keyed_group_and_commits_outputs_once, LONG)
+{
+    run_case(NODE_UP(), "processing");
+}
+
 TEST_WITHIN(http_events_of_a_burst_reach_many_readers_within_the_limit_of_output, LONG)
 {
     run_case(NODE_UP("frontd limits.outbound_total=64M"), "crowd");

@@ -1,0 +1,54 @@
+/* Pushes with a filter: `from` stays at the previous `next` only if no wanted record is between. */
+#include "tests/system/push/site.h"
+
+#define PUB(keys) "printf '%s:x\\n' " keys " | $A pub orders -K :; "
+
+TEST_WITH(site, a_filtered_push_leaves_no_gap_between_its_batches)
+{
+    RUN(PUB("b a b a a b") "push --filter a; ! push --group-mode keyed -V 2 || exit 1");
+    TAKE(2, 6, 3);
+    site_answer(site, "409", "{\"expected\": 1}");
+    TAKE(1, 6, 3);
+    site_answer(site, "200", "{\"accepted\": 3}");
+    TAKE(3, 6, 2);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 6");
+    /* What the filter has left out may be removed. */
+    RUN("$A stream purge orders --before 7 --yes orders; " PUB("b a"));
+    TAKE(6, 9, 1);
+    site_answer(site, "200", "");
+    RUN(PUB("a b a"));
+    TAKE(9, 12, 2);
+    site_answer(site, "409", "{\"expected\": 7}"); /* the receiver was restored */
+    TAKE(7, 12, 3);
+}
+
+TEST_WITH(site, a_filtered_push_shows_the_receiver_that_wanted_records_were_lost)
+{
+    RUN(PUB("a") "push --filter a");
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 1");
+    RUN("$A push pause orders shop; " PUB(
+        "a b a") "$A stream purge orders --before 3 --yes orders; "
+                 "$A push resume orders shop");
+    TAKE(4, 5, 1);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 4");
+    RUN("$A push pause orders shop; " PUB("a b a") "$A group seek orders shop --to 6; "
+                                                   "$A push resume orders shop");
+    TAKE(7, 8, 1);
+    site_answer(site, "409", "{\"expected\": 5}");
+    TAKE(5, 8, 2);
+}
+
+TEST_WITH(site, an_idle_filtered_push_moves_its_receiver_past_unwanted_records)
+{
+    site_restart(site, "push.idle_interval=100ms");
+    RUN(PUB("a b b") "push --filter a");
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    TAKE(2, 4, 0);
+    site_answer(site, "200", "");
+    TAKE(4, 4, 0);
+}

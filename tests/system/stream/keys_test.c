@@ -1,0 +1,100 @@
+/* Reads by key, with adminctl and the library. */
+#include "client/railgun.h"
+#include "tests/system/lib/cluster.h"
+#include "tests/system/lib/ctl.h"
+
+/* `is TEXT COMMAND...` compares the output, with spaces for line ends. */
+#define SCRIPT(text)                                                                               \
+    "set -e; is() { want=$1; shift; got=$(\"$@\"); [ \"$(echo $got)\" = \"$want\" ] || "           \
+    "{ echo \"$*: $got\" >&2; exit 99; }; }; "                                                     \
+    "ends() { code=$1; shift; \"$@\" && return 1 || [ $? = $code ]; }; " text
+
+TEST(adminctl_reads_by_key_in_each_namespace_for_those_who_may_read)
+{
+    struct node *node = NODE_UP();
+    node_expect(
+        node,
+        SCRIPT("$A stream ensure s; printf 'eu.a:1\\nus.b:2\\neu.a:3\\neu.c:4\\n' | $A pub s -K :; "
+               "$A pub s none; is 3 $A get s eu.a; is '2=us.b' $A get s us.b -f '%o=%k'; "
+               "$A get s eu.c -o json | grep '\"offset\": 4'; ends 3 $A get s eu; ends 3 $A get t "
+               "eu.a; "
+               "is '1 3 4' $A read s --filter 'eu.*'; is '3 4' $A read s --filter 'eu.#' "
+               "--last-per-key; "
+               "is '2 3 4' $A read s --last-per-key; is 3 $A read s --key eu.a --from 2; "
+               "is '' $A read s --filter none; ends 2 $A read s --filter 'eu*'; "
+               "ends 2 $A read s --key ''; "
+               "$A -N other stream ensure s; $A -N other pub s five --key eu.a; "
+               "is five $A -N other get s eu.a; is 3 $A get s eu.a; "
+               "$A user add writer --role write > $D/writer; $A user add reader --role read > "
+               "$D/reader; "
+               "is 3 ${A%% *} --server file:$D/reader get s eu.a; "
+               "ends 6 ${A%% *} --server file:$D/writer get s eu.a; "
+               "$A stream delete s --now --yes s; $A stream ensure s; ends 3 $A get s eu.a"),
+        OK);
+    node_down(&node);
+}
+
+TEST(a_filtered_read_goes_over_many_empty_pages_and_follows)
+{
+    struct node *node = NODE_UP();
+    node_expect(
+        node,
+        SCRIPT("$A stream ensure s; $A pub s first --key rare; "
+               "yes \"other:$(printf %9000s)\" | head -n 1500 | $A pub s -K :; "
+               "is first $A read s --key rare; $A read s --filter rare --follow -n 2 > $D/got & "
+               "$A pub s no --key other; $A pub s second --key rare; wait $!; "
+               "is 'first second' cat $D/got; is 'no second' $A read s --last-per-key"),
+        OK);
+    node_down(&node);
+}
+
+static void expect_last(struct rg_client *client, const char *payload, uint64_t offset)
+{
+    struct rg_record *record = NULL;
+    struct rg_header header;
+    size_t cursor = 0;
+    int result = 0;
+    do {
+        result = rg_get(client, "s", (struct rg_bytes){"a", 1}, &record);
+    } while (rg_error_is_retryable(result));
+    ck_assert_msg(result == 0 && record != NULL, "%s", rg_last_error(client));
+    ck_assert_uint_eq(record->offset, offset);
+    ck_assert(span_is(span_make(record->payload.data, record->payload.size), payload));
+    ck_assert(rg_record_header(record, &cursor, &header) && header.value.size == 3);
+    rg_record_free(&record);
+}
+
+static int leader_of_stream(struct cluster *cluster, int index)
+{
+    (void) cluster_shell(cluster, index, "$A stream info s | awk '$2 == \"leader\" {print $1}'");
+    return buf_text(&cluster->said.out)[0] - '1';
+}
+
+TEST_WITHIN(the_last_record_of_a_key_is_found_again_by_a_new_leader, 90)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct rg_client *client CLOSED_BY(rg_close) = NULL;
+    struct rg_reader *reader CLOSED_BY(rg_reader_close) = NULL;
+    struct rg_record *none = NULL;
+    struct rg_record record;
+    const struct rg_read_options options = {.filter = "a", .last_per_key = true};
+    cluster_open_healthy(&cluster, 3);
+    ck_assert_int_eq(cluster_shell(&cluster, 0,
+                                   "$A stream ensure s && "
+                                   "printf 'a:1\\na:2\\nb:3\\n' | $A pub s -K : -H h=one"),
+                     OK);
+    int leader = leader_of_stream(&cluster, 0);
+    ck_assert(leader >= 0 && leader < 3);
+    int other = (leader + 1) % 3;
+    ck_assert_int_eq(rg_connect(cluster.addresses[other], NULL, &client), 0);
+    expect_last(client, "2", 2);
+    ck_assert(rg_get(client, "s", (struct rg_bytes){"c", 1}, &none) == 0 && none == NULL);
+    ck_assert_int_eq(rg_reader_open_with(client, "s", (struct rg_start){0}, &options, &reader), 0);
+    ck_assert(rg_reader_next(reader, 60000, &record) == 0 && record.offset == 2);
+    ck_assert_uint_eq(rg_reader_offset(reader), 4);
+    cluster_crash(&cluster, leader);
+    expect_last(client, "2", 2);
+    ck_assert_int_eq(cluster_shell(&cluster, other, "$A pub s 4 --key a -H h=two"), OK);
+    expect_last(client, "4", 4);
+    ck_assert(rg_reader_next(reader, 60000, &record) == 0 && record.offset == 4);
+}
