@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 
 import batches
+import by_key
 import consensus
 import history
 import idle
@@ -29,6 +30,7 @@ ONE_NODE: Plan = {
     "limits": ("Bare limits", machine.bare_limits),
     "single": ("One record at a time", single_records.on_one_node),
     "batches": ("Batches", batches.on_one_node),
+    "keys": ("Reads by key", by_key.on_one_node),
     "topics": ("Topics", topics.messages),
     "requests": ("Requests", topics.requests),
     "tls": ("Encrypted connections", batches.encrypted),

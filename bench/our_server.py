@@ -101,8 +101,9 @@ class Railgun(Server):
             self.make_streams(stream, options["streams"])
         if work in LOAD_WORKS:
             words = self.settings.load("railgun", work, self.port(node), stream, options)
-        elif work.startswith("http "):
-            words = self.settings.load("http", work.split()[1], self.port(node), stream, options)
+        elif work.startswith(("http ", "keys ")):
+            driver, name = work.split()
+            words = self.settings.load(driver, name, self.port(node), stream, options)
         else:
             words = [*self.ctl(node)[:1 if self.tls else None], "bench", work, stream, "--json"]
             for key, value in options.items():

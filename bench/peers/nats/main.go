@@ -98,7 +98,7 @@ func ensure(out *result) {
 func main() {
 	works := map[string]func(*result){
 		"ensure": ensure, "publish": publish, "consume": consume, "read": read,
-		"writers": writers, "workers": workers, "tail": tail,
+		"writers": writers, "workers": workers, "tail": tail, "filter": filter, "get": get,
 		"ephemeral": func(out *result) {
 			ephemeral(*url, *count, *size, *subs, *topics, *window, out)
 		},

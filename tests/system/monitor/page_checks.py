@@ -148,6 +148,8 @@ def records_are_found_by_offset_time_and_key(page: Browser, cluster: Cluster) ->
     offsets_shown(page, [101, 108, 115])
     page.open(f"{cluster.url}/#/streams/orders/records?key=k3")
     offsets_shown(page, list(range(115, 0, -7)))
+    page.open(f"{cluster.url}/#/streams/orders/records?filter=k1,k3&last_per_key=true")
+    offsets_shown(page, [120, 115])
     page.click("Publish…")
     page.type("dialog textarea", json.dumps({MARKUP: [12345678901234567891, {}]}))
     page.type("dialog [name=key]", MARKUP)
