@@ -605,6 +605,7 @@ static bool catalog_enforce_level(struct logd *logd)
         return true;
     }
     bus_require_level(logd->bus, logd->mode.level);
+    handover_look(logd->handover); /* other nodes may have to lead now */
     int error = journal_use_version_2(logd->journal);
     if (error != 0) {
         logd_fail(logd, "the journal failed",

@@ -161,6 +161,11 @@ void trio_tell(struct trio *self, unsigned number)
     struct node *node = &self->nodes[number].node;
     node->revision++;
     snapshot_begin(&node->changes, node->revision, false);
+    if (self->level != 0) {
+        size_t mode = pb_begin(&node->changes, CATALOG_CHANGES__MODE);
+        pb_append_varint(&node->changes, CATALOG_MODE__LEVEL, self->level);
+        pb_end(&node->changes, mode);
+    }
     if (self->is_deleted) {
         pb_append_varint(&node->changes, CATALOG_CHANGES__STREAMS_DELETED, TRIO_STREAM);
     } else {

@@ -597,8 +597,8 @@ TEST_WITHIN(a_replica_gets_a_snapshot_if_the_others_have_released_what_it_missed
     raft_status_read(node_stream(node, TRIO_STREAM)->replica->core->raft, &status);
     ck_assert(!status.suspect); /* the replica may vote */
     ck_assert_uint_lt(status.last, KEPT_FROM);
-    node_run_until(node, node_has_failed, node);
-    trio_kill(&trio, dead, 1000); /* the node restarts, and loses nothing */
+    trio_agree(&trio);
+    trio_kill(&trio, dead, 1000); /* the copy is complete now */
     trio_start(&trio, dead);
     ck_assert_uint_eq(trio_publish(&trio, 6, 1), first + 5);
     const struct stream *stream = node_stream(node, TRIO_STREAM);

@@ -267,6 +267,29 @@ TEST_WITHIN(a_stream_returns_to_its_first_node, 60)
     ck_assert_uint_eq(trio_publish(&trio, 3, 1), 3);
 }
 
+TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    trio_init(&trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio.nodes[i].node.options.return_ms = 1;
+    }
+    trio_open(&trio);
+    trio_place(&trio, (const uint32_t[]){1, 1, 1});
+    trio_settle(&trio);
+    trio_run_until(&trio, this_one_leads, &(struct other){&trio, FIRST});
+    trio.level = CLUSTER_LEVEL_NEWEST;
+    struct raft_member *wanted = trio.replicas.wanted.member; /* its order is the catalogue's */
+    struct raft_member first = wanted[0];
+    wanted[0] = wanted[1];
+    wanted[1] = first;
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio_tell(&trio, i);
+    }
+    trio_run_until(&trio, this_one_leads, &(struct other){&trio, 1});
+    ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
+}
+
 TEST_WITHIN(a_stream_does_not_return_at_once_to_a_node_that_shuts_down, 60)
 {
     enum { RETURN_MS = 700, NEXT = (FIRST + 1) % TRIO, DRAINED = (FIRST + 2) % TRIO };

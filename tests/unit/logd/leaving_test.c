@@ -36,6 +36,31 @@ TEST_WITHIN(a_voter_stays_while_the_others_would_have_no_majority, 60)
     ck_assert_uint_eq(trio_publish(&trio, next, 1), next);
 }
 
+/* The stream is to move from its follower to a node that is down. */
+TEST_WITHIN(a_voter_stays_until_its_successor_votes, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct raft_members members;
+    trio_begin(&trio);
+    unsigned leader = trio_leader(&trio);
+    unsigned target = (leader + 1) % TRIO;
+    uint32_t incarnations[TRIO] = {1, 1, 1};
+    incarnations[target] = 0;
+    trio_place(&trio, incarnations);
+    trio_settle(&trio);
+    trio_kill(&trio, target, 0);
+    incarnations[target] = 2;
+    incarnations[(leader + 2) % TRIO] = 0;
+    trio_place(&trio, incarnations);
+    for (uint64_t next = 1; next < 600; next++) {
+        ck_assert_uint_eq(trio_publish(&trio, next, 1), next);
+    }
+    (void) replica_members(node_stream(&trio.nodes[leader].node, TRIO_STREAM)->replica, &members);
+    ck_assert_uint_eq(raft_members_voters(&members), 2);
+    trio_start(&trio, target);
+    trio_settle(&trio);
+}
+
 static const struct stream *third(const struct trio *trio)
 {
     return streams_find(trio->nodes[2].node.logd, TRIO_STREAM);

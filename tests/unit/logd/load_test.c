@@ -263,6 +263,19 @@ TEST_WITHIN(a_copy_that_is_withdrawn_leaves_nothing_behind, 120)
     }
 }
 
+TEST_WITHIN(each_replica_knows_how_fast_its_stream_grows, 60)
+{
+    struct moving moving CLOSED_BY(end);
+    begin(&moving);
+    struct stream *stream = third(&moving);
+    uint64_t bytes = stream->rate.bytes + stream->rate.bytes_before;
+    ck_assert_uint_gt(stream_rate(stream), 0);
+    ck_assert_uint_le(stream_rate(stream), bytes / 30);
+    ck_assert_uint_ge(bytes, (uint64_t) BATCH * 200);
+    stream->rate.period -= 2; /* a minute later */
+    ck_assert_uint_eq(stream_rate(stream), 0);
+}
+
 static bool has_replica(void *ud)
 {
     return third(ud)->replica != NULL;
