@@ -37,7 +37,7 @@ LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -l
 
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl
-ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/bus common/replica common/daemon common/raft client
+ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
@@ -49,7 +49,7 @@ objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
-DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/run common/raft common/tls common/store common/chunk common/show common/access common/wire common/base,$(call archive,$(a)))
+DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/store common/chunk common/show common/access common/wire common/base,$(call archive,$(a)))
 COMMON_LIBS := $(call archive,client) $(DAEMON_LIBS)
 # The archives with which a folder is linked: only those that its layer may use.
 under_common/base  := common/base
@@ -60,6 +60,7 @@ under_common/chunk := common/chunk common/wire common/base
 under_common/store := common/store common/base
 under_common/tls   := common/tls common/base
 under_common/raft  := common/raft common/base
+under_common/mesh  := common/mesh common/base
 under_client       := client common/tls common/wire common/base
 under_lib          := common/base
 stand_on = $(if $(under_$(1)),$(foreach a,$(under_$(1)),$(call archive,$(a))),$(if $(filter adminctl% pushd client/%,$(1)),$(COMMON_LIBS),$(DAEMON_LIBS)))
@@ -100,7 +101,7 @@ $(B)/%.o: %.c | $(PB_HDR)
 	$(Q)$(CC) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
 
 # With sanitizers, optimising takes longer than it saves in the tests, except in these folders.
-BUSY := common/base common/wire common/store common/chunk common/raft routerd/matcher frontd/switch logd/group tests/sim
+BUSY := common/base common/wire common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
 $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
 
 # The page of the dashboard is compiled into frontd.

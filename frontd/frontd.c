@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"
+#include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/report.h"
 #include "common/run/address.h"
@@ -382,6 +383,8 @@ static void frontd_build(struct frontd *self)
     self->watchers = watchers_new(self);
     self->peers = MEM_NEW(struct peers);
     self->leaders = leaders_new(self);
+    bus_relay_peers(self->bus, &(struct bus_relay_options){settings->mesh_healed_ms,
+                                                           settings->mesh_relays_all});
     self->logd = to_logd_new(self);
     self->raftd = to_raftd_new(self, (struct to_raftd_events){
                                          .on_end = frontd_request_end,

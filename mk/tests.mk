@@ -1,5 +1,5 @@
 # How the tests are built and run. HACKING.md says when to use which target.
-.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mutants \
+.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mesh mutants \
         kills partitions planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
@@ -8,7 +8,7 @@ SYSTEM_BIN := $(B)/tests/system/system
 FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
 FUZZ_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/fuzz/%)
 REPLAY_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/tests/fuzz/%)
-SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life
+SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life $(B)/tests/sim/mesh/mesh
 test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins
 replay-bins: $(REPLAY_BINS)
 sim-bins: $(SIM_BINS)
@@ -68,6 +68,11 @@ $(B)/tests/sim/life/life: $(call objects,tests/sim/life) $(call archive,common/r
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
 
+# Many nodes that run common/mesh while some hang (tests/sim/mesh/main.c).
+$(B)/tests/sim/mesh/mesh: $(call objects,tests/sim/mesh) $(B)/tests/unit/common/mesh/world.o $(call archive,common/mesh) $(call archive,common/base)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lpthread -lm
+
 # Fuzz targets are linked with all of common, but with no daemon, except for those that test a module
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
@@ -120,6 +125,9 @@ PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(LDFLAGS_ALL)"
 life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROKEN=all breaks each rule, which a seed must find
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/life/life
 	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))
+mesh: ## simulate the mesh: NODES (1000) nodes for SECONDS (10), of which two begin to hang each second; SEED=n
+	@$(BUILD_NOW) BUILD=release build/release/tests/sim/mesh/mesh
+	@build/release/tests/sim/mesh/mesh $(or $(NODES),1000) $(or $(SECONDS),10) $(or $(SEED),1)
 mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
 	@$(BUILD_NOW) $(B)/tests/sim/sim
 	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)

@@ -5,8 +5,8 @@
 
 bool bus_bundle_takes(const struct bus_link *link, const struct bus_head *head)
 {
-    return link->level >= BUS_LEVEL_BUNDLES && bus_kind_is_bundled(head->kind) &&
-           head->meta_size + head->body_size <= BUS_INLINE_MAX &&
+    return link->level >= BUS_LEVEL_BUNDLES && !link->path.is_relayed &&
+           bus_kind_is_bundled(head->kind) && head->meta_size + head->body_size <= BUS_INLINE_MAX &&
            link->message_bytes_max / 2 >= BUS_BUNDLE_BYTES;
 }
 
@@ -42,6 +42,9 @@ int bus_bundle_send(struct bus_link *link)
 
 void bus_flush(struct bus *self)
 {
+    if (self->mesh != NULL) {
+        bus_mesh_flush(self->mesh);
+    }
     while (!list_is_empty(&self->bundling)) {
         struct bus_link *link = LIST_ENTRY(self->bundling.next, struct bus_link, bundling);
         if (bus_bundle_send(link) < 0) {

@@ -181,6 +181,18 @@ int bus_open(const struct bus_options *options, struct loop *loop,
     return 0;
 }
 
+/* Relayed sessions end first, because their last messages need the carriers. */
+static void bus_end_relayed(struct bus *self)
+{
+    struct bus_link *link;
+    for (size_t cursor = 0; (link = hash64_next(self->links, &cursor)) != NULL;) {
+        if (link->path.is_relayed) {
+            bus_link_end(link);
+        }
+    }
+    bus_flush(self);
+}
+
 void bus_close(struct bus **self)
 {
     struct bus *bus = *self;
@@ -193,6 +205,7 @@ void bus_close(struct bus **self)
     }
     unsigned accepted = (unsigned) hash64_count(bus->local.routes);
     unsigned accepted_tcp = (unsigned) hash64_count(bus->tcp.routes);
+    bus_end_relayed(bus);
     for (cursor = 0; (link = hash64_next(bus->links, &cursor)) != NULL; cursor = 0) {
         bus_link_end(link);
     }
@@ -205,6 +218,7 @@ void bus_close(struct bus **self)
     if (was_bound) {
         bus_dir_unlink(&bus->dir, bus->name);
     }
+    bus_mesh_release(bus);
     bus_nodes_release(bus);
     if (bus->lock_fd >= 0) {
         (void) close(bus->lock_fd);

@@ -22,6 +22,9 @@ static const struct sm_state bus_peer_states[] = {
 
 struct bus_path bus_peer_path(const struct bus_peer *peer)
 {
+    if (peer->is_relayed) {
+        return (struct bus_path){.is_relayed = true, .session = peer->relayed};
+    }
     return (struct bus_path){
         .handle = peer->socket, .watch = peer->watch, .is_tcp = peer->number != 0};
 }
@@ -31,6 +34,7 @@ static void peer_close(struct bus_peer *peer, int linger_ms)
     wheel_cancel(loop_wheel(peer->bus->loop), &peer->timer);
     resolve_cancel(&peer->lookup);
     peer->awaits_name = false;
+    bus_relayed_end(peer->bus, peer->relayed);
     bus_monitor_stop(&peer->monitor);
     loop_socket_remove(&peer->watch);
     if (peer->socket != NULL) {
@@ -71,19 +75,26 @@ void bus_peer_is_up(struct bus_peer *peer, struct bus_link *link)
     peer->stays = true;
     peer->up_ms = loop_now_ms(peer->bus->loop);
     sm_move(&peer->sm, BUS_PEER_UP);
+    if (peer->bus->mesh != NULL) {
+        link->handlers = peer->is_carrier ? &peer->bus->mesh->handlers : link->handlers;
+        bus_mesh_look_soon(peer->bus->mesh);
+    }
 }
 
 /* After connecting, propose a session with a new number, so that messages of older sessions are
- * recognised. */
+ * recognised. The mesh does that itself. */
 static void peer_greet(struct bus_peer *peer)
 {
     struct bus *self = peer->bus;
     struct bus_hello hello;
     struct buf meta = {0};
 
-    peer->session = entropy_u64();
+    peer->session = peer->is_relayed ? 0 : entropy_u64();
     sm_move(&peer->sm, BUS_PEER_GREETING);
     bus_hello_fill(self, &hello);
+    if (peer->is_carrier) { /* the names of daemons in the mesh are short */
+        (void) snprintf(hello.name, sizeof(hello.name), BUS_CARRIER_PREFIX "%.32s", self->name);
+    }
     bus_hello_write(&hello, &meta);
     struct bus_head head = {.kind = BUS_KIND_HELLO, .session = peer->session};
     struct bus_path path = bus_peer_path(peer);
@@ -231,6 +242,18 @@ static bool peer_look_up(struct bus_peer *peer)
     return peer->own_lookup != NULL;
 }
 
+/* If the mesh does not reach the daemon, the peer waits until bus_relayed_steer wakes it. */
+static void peer_open_relayed(struct bus_peer *peer)
+{
+    peer->stays = true;
+    peer->relayed = mesh_sessions_open(peer->bus->mesh->sessions, peer->number, peer->daemon);
+    if (peer->relayed != NULL) {
+        *mesh_session_ud(peer->relayed) = peer;
+        sm_move(&peer->sm, BUS_PEER_CONNECTING);
+        peer_greet(peer);
+    }
+}
+
 static void peer_open(struct bus_peer *peer)
 {
     struct bus *self = peer->bus;
@@ -247,7 +270,16 @@ static void peer_open(struct bus_peer *peer)
     if (known == NULL || self->context == NULL || peer->is_resting) {
         return; /* bus_know_node, bus_set_identity or bus_connect_node will open the peer */
     }
+    peer->is_relayed = bus_peer_wants_relay(peer);
+    if (peer->is_relayed) {
+        peer_open_relayed(peer);
+        return;
+    }
+    if (self->mesh != NULL && self->relays_peers && peer->avoid_ms == 0) {
+        bus_mesh_look_soon(self->mesh);
+    }
     sm_move(&peer->sm, BUS_PEER_CONNECTING);
+    peer->dial_ms = loop_now_ms(self->loop);
     peer->stays = false;
     peer->next = peer->next < known->address_count ? peer->next : 0;
     peer->tried = known->addresses[peer->next];
@@ -326,7 +358,7 @@ void bus_peer_greeted_us(const struct bus *self, uint32_t node, const char *name
     }
 }
 
-struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *name)
+struct bus_peer *bus_peer_get(struct bus *self, uint32_t node, const char *name, bool is_carrier)
 {
     INVARIANT(bus_name_check(span_of(name)) == 0);
     if (node == self->identity.node) {
@@ -334,7 +366,8 @@ struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *n
     }
     LIST_FOREACH (&self->peers, at) {
         struct bus_peer *known = LIST_ENTRY(at, struct bus_peer, node);
-        if (known->number == node && strcmp(known->name, name) == 0) {
+        if (known->number == node && known->is_carrier == is_carrier &&
+            strcmp(known->name, name) == 0) {
             if (known->is_resting) {
                 known->is_resting = false;
                 bus_peer_wake(known, known->next);
@@ -345,6 +378,8 @@ struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *n
     struct bus_peer *peer = MEM_NEW(struct bus_peer);
     peer->bus = self;
     peer->number = node;
+    peer->is_carrier = is_carrier;
+    peer->daemon = bus_daemon_number(name);
     /* cannot fail: the name was checked above */
     (void) str_copy(peer->name, sizeof(peer->name), span_of(name));
     peer->delay_ms = BUS_RETRY_MS_MIN;
@@ -353,6 +388,11 @@ struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *n
     list_push_back(&self->peers, &peer->node);
     peer_open(peer);
     return peer;
+}
+
+struct bus_peer *bus_connect_node(struct bus *self, uint32_t node, const char *name)
+{
+    return bus_peer_get(self, node, name, false);
 }
 
 struct bus_peer *bus_connect(struct bus *self, const char *name)

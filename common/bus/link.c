@@ -15,6 +15,7 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
 {
     struct bus_link *link = MEM_NEW(struct bus_link);
     link->bus = bus;
+    link->handlers = &bus->handlers;
     link->path = *path;
     link->number = number;
     /* cannot fail: the texts have the same sizes */
@@ -45,7 +46,7 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
 void bus_link_report(struct bus_link *link)
 {
     link->reported = true;
-    link->bus->handlers.on_up(link->bus->handlers.ud, link);
+    link->handlers->on_up(link->handlers->ud, link);
 }
 
 void bus_link_fail(struct bus_link *link)
@@ -96,6 +97,7 @@ void bus_link_end(struct bus_link *link)
     /* Ask the other side to close the connection, because a ROUTER cannot. Sending fails if the
      * peer has disconnected, which is usual. */
     (void) bus_send(bus, &link->path, &bye, span_make(NULL, 0), NULL);
+    bus_relayed_end(bus, link->path.session);
     link->dying = true;
     list_remove(&link->ending);
     (void) hash64_remove(bus->links, link->id);
@@ -110,7 +112,7 @@ void bus_link_end(struct bus_link *link)
         call_finish(LIST_ENTRY(link->calls.next, struct bus_call, node), BUS_UNKNOWN, NULL);
     }
     if (link->reported) {
-        bus->handlers.on_down(bus->handlers.ud, link);
+        link->handlers->on_down(link->handlers->ud, link);
     }
     if (link->peer != NULL) {
         link->peer->link = NULL;
@@ -139,14 +141,16 @@ int bus_link_send(struct bus_link *link, struct bus_head *head, struct span meta
                   const struct slice *body)
 {
     head->session = link->session;
-    head->credit_bytes = link->released.bytes;
-    head->credit_messages = link->released.messages;
+    if (bus_link_returns_credit(link, head->kind)) {
+        head->credit_bytes = link->released.bytes;
+        head->credit_messages = link->released.messages;
+        link->told = link->released;
+    }
     int rc = link_send_in_order(link, head, meta, body);
     if (rc < 0) {
         bus_link_fail(link);
         return rc;
     }
-    link->told = link->released;
     link->sent_bytes += BUS_HEAD_SIZE + head->meta_size + head->body_size;
     return 0;
 }
@@ -161,7 +165,8 @@ bool bus_link_has_credit(const struct bus_link *link, uint64_t body_bytes)
 {
     uint64_t bytes = link->sent.bytes - link->returned.bytes;
     uint64_t messages = link->sent.messages - link->returned.messages;
-    if (messages >= link->window_messages) {
+    if (messages >= link->window_messages ||
+        (link->path.session != NULL && !mesh_session_has_room(link->path.session))) {
         return false;
     }
     return bytes == 0 || (bytes <= link->window_bytes && body_bytes <= link->window_bytes - bytes);
@@ -273,6 +278,9 @@ int bus_event(struct bus_link *link, const struct bus_outgoing *out)
 
 bool bus_link_take_credit(struct bus_link *link, const struct bus_head *head)
 {
+    if (!bus_link_returns_credit(link, head->kind)) {
+        return true;
+    }
     if (head->credit_bytes < link->returned.bytes || head->credit_bytes > link->sent.bytes ||
         head->credit_messages < link->returned.messages ||
         head->credit_messages > link->sent.messages) {
@@ -290,8 +298,8 @@ void bus_link_check_starved(struct bus_link *link, enum bus_kind kind)
     }
     if (bus_link_has_credit(link, link->wanted_bytes)) {
         link->starved = false;
-        if (link->bus->handlers.on_credit != NULL && link->reported) {
-            link->bus->handlers.on_credit(link->bus->handlers.ud, link);
+        if (link->handlers->on_credit != NULL && link->reported) {
+            link->handlers->on_credit(link->handlers->ud, link);
         }
     } else if (kind == BUS_KIND_CREDIT) {
         /* Smaller messages used the returned credit, so tell the peer again that the larger message
@@ -379,7 +387,7 @@ void bus_link_deliver(struct bus_link *link, const struct bus_head *head,
     list_push_back(&link->tickets, &ticket->node);
     message->ticket = ticket->id;
     message->is_request = ticket->answer_open;
-    bus->handlers.on_message(bus->handlers.ud, link, message);
+    link->handlers->on_message(link->handlers->ud, link, message);
     ticket->message = NULL; /* the ticket still exists: its credit was not returned yet */
     ticket->credit_open = message->held;
     ticket_settle(ticket);
@@ -498,6 +506,6 @@ struct bus_link *bus_link_next(const struct bus *self, size_t *cursor)
     struct bus_link *link = NULL;
     do {
         link = hash64_next(self->links, cursor);
-    } while (link != NULL && link->dying);
+    } while (link != NULL && (link->dying || link->handlers != &self->handlers));
     return link;
 }

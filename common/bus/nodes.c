@@ -208,7 +208,7 @@ void bus_link_adopt_address(const struct bus_link *link)
 
 const char *bus_link_address(const struct bus_link *link, uint16_t *ret_cluster_port)
 {
-    if (link->peer == NULL || link->number == 0) {
+    if (link->peer == NULL || link->number == 0 || link->path.is_relayed) {
         return NULL;
     }
     *ret_cluster_port = link->peer->tried.cluster_port;

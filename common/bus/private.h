@@ -1,7 +1,8 @@
 /* private: shared by the files of the bus. bus.c opens and closes; connect.c and listen.c are the
  * two sides of a connection; receive.c passes messages from sockets to handlers; link.c keeps a
- * session's credit, requests and tickets; bundle.c collects small messages, and send.c sends frames;
- * nodes.c knows the other nodes, and zap.c admits them. */
+ * session's credit, requests and tickets; bundle.c collects small messages, and send.c sends
+ * frames; nodes.c knows the other nodes, and zap.c admits them; mesh.c and relayed.c carry sessions
+ * through the mesh. */
 #ifndef COMMON_BUS_PRIVATE_H
 #define COMMON_BUS_PRIVATE_H
 
@@ -12,10 +13,13 @@
 #include "common/bus/bus.h"
 #include "common/bus/dir.h"
 #include "common/bus/head.h"
+#include "common/bus/mesh.h"
 #include "common/bus/monitor.h"
 #include "common/bus/nodes.h"
 #include "common/bus/resolve.h"
 #include "common/bus/slots.h"
+#include "common/mesh/relay.h"
+#include "common/mesh/sessions.h"
 
 enum {
     BUS_WINDOW_MESSAGES = 16384,
@@ -23,7 +27,7 @@ enum {
     /* ZeroMQ's high-water mark. It is never reached: even a full window and the same number of
      * replies and control messages stay below it. */
     BUS_HWM = 4 * BUS_WINDOW_MESSAGES_MAX,
-    BUS_LINKS_MAX = 1024,
+    BUS_LINKS_MAX = 4096,
     BUS_READ_MAX = 64,     /* messages read per socket and turn */
     BUS_INLINE_MAX = 4096, /* bodies up to this size are copied after the meta */
     /* Between nodes, a large body is sent in frames of this size, because ZeroMQ ends a connection
@@ -47,6 +51,10 @@ enum {
 #define BUS_WINDOW_BYTES  (UINT64_C(64) << 20)
 #define BUS_MESSAGE_BYTES (UINT64_C(68) << 20)
 
+/* A daemon that opens a carrier (mesh.c) puts this before its name in HELLO. */
+#define BUS_CARRIER_PREFIX "mesh-"
+enum { BUS_CARRIER_PREFIX_SIZE = sizeof(BUS_CARRIER_PREFIX) - 1 };
+
 /* A ROUTER, to which other daemons connect. */
 struct bus_listener {
     struct bus *bus;
@@ -58,7 +66,8 @@ struct bus_listener {
     struct hash64 *routes; /* accepted links by routing number */
 };
 
-/* Where to send: a DEALER's socket, or a ROUTER's socket and one of its connections. */
+/* Where to send: a DEALER's socket, a ROUTER's socket and one of its connections, or a session of
+ * the mesh. */
 struct bus_path {
     void *handle;
     struct loop_socket *watch;
@@ -66,6 +75,8 @@ struct bus_path {
     bool is_tcp;                   /* large bodies are sent in pieces */
     bool splits_meta;              /* ... and so is a large meta */
     uint32_t route;                /* the number in an automatic routing id */
+    bool is_relayed;
+    struct mesh_session *session; /* NULL: not relayed, or it has ended */
 };
 
 struct bus_address {
@@ -118,6 +129,15 @@ struct bus_peer {
     bool is_resting;   /* see bus_peer_rest */
     bool restart;      /* replace the socket at the end of the turn */
     struct wheel_timer timer;
+    /* for the mesh: */
+    bool is_carrier;
+    uint8_t daemon;               /* the number of `name` */
+    bool is_relayed;              /* the present attempt or session */
+    struct mesh_session *relayed; /* NULL: none is open */
+    uint64_t listed;              /* the daemon's epoch, while the mesh reaches it */
+    uint64_t dial_ms;             /* when the present attempt began */
+    uint64_t avoid_ms;            /* from then on, new sessions avoid the cut link; 0: no cut */
+    uint64_t healed_ms;           /* then the relayed session ends; 0: it stays */
 };
 
 /* Bytes and messages, as sums since the session began. */
@@ -129,7 +149,8 @@ struct bus_flow {
 struct bus_link {
     struct list ending; /* member of bus.ending while the link is ending */
     struct bus *bus;
-    struct bus_peer *peer; /* NULL: the other side connected to us */
+    const struct bus_handlers *handlers; /* the daemon's; for a carrier, the mesh's */
+    struct bus_peer *peer;               /* NULL: the other side connected to us */
     struct bus_path path;
     uint32_t number; /* number of the peer's node; 0: this node */
     char name[BUS_NAME_MAX + 1];
@@ -190,6 +211,20 @@ struct bus_ticket {
     struct bus_message *message; /* the message while its handler runs */
 };
 
+/* The daemon's part of the mesh. */
+struct bus_mesh {
+    struct bus *bus;
+    uint8_t daemon;
+    struct bus_handlers handlers; /* of carriers */
+    struct hash64 *carriers;      /* struct bus_link by port */
+    struct mesh_map map;
+    struct mesh_sessions *sessions;
+    struct mesh_relay *relay; /* NULL except in the first routerd */
+    uint64_t look_ms;         /* when to compare sessions and peers with the map */
+    struct wheel_timer timer;
+    struct bus_mesh_stats stats;
+};
+
 struct bus {
     struct loop *loop;
     struct bus_handlers handlers;
@@ -209,6 +244,12 @@ struct bus {
     uint32_t next_node;
     char connects_all[BUS_NAME_MAX + 1]; /* see bus_connect_all; "": no daemon */
     const char *admits_only;
+    struct mesh_member *members;
+    size_t member_count;
+    unsigned leaves;
+    bool relays_peers;
+    struct bus_relay_options relay_options;
+    struct bus_mesh *mesh; /* NULL: the daemon has not joined it */
     /* ZeroMQ's context for TCP; NULL: no identity. Local sockets have another context, because
      * encryption must not delay their messages. zap.c needs a context for each bus. */
     void *context;
@@ -236,6 +277,8 @@ void bus_hello_fill(const struct bus *self, struct bus_hello *ret_hello);
 
 /* --- connect.c --- */
 
+/* Like bus_connect_node. A carrier is another peer than the daemon's own with this name. */
+struct bus_peer *bus_peer_get(struct bus *self, uint32_t node, const char *name, bool is_carrier);
 struct bus_path bus_peer_path(const struct bus_peer *peer);
 /* A peer's session has ended or failed: replace the socket after the delay. */
 void bus_peer_restart(struct bus_peer *peer, uint64_t delay_ms_min);
@@ -269,6 +312,36 @@ int bus_listen_tcp(uint16_t port);
 struct bus_known *bus_node_find(const struct bus *self, uint32_t node);
 struct bus_known *bus_node_of_key(const struct bus *self, const uint8_t key[BUS_KEY_SIZE]);
 void bus_nodes_release(struct bus *self);
+
+/* The number of a daemon in the mesh: its port, counted from the cluster port. 0: it has none. */
+static inline uint8_t bus_daemon_number(const char *name)
+{
+    return (uint8_t) bus_port(0, name);
+}
+
+/* --- mesh.c --- */
+
+/* May this daemon open a carrier? `name` has the prefix. Returns 0, ERR_AGAIN or ERR_PROTOCOL. */
+int bus_mesh_admit(const struct bus *self, uint32_t node, const char *name);
+/* Call this when the map or a peer has changed. */
+void bus_mesh_look_soon(struct bus_mesh *self);
+void bus_mesh_flush(struct bus_mesh *self);
+void bus_mesh_release(struct bus *bus);
+
+/* --- relayed.c --- */
+
+/* Callbacks of the mesh's sessions; `ud` is the bus_mesh. */
+void bus_relayed_on_message(void *ud, struct mesh_session *session, struct span message);
+void bus_relayed_on_room(void *ud, struct mesh_session *session);
+void bus_relayed_on_end(void *ud, struct mesh_session *session);
+/* Returns 0 or ERR_CLOSED. */
+int bus_relayed_send(struct bus *self, const struct bus_path *path, const struct bus_head *head,
+                     struct span meta, struct span body);
+void bus_relayed_end(struct bus *self, struct mesh_session *session); /* accepts NULL */
+/* Should the peer's next session be relayed? */
+bool bus_peer_wants_relay(const struct bus_peer *peer);
+/* Make peers follow the map. Returns when to call it again; UINT64_MAX: after the next change. */
+uint64_t bus_relayed_steer(struct bus_mesh *mesh);
 
 /* --- zap.c --- */
 
@@ -313,6 +386,12 @@ void bus_link_end(struct bus_link *link);
 int bus_link_send(struct bus_link *link, struct bus_head *head, struct span meta,
                   const struct slice *body);
 int bus_link_control(struct bus_link *link, enum bus_kind kind, uint64_t subject);
+/* Does a message of this kind return credit? In a relayed session only CREDIT does, so that a
+ * message has the same bytes in all sessions, and can travel as one frame. */
+static inline bool bus_link_returns_credit(const struct bus_link *link, enum bus_kind kind)
+{
+    return !link->path.is_relayed || kind == BUS_KIND_CREDIT;
+}
 /* Take the credit that the peer returned in this head. Returns false if the credit is wrong: less
  * than before, or for more than we have sent. */
 bool bus_link_take_credit(struct bus_link *link, const struct bus_head *head);
@@ -329,5 +408,8 @@ void bus_link_deliver_reply(struct bus_link *link, const struct bus_head *head,
 /* Read about `limit` messages from a peer we connected to, or from a listener. */
 void bus_receive_peer(struct bus_peer *peer, unsigned limit);
 void bus_receive_listener(struct bus_listener *listener, unsigned limit);
+/* Take one message of a relayed session. `peer` and `link` may be NULL. */
+void bus_receive_relayed(struct bus *self, struct bus_peer *peer, struct bus_link *link,
+                         struct mesh_session *session, struct span message);
 
 #endif

@@ -110,17 +110,18 @@ static void receive_refuse(struct bus *self, struct bus_incoming *in, int error)
     receive_answer(self, in, BUS_KIND_REFUSE, error);
 }
 
-/* End older sessions of the same connection or daemon, because a new one begins. */
-static void receive_end_older(const struct bus_incoming *in, uint32_t node, const char *name)
+/* End older sessions of the same connection or daemon, direct or relayed, because a new one
+ * begins. */
+static void receive_end_older(const struct bus *self, const struct bus_incoming *in, uint32_t node,
+                              const char *name)
 {
-    const struct hash64 *routes = in->path.listener->routes;
     if (in->link != NULL) {
         bus_link_end(in->link);
     }
     size_t cursor = 0;
     struct bus_link *link;
-    while ((link = hash64_next(routes, &cursor)) != NULL) {
-        if (link->number == node && strcmp(link->name, name) == 0) {
+    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+        if (link->peer == NULL && link->number == node && strcmp(link->name, name) == 0) {
             bus_link_end(link);
             cursor = 0; /* handlers may have changed the table: start again */
         }
@@ -133,6 +134,13 @@ static int hello_node(const struct bus *self, struct bus_incoming *in,
                       const struct bus_hello *hello, uint32_t *ret_node)
 {
     *ret_node = 0;
+    if (in->path.is_relayed) {
+        const struct mesh_address *from = mesh_session_peer(in->path.session);
+        *ret_node = from->node;
+        bool is_sender = hello->node == from->node && hello->epoch == from->epoch &&
+                         bus_daemon_number(hello->name) == from->daemon;
+        return is_sender && bus_node_find(self, from->node) != NULL ? 0 : ERR_AUTH_FAILED;
+    }
     if (in->path.listener == &self->local) {
         return 0;
     }
@@ -148,12 +156,11 @@ static int hello_node(const struct bus *self, struct bus_incoming *in,
 /* Is another process with the same key and name connected? Then a node's folder was copied. If both
  * processes were admitted, each would end the other's sessions. A process that has just died may
  * still look connected, so its successor must try again. */
-static bool hello_is_copy(const struct bus_incoming *in, uint32_t node,
-                          const struct bus_hello *hello)
+static bool hello_is_copy(const struct bus *self, uint32_t node, const struct bus_hello *hello)
 {
     struct bus_link *link;
     size_t cursor = 0;
-    while ((link = hash64_next(in->path.listener->routes, &cursor)) != NULL) {
+    while ((link = hash64_next(self->tcp.routes, &cursor)) != NULL) {
         if (link->number == node && strcmp(link->name, hello->name) == 0 &&
             link->epoch != hello->epoch && !link->dying &&
             bus_link_control(link, BUS_KIND_PROBE, 0) == 0) {
@@ -175,6 +182,11 @@ static void link_note_source(struct bus_link *link, const struct bus_incoming *i
     }
 }
 
+static bool hello_is_of_carrier(const struct bus_hello *hello)
+{
+    return strncmp(hello->name, BUS_CARRIER_PREFIX, BUS_CARRIER_PREFIX_SIZE) == 0;
+}
+
 static void receive_hello(struct bus *self, struct bus_incoming *in)
 {
     struct bus_hello hello;
@@ -192,26 +204,34 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     if (rc == 0) {
         rc = hello_check(self, &hello);
     }
-    if (rc == 0 && node != 0 && hello_is_copy(in, node, &hello)) {
+    if (rc == 0 && node != 0 && hello_is_copy(self, node, &hello)) {
         rc = ERR_LOCKED;
     }
-    if (rc < 0) {
+    if (rc == 0 && hello_is_of_carrier(&hello)) {
+        rc = bus_mesh_admit(self, node, hello.name);
+    }
+    if (rc < 0 && rc != ERR_AGAIN) {
         receive_refuse(self, in, rc);
         return;
     }
-    if (node != 0 && self->admits_only != NULL && strcmp(hello.name, self->admits_only) != 0) {
+    if (rc == ERR_AGAIN ||
+        (node != 0 && self->admits_only != NULL && strcmp(hello.name, self->admits_only) != 0)) {
         receive_answer(self, in, BUS_KIND_REFUSE, ERR_AGAIN);
         return;
     }
-    receive_end_older(in, node, hello.name);
-    struct hash64 *routes = in->path.listener->routes;
-    if (hash64_count(routes) >= BUS_LINKS_MAX) {
+    receive_end_older(self, in, node, hello.name);
+    if (!in->path.is_relayed && hash64_count(in->path.listener->routes) >= BUS_LINKS_MAX) {
         receive_refuse(self, in, ERR_QUOTA);
         return;
     }
     struct bus_link *link = bus_link_new(self, &in->path, node, &hello, in->head.session);
-    (void) hash64_put(routes, in->path.route, link);
-    if (node != 0) {
+    link->handlers = hello_is_of_carrier(&hello) ? &self->mesh->handlers : link->handlers;
+    if (in->path.is_relayed) {
+        *mesh_session_ud(in->path.session) = link;
+    } else {
+        (void) hash64_put(in->path.listener->routes, in->path.route, link);
+    }
+    if (in->path.is_tcp) {
         link_note_source(link, in);
     }
     struct bus_hello ours;
@@ -360,21 +380,9 @@ static bool incoming_is_whole(struct bus_incoming *in)
     return room == in->head.body_size;
 }
 
-static void receive_dispatch(struct bus *self, struct bus_incoming *in)
+/* Handle a message that is whole. */
+static void receive_message(struct bus *self, struct bus_incoming *in)
 {
-    struct span first = span_make(zmq_msg_data(&in->first), zmq_msg_size(&in->first));
-
-    int rc = bus_head_read(first, &in->head);
-    if (rc < 0 || !incoming_is_whole(in)) {
-        self->stats.malformed++;
-        if (in->link != NULL) {
-            bus_link_fail(in->link);
-        } else if (rc == ERR_VERSION && in->peer == NULL) {
-            receive_refuse(self, in, ERR_VERSION);
-        }
-        return;
-    }
-    incoming_split(in);
     if (in->head.kind == BUS_KIND_HELLO) {
         receive_hello(self, in);
     } else if (in->head.kind == BUS_KIND_HELLO_OK || in->head.kind == BUS_KIND_REFUSE) {
@@ -390,6 +398,43 @@ static void receive_dispatch(struct bus *self, struct bus_incoming *in)
     } else if (!in->link->dying) {
         receive_in_session(self, in);
     }
+}
+
+void bus_receive_relayed(struct bus *self, struct bus_peer *peer, struct bus_link *link,
+                         struct mesh_session *session, struct span message)
+{
+    struct bus_incoming in = {
+        .peer = peer, .link = link, .path = {.is_relayed = true, .session = session}};
+    if (bus_head_read(message, &in.head) != 0 || in.head.meta_size > message.size - BUS_HEAD_SIZE ||
+        in.head.body_size != message.size - BUS_HEAD_SIZE - in.head.meta_size ||
+        (in.head.kind == BUS_KIND_HELLO && link != NULL)) {
+        self->stats.malformed++;
+        if (link != NULL) {
+            bus_link_fail(link);
+        }
+        return;
+    }
+    in.meta = span_make(message.data + BUS_HEAD_SIZE, in.head.meta_size);
+    in.inline_body = span_make(in.meta.data + in.meta.size, (size_t) in.head.body_size);
+    receive_message(self, &in);
+}
+
+static void receive_dispatch(struct bus *self, struct bus_incoming *in)
+{
+    struct span first = span_make(zmq_msg_data(&in->first), zmq_msg_size(&in->first));
+
+    int rc = bus_head_read(first, &in->head);
+    if (rc < 0 || !incoming_is_whole(in)) {
+        self->stats.malformed++;
+        if (in->link != NULL) {
+            bus_link_fail(in->link);
+        } else if (rc == ERR_VERSION && in->peer == NULL) {
+            receive_refuse(self, in, ERR_VERSION);
+        }
+        return;
+    }
+    incoming_split(in);
+    receive_message(self, in);
 }
 
 /* --- frames --- */
@@ -429,9 +474,9 @@ static int receive_route(void *handle, uint32_t *ret_route)
     return rc;
 }
 
-/* Join the pieces of a body, or of meta and body. The first piece was received before. Returns 0, or ERR_PROTOCOL: the
- * pieces do not match the head, or memory is short. After an error, all pieces have been read and
- * dropped. */
+/* Join the pieces of a body, or of meta and body. The first piece was received before. Returns 0,
+ * or ERR_PROTOCOL: the pieces do not match the head, or memory is short. After an error, all pieces
+ * have been read and dropped. */
 static int receive_pieces(struct bus_incoming *in, uint64_t size_max)
 {
     struct bus_head head = {0};

@@ -124,22 +124,28 @@ int bus_send_inline(const struct bus_path *path, const struct bus_head *head, st
     return send_first(path, head, (struct span){0}, body, 0);
 }
 
-int bus_send(struct bus *self, const struct bus_path *path, struct bus_head *head, struct span meta,
-             const struct slice *body)
+static int send_direct(const struct bus_path *path, const struct bus_head *head, struct span meta,
+                       const struct slice *body)
 {
     struct span bytes = body != NULL ? body->bytes : span_make(NULL, 0);
     bool is_split = path->splits_meta && meta.size > BUS_PIECE_BYTES;
     bool is_inline = bytes.size <= (is_split ? 0 : BUS_INLINE_MAX);
 
     loop_socket_used(path->watch);
-    head->meta_size = (uint32_t) meta.size;
-    head->body_size = bytes.size;
     int rc = is_split    ? send_split(path, head, meta, !is_inline)
              : is_inline ? send_first(path, head, meta, bytes, 0)
                          : send_first(path, head, meta, (struct span){0}, ZMQ_SNDMORE);
-    if (rc == 0 && !is_inline) {
-        rc = send_body(path, body, 0);
-    }
+    return rc == 0 && !is_inline ? send_body(path, body, 0) : rc;
+}
+
+int bus_send(struct bus *self, const struct bus_path *path, struct bus_head *head, struct span meta,
+             const struct slice *body)
+{
+    struct span bytes = body != NULL ? body->bytes : span_make(NULL, 0);
+    head->meta_size = (uint32_t) meta.size;
+    head->body_size = bytes.size;
+    int rc = path->is_relayed ? bus_relayed_send(self, path, head, meta, bytes)
+                              : send_direct(path, head, meta, body);
     if (rc == 0) {
         self->stats.sent++;
         self->stats.sent_bytes += BUS_HEAD_SIZE + meta.size + bytes.size;

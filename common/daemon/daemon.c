@@ -21,6 +21,7 @@
 #include "common/bus/nodes.h"
 #include "common/daemon/args.h"
 #include "common/daemon/core.h"
+#include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
 #include "common/daemon/report.h"
 #include "common/daemon/status.h"
@@ -460,6 +461,7 @@ void daemon_set_readiness(struct daemon_context *context, struct span readiness)
 static void daemon_put_metrics(void *ud, struct buf *out)
 {
     const struct daemon_context *self = ud;
+    mesh_metrics_put(self->bus, out);
     if (self->program->put_metrics != NULL) {
         self->program->put_metrics(self->self, out);
     }
@@ -533,6 +535,7 @@ static void daemon_add_gauges(struct daemon_context *self)
     metrics_gauge(metrics, "railgun_bus_sessions_total", daemon_read_bus_sessions, self);
     metrics_gauge(metrics, "railgun_bus_malformed_total", daemon_read_bus_malformed, self);
     metrics_gauge(metrics, "railgun_bus_stale_total", daemon_read_bus_stale, self);
+    mesh_metrics_add(metrics, self->bus, self->name);
 }
 
 /* --- from start to end --- */

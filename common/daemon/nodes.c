@@ -7,13 +7,15 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/bus/mesh.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/wire/changes.h"
 #include "common/wire/fields.h"
+#include "common/wire/mode.h"
 #include "common/wire/pb.h"
 
-enum { IDENTITY_FILE_MAX = 4096 };
+enum { IDENTITY_FILE_MAX = 4096, LEVEL_MESH = 3 };
 
 static const char IDENTITY_FILE[] = "node-key";
 
@@ -70,8 +72,21 @@ void nodes_tell(struct bus *bus, const struct cluster_identity *identity,
     bus_suggest_address(bus, identity->contact.node, identity->contact.host, 0, false);
 }
 
+static void nodes_tell_mesh(struct bus *bus, const struct cluster_table *table)
+{
+    struct mesh_member members[CLUSTER_NODES_MAX];
+    for (size_t i = 0; i < table->node_count; i++) {
+        members[i] = (struct mesh_member){table->nodes[i].node, (uint16_t) table->nodes[i].mesh};
+    }
+    bus_set_members(bus, members, table->node_count);
+}
+
 void nodes_learn(struct bus *bus, struct span changes)
 {
+    struct cluster_mode mode = {0};
+    if (cluster_mode_learn(&mode, changes) && mode.level >= LEVEL_MESH) {
+        bus_set_leaves(bus, cluster_leaves(&mode.settings));
+    }
     struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
     if (last.size == 0) {
         return;
@@ -96,5 +111,6 @@ void nodes_learn(struct bus *bus, struct span changes)
                   err_name(error), identity.self.port);
     }
     nodes_tell(bus, &identity, table);
+    nodes_tell_mesh(bus, table);
     mem_free(table);
 }

@@ -19,8 +19,8 @@ int nodes_begin(struct bus *bus, const struct cluster_identity *identity);
 void nodes_tell(struct bus *bus, const struct cluster_identity *identity,
                 const struct cluster_table *table);
 
-/* Call the functions above if the changes (CatalogChanges) contain nodes. For daemons that watch
- * the catalogue. */
+/* Call the functions above if the changes (CatalogChanges) contain nodes, and tell the bus about
+ * the mesh. For daemons that watch the catalogue. */
 void nodes_learn(struct bus *bus, struct span changes);
 
 #endif

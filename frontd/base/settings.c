@@ -119,6 +119,10 @@ static const struct conf_key keys[] = {
      "How long after the start requests wait for the first catalogue from raftd."},
     {"timeouts.drain_grace", CONF_DURATION, AT(drain_grace_ms), "2s", 0, 60000, true,
      "While draining: how long clients may continue after GoAway."},
+    {"mesh.healed", CONF_DURATION, AT(mesh_healed_ms), "60s", 100, 3600000, false,
+     "Sessions that avoid a cut link become direct again when it has worked for this long."},
+    {"mesh.relay_all", CONF_BOOL, AT(mesh_relays_all), "false", 0, 0, false,
+     "Relay topics and requests to all other nodes, also to leaves. Slower; for tests."},
 };
 
 const struct conf_table settings_table = {

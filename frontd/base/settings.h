@@ -67,6 +67,8 @@ struct settings {
     uint64_t request_timeout_ms;
     uint64_t catalog_wait_ms; /* how long frames may wait for the first catalogue */
     uint64_t drain_grace_ms;  /* time for clients to leave after GoAway */
+    uint64_t mesh_healed_ms;
+    bool mesh_relays_all;
 };
 
 extern const struct conf_table settings_table;

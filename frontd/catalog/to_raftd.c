@@ -325,6 +325,9 @@ void to_raftd_on_credit(struct to_raftd *self)
 static void nodes_keep(struct frontd *frontd, struct span changes)
 {
     struct span item;
+    /* The routerds get the mode with the nodes. */
+    frontd->has_new_nodes |=
+        frontd->nodes.size != 0 && pb_find_bytes(changes, CATALOG_CHANGES__MODE).size != 0;
     while (pb_next_bytes(&changes, CATALOG_CHANGES__CLUSTER, &item)) {
         frontd->raftd->nodes_ms = loop_now_ms(frontd->loop);
         frontd->has_new_nodes = true;

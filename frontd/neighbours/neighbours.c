@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
@@ -17,6 +18,7 @@
 #include "common/wire/route_lease.h"
 
 #include "frontd/base/upstream.h"
+#include "frontd/routers/routers.h"
 
 enum {
     GATHER_BYTES = 256 << 10, /* send at once when this much was gathered */
@@ -43,6 +45,9 @@ struct neighbour {
     struct upstream *upstream;
     bool is_up;
     bool is_waited_for; /* neighbours_has_room returned false */
+    /* of the last session that it has opened to us: */
+    uint64_t sender_epoch;
+    bool was_relayed;
     struct buf gathered;
     uint64_t turn_bytes; /* bytes forwarded in this turn */
     struct list unsent;
@@ -128,8 +133,8 @@ static void neighbours_add(struct neighbours *self, unsigned instance)
     self->all[instance] = neighbour;
 }
 
-/* A frontd of this node has started or ended. These neighbours are never removed: if one dies, the bus
- * keeps trying to connect. */
+/* A frontd of this node has started or ended. These neighbours are never removed: if one dies, the
+ * bus keeps trying to connect. */
 static void neighbours_presence(void *ud, unsigned instance, bool is_live)
 {
     struct neighbours *self = ud;
@@ -476,6 +481,19 @@ static struct neighbour *neighbour_of(const struct neighbours *self, const struc
     return number >= 0 ? self->all[number] : NULL;
 }
 
+/* The neighbour has opened a session to us. If its process had one before, messages may have been
+ * lost. Direct sessions to a node break together, so frontd/routers notices that by itself. A
+ * relayed one may end alone. */
+static void neighbour_opened(struct neighbour *self, const struct bus_link *link)
+{
+    bool is_relayed = bus_link_is_relayed(link);
+    if (self->sender_epoch == bus_link_epoch(link) && (self->was_relayed || is_relayed)) {
+        routers_note_missed(self->of->frontd->routers, self->node);
+    }
+    self->sender_epoch = bus_link_epoch(link);
+    self->was_relayed = is_relayed;
+}
+
 bool neighbours_on_up(struct neighbours *self, struct bus_link *link)
 {
     if (bus_link_node(link) != 0) {
@@ -483,8 +501,12 @@ bool neighbours_on_up(struct neighbours *self, struct bus_link *link)
         neighbours_meet(self, neighbours_of_link(self, link));
     }
     struct neighbour *neighbour = neighbour_of(self, link);
-    if (neighbour == NULL || !upstream_notice(neighbour->upstream, link)) {
-        return neighbours_of_link(self, link) >= 0; /* true if the other frontd opened the link */
+    if (neighbour == NULL) {
+        return neighbours_of_link(self, link) >= 0;
+    }
+    if (!upstream_notice(neighbour->upstream, link)) {
+        neighbour_opened(neighbour, link);
+        return true;
     }
     neighbour->is_up = true;
     self->up_count++;

@@ -1,6 +1,7 @@
 /* claim: claims names for response streams. A name belongs to this frontd when every routerd has
- * granted it. Routerds are asked one by one, in order of node and instance: if two frontds want the
- * same name, the first routerd decides. Claims that are held are repeated in every new session. */
+ * granted it. The first routerd, in order of node and instance, is asked alone: if two frontds want
+ * the same name, it decides. Then all others are asked at once. Claims
+ * that are held are repeated in every new session. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
@@ -69,7 +70,7 @@ static void claim_lose(struct routers *self, struct claim *claim)
     claim->on_lost(claim->ud);
 }
 
-/* Routerds are asked in this order, which is the same for all frontds of the cluster. */
+/* This order is the same for all frontds of the cluster. */
 static bool claim_comes_before(const struct router *a, const struct router *b)
 {
     uint64_t own = a->routers->frontd->node;
@@ -78,43 +79,34 @@ static bool claim_comes_before(const struct router *a, const struct router *b)
     return node_a != node_b ? node_a < node_b : a->instance < b->instance;
 }
 
-/* Returns the routerd to ask next, or NULL. With NULL, either all routerds have granted the name
- * (*ret_is_whole is true), or the claim must wait. */
-static struct router *claim_next(const struct routers *self, const struct claim *claim,
-                                 uint64_t now_ms, bool *ret_is_whole)
+/* Must this routerd grant a name? Not if it has ended, or was given up. */
+static bool router_must_grant(const struct router *self, uint64_t now_ms)
 {
-    struct router *next = NULL;
-    bool is_whole = bits_next(&claim->granted, 0) >= 0;
-    for (unsigned i = 0; i < self->known_count; i++) {
-        struct router *router = self->known[i];
-        if (!router_is_up(router) && !router->is_live) {
-            continue; /* this routerd has ended, and nothing that it granted counts any more */
-        }
-        if (router_is_given_up(router, now_ms) || bits_has(&claim->granted, i)) {
-            continue;
-        }
-        is_whole = false;
-        if (next == NULL || claim_comes_before(router, next)) {
-            next = router;
-        }
-    }
-    *ret_is_whole = is_whole;
-    if (next != NULL && (next->sm.state < ROUTER_TOLD || bits_has(&claim->asked, next->index))) {
-        next = NULL;
-    }
-    return next;
+    return (router_is_up(self) || self->is_live) && !router_is_given_up(self, now_ms);
 }
 
 static void claim_go_on(struct routers *self, struct claim *claim, uint64_t now_ms)
 {
-    bool is_whole = false;
-    struct router *router = claim_next(self, claim, now_ms, &is_whole);
-    if (is_whole) {
-        claim_end(self, claim, 0);
-    } else if (now_ms >= claim->deadline_ms) {
-        claim_end(self, claim, ERR_NO_QUORUM);
-    } else if (router != NULL) {
-        claim_ask(claim, router);
+    const struct router *first = NULL;
+    bool is_whole = bits_next(&claim->granted, 0) >= 0;
+    for (unsigned i = 0; i < self->known_count; i++) {
+        const struct router *router = self->known[i];
+        if (router_must_grant(router, now_ms)) {
+            is_whole = is_whole && bits_has(&claim->granted, i);
+            first = first == NULL || claim_comes_before(router, first) ? router : first;
+        }
+    }
+    if (is_whole || now_ms >= claim->deadline_ms) {
+        claim_end(self, claim, is_whole ? 0 : ERR_NO_QUORUM);
+        return;
+    }
+    for (unsigned i = 0; first != NULL && i < self->known_count; i++) {
+        struct router *router = self->known[i];
+        if ((router == first || bits_has(&claim->granted, first->index)) &&
+            router_must_grant(router, now_ms) && router->sm.state >= ROUTER_TOLD &&
+            !bits_has(&claim->granted, i) && !bits_has(&claim->asked, i)) {
+            claim_ask(claim, router);
+        }
     }
 }
 

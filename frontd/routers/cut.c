@@ -45,6 +45,19 @@ void router_cut_check_epoch(struct router *self)
     }
 }
 
+void routers_note_missed(struct routers *self, uint32_t node)
+{
+    for (unsigned i = 0; i < self->known_count; i++) {
+        struct router *router = self->known[i];
+        if (router->node == node && router_speaks_for_node(router)) {
+            router->has_missed = true;
+            if (router->sm.state >= ROUTER_TOLD) {
+                router_cut_may_end(router);
+            }
+        }
+    }
+}
+
 void router_cut_may_end(struct router *self)
 {
     bool knows_all = self->cursor == &self->routers->registry && self->confirmed == self->told;

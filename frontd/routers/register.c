@@ -11,6 +11,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/catalog.h"
 #include "frontd/routers/private.h"
 
 enum {
@@ -236,6 +237,21 @@ static bool router_wants_nodes(const struct router *self)
     return self->node == 0 && !self->knows_nodes && self->routers->frontd->nodes.size != 0;
 }
 
+/* The mode says whether there is a mesh, and how many leaves it has. */
+static int router_tell_nodes(struct router *self)
+{
+    const struct frontd *frontd = self->routers->frontd;
+    struct buf meta = {0};
+    buf_append(&meta, buf_span(&frontd->nodes));
+    size_t mode = pb_begin(&meta, CATALOG_CHANGES__MODE);
+    cluster_mode_write(catalog_mode(frontd->catalog), &meta);
+    pb_end(&meta, mode);
+    int result = router_send(self, RAILGUN__BUS_TYPE__BUS_ROUTE_NODES, buf_span(&meta));
+    buf_release(&meta);
+    self->knows_nodes = result == 0;
+    return result;
+}
+
 /* Send the most urgent message. Returns 1 if there may be more, 0 if there is nothing to tell, or
  * an error if nothing can be sent now. */
 static int router_tell_one(struct router *self)
@@ -244,9 +260,7 @@ static int router_tell_one(struct router *self)
     if (self->applied != self->seq) {
         result = router_tell_applied(self);
     } else if (router_wants_nodes(self)) {
-        result = router_send(self, RAILGUN__BUS_TYPE__BUS_ROUTE_NODES,
-                             buf_span(&self->routers->frontd->nodes));
-        self->knows_nodes = result == 0;
+        result = router_tell_nodes(self);
     } else if (self->removals.size != 0) {
         result = router_tell_removals(self);
     } else if (self->cursor != &self->routers->registry) {

@@ -53,6 +53,9 @@ void routers_bus_closed(struct routers *self);
 
 /* Call when the nodes of the cluster have changed. */
 void routers_nodes_changed(struct routers *self);
+/* Messages from this node may have been lost. on_cut follows when that node has our
+ * subscriptions. */
+void routers_note_missed(struct routers *self, uint32_t node);
 
 void routers_add(struct routers *self, struct registration *registration);
 /* Remove a registration, confirmed or not. Does nothing if it was rejected. After this call, its

@@ -12,6 +12,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/bus/mesh.h"
 #include "common/run/log.h"
 #include "common/run/loop.h"
 #include "common/wire/pb.h"
@@ -105,11 +106,15 @@ void routers_void_silent(struct routers *self)
     }
 }
 
-/* Returns how long a routerd may send nothing before it is probed. */
-static uint64_t routers_probe_after_ms(const struct routers *self)
+/* Returns how long a routerd may send nothing before it is probed. An idle relayed session is not
+ * probed: there are too many, and the mesh watches their nodes. */
+static uint64_t router_probe_after_ms(const struct router *self)
 {
-    bool is_waiting = self->unconfirmed_count != 0 || !list_is_empty(&self->claims_open);
-    return is_waiting ? PROBE_MS : PROBE_IDLE_MS;
+    const struct routers *routers = self->routers;
+    if (routers->unconfirmed_count != 0 || !list_is_empty(&routers->claims_open)) {
+        return PROBE_MS;
+    }
+    return bus_link_is_relayed(self->link) ? UINT64_MAX : PROBE_IDLE_MS;
 }
 
 void routers_watch(struct routers *self)
@@ -119,7 +124,7 @@ void routers_watch(struct routers *self)
         struct router *router = self->known[i];
         if (!router_is_up(router) || router->is_probing ||
             (router->probe_ms == 0 &&
-             elapsed_ms(router->heard_ms, now_ms) < routers_probe_after_ms(self))) {
+             elapsed_ms(router->heard_ms, now_ms) < router_probe_after_ms(router))) {
             continue;
         }
         if (router->probe_ms == 0) {
