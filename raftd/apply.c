@@ -271,6 +271,9 @@ void raftd_take_copy(struct raftd *self, struct span copy)
     }
     error = error != 0 ? error : recovery_write_copy(&self->parts, copy);
     error = error != 0 ? error : replica_restore(catalog_log_replica(self->parts.log), &base);
+    if (error == ERR_ALREADY && base.commit > catalog_revision(self->parts.catalog)) {
+        error = 0; /* the log has that entry, but nobody has told it that it is committed */
+    }
     if (error != 0) {
         log_warn("the catalogue could not be copied", "error=%s action=\"tried again\"",
                  err_name(error));

@@ -77,6 +77,9 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
     case RAILGUN__BUS_TYPE__BUS_CATALOG_COPY:
         quorum_give_copy(self->quorum, message->ticket);
         return true;
+    case RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW:
+        quorum_feed(self->quorum, link, message);
+        return true;
     case RAILGUN__BUS_TYPE__BUS_ADDRESSES:
         membership_give_addresses(self->membership, message->ticket);
         return true;

@@ -202,7 +202,7 @@ const char *admission_reason(int error)
 {
     return error == ERR_QUOTA
                ? "the cluster has as many nodes as it can: remove those that are gone "
-                 "with `adminctl node remove N`"
+                 "with `adminctl node remove N`. For more than 15: `adminctl cluster upgrade`"
                : err_reason(error);
 }
 

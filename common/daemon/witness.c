@@ -530,6 +530,14 @@ int witness_declare_restored(const char *data_dir)
     return error;
 }
 
+bool witness_has_verdict(const char *data_dir)
+{
+    int fd = open_journal_dir(data_dir);
+    bool has_verdict = fd >= 0 && fs_has_file(fd, VERDICT_FILE);
+    fs_close(fd);
+    return has_verdict;
+}
+
 /* --- life --- */
 
 int witness_open(const struct witness_options *options, const struct uuid *disk,

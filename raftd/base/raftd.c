@@ -9,6 +9,7 @@
 #include "common/wire/scan.h"
 #include "raftd/base/core.h"
 #include "raftd/base/proposals.h"
+#include "raftd/base/to_leader.h"
 
 struct bus *raftd_bus(struct raftd *self)
 {
@@ -84,6 +85,12 @@ const struct replica *raftd_replica(const struct raftd *self)
 struct leader *raftd_leader(const struct raftd *self)
 {
     return self->leader;
+}
+
+uint32_t raftd_leader_node(const struct raftd *self)
+{
+    return leader_is_followed(self->leader) ? leader_node(self->leader)
+                                            : replica_leader(raftd_replica(self)).node;
 }
 
 bool raftd_votes(const struct raftd *self, uint32_t node)

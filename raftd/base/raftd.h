@@ -48,6 +48,8 @@ int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command);
 /* Is this node the leader of the catalogue? */
 bool raftd_leads(const struct raftd *self);
 struct leader *raftd_leader(const struct raftd *self);
+/* The node that leads, as Raft or a supernode says; 0: none is known. */
+uint32_t raftd_leader_node(const struct raftd *self);
 /* Does the node with this number vote on changes of the catalogue? */
 bool raftd_votes(const struct raftd *self, uint32_t node);
 /* This node's incarnation in the group; 0: the node is alone. */

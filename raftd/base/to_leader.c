@@ -9,6 +9,8 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 enum {
     LEADER_PASS_MS = 10000, /* how long to wait for the leader's answer */
@@ -21,6 +23,8 @@ struct leader {
     struct loop *loop;
     uint32_t node; /* number of the leader; 0: none is known */
     bool is_here;
+    bool is_followed;
+    uint64_t revision;
     struct list waiting; /* requests for a leader */
     struct list sent;
     struct wheel_timer timer; /* runs while requests wait */
@@ -70,6 +74,9 @@ static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_mes
         return;
     }
     if (outcome == BUS_OK) {
+        if (self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION && reply->status == 0) {
+            self->leader->revision = pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION);
+        }
         struct bus_outgoing out = {.type = reply->type,
                                    .subject = reply->subject,
                                    .status = reply->status,
@@ -188,7 +195,7 @@ struct bus_link *leader_link_to(const struct bus *bus, uint32_t node)
     return NULL;
 }
 
-void leader_set(struct leader *self, uint32_t node, bool is_here)
+static void leader_change(struct leader *self, uint32_t node, bool is_here)
 {
     /* The last leader answers only when its own disk has the change, which may take very long. */
     LIST_FOREACH (&self->sent, at) {
@@ -200,6 +207,35 @@ void leader_set(struct leader *self, uint32_t node, bool is_here)
     }
     self->node = node;
     self->is_here = is_here;
+}
+
+void leader_set(struct leader *self, uint32_t node, bool is_here)
+{
+    if (!self->is_followed || node != 0 || is_here) {
+        self->is_followed = false;
+        leader_change(self, node, is_here);
+    }
+}
+
+void leader_follow(struct leader *self, uint32_t node)
+{
+    self->is_followed = true;
+    leader_change(self, node, false);
+}
+
+bool leader_is_followed(const struct leader *self)
+{
+    return self->is_followed;
+}
+
+uint32_t leader_node(const struct leader *self)
+{
+    return self->node;
+}
+
+uint64_t leader_revision(const struct leader *self)
+{
+    return self->revision;
 }
 
 struct bus_link *leader_link(const struct leader *self)

@@ -445,6 +445,26 @@ bool catalog_log_only_learns(const struct catalog_log *self)
     return own != NULL && own->set == RAFT_LEARNER && own->priority == 0;
 }
 
+int catalog_log_renew_id(struct catalog_log *self)
+{
+    struct replica_hard *hard = &self->found.hard;
+    struct raft_members newest;
+    (void) replica_members(self->replica, &newest); /* those of the hard state are committed */
+    if (hard->members.count == 0 || raft_members_find(&hard->members, self->id) != NULL ||
+        raft_members_find(&newest, self->id) != NULL) {
+        return 0;
+    }
+    replica_close(&self->replica);
+    hard->id.incarnation = new_incarnation();
+    self->id = hard->id;
+    int error = replica_open_member(self->set, CATALOG_LOG_GROUP, self->id, &self->found, NULL,
+                                    self, &self->replica);
+    if (error == 0) {
+        (void) replica_renew(self->replica); /* if this fails, the next hard state has the ID */
+    }
+    return error;
+}
+
 int catalog_log_copy(const struct catalog_log *self, const struct catalog *catalog, struct buf *out)
 {
     struct replica_hard base;

@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/daemon/witness.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/store/lock.h"
@@ -227,6 +228,9 @@ static int recovery_open_log(struct recovery *self)
         error = error != 0
                     ? error
                     : catalog_log_open(&options, joined, &self->handlers, &found, &self->log);
+    }
+    if (error == 0 && !witness_has_verdict(self->data_dir)) { /* a new ID would end it */
+        error = catalog_log_renew_id(self->log);
     }
     if (error != 0) {
         log_error("the journal cannot be opened", "dir=\"%s\" error=%s reason=\"%s\" remedy=\"%s\"",

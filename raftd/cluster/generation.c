@@ -53,7 +53,7 @@ uint64_t generation_awaited(const struct generation *self)
 
 uint32_t generation_leader(const struct generation *self)
 {
-    uint32_t node = replica_leader(catalog_log_replica(self->log)).node;
+    uint32_t node = raftd_leader_node(self->raftd);
     if (raftd_leads(self->raftd)) {
         return (uint32_t) catalog_node(raftd_catalog(self->raftd));
     }

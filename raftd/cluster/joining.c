@@ -28,8 +28,8 @@ enum {
     JOINING_OPEN_MAX = 64, /* questions and invitations under way */
     JOINING_LOOK_MS_MAX = 60000,
     JOINING_SECRET_US = 60 * 1000000,
-    /* One place in raftd's group stays free. A node that comes back as a new member needs it until
-     * its old member is removed. */
+    /* At level 2, all nodes are in raftd's group. One place there stays free: a node that comes
+     * back as a new member needs it until its old member is removed. */
     JOINING_NODES_MAX = RAFT_MEMBERS_MAX - 1,
 };
 
@@ -238,7 +238,9 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
         error = ERR_OVERLOADED;
     }
     if (error == 0 && catalog_find_key(raftd_catalog(self->raftd), node.public_key) == NULL &&
-        table_of(self)->node_count >= JOINING_NODES_MAX) {
+        table_of(self)->node_count >=
+            (catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_PLAN ? JOINING_NODES_MAX
+                                                                            : CLUSTER_NODES_MAX)) {
         error = ERR_QUOTA;
     }
     if (error == 0 && token == 0) {

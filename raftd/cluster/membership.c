@@ -220,7 +220,10 @@ static void know_nodes(struct membership *self, const struct cluster_table *tabl
 {
     self->known_count = table->node_count;
     nodes_tell(raftd_bus(self->options.raftd), &self->identity, table);
-    for (size_t i = 0; i < table->node_count; i++) {
+    /* A new node does not know the mode yet. In a large cluster, see contacts.h. */
+    bool is_small = table->node_count < RAFT_MEMBERS_MAX &&
+                    !cluster_is_large(catalog_mode(catalog_of(self)), table->node_count);
+    for (size_t i = 0; is_small && i < table->node_count; i++) {
         connect_to(self, table->nodes[i].node);
     }
 }

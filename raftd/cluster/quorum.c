@@ -9,10 +9,14 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/raft/message.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "raftd/cluster/voters.h"
+#include "raftd/cluster/contacts.h"
+#include "raftd/cluster/feed.h"
+#include "raftd/cluster/follower.h"
 #include "raftd/cluster/generation.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
@@ -35,6 +39,9 @@ struct quorum {
     struct voters_away away;
     quorum_copy_fn *take_copy;
     bool is_copying;
+    struct feed *feed;
+    struct follower *follower;
+    struct contacts contacts;
     struct witness *witness;
     /* for an old copy: the term of the leader that it hears, and since when by that leader's
      * clock */
@@ -181,13 +188,18 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
     if (!replica_members(replica, &now)) {
         return;
     }
+    const struct cluster_mode *mode = catalog_mode(raftd_catalog(self->raftd));
     enum voters_state states[CLUSTER_NODES_MAX];
+    struct bits up = {0};
+    bits_add(&up, own.node);
+    contacts_linked(raftd_bus(self->raftd), &up);
+    self->away.lost_after_ms = min_u64(cluster_repair_after_ms(&mode->settings), VOTERS_AWAY_MS);
     for (size_t i = 0; i < nodes->node_count; i++) {
         uint32_t node = nodes->nodes[i].node;
-        states[i] =
-            voters_see(&self->away, node, quorum_is_up(self, node), loop_now_ms(self->loop));
+        states[i] = voters_see(&self->away, node, bits_has(&up, node), loop_now_ms(self->loop));
     }
-    voters_choose(nodes, &now, states, &target);
+    bits_release(&up);
+    voters_choose(nodes, mode->level, &now, states, &target);
     const struct raft_member *member = raft_members_find(&target, own);
     if (quorum_is_drained(self, own.node)) {
         (void) quorum_hand_over_to(self, &now, false); /* if this fails, it is tried again */
@@ -205,6 +217,9 @@ static void quorum_on_look(struct wheel_timer *timer, void *ud)
     struct quorum *self = ud;
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self->raftd));
     membership_announce(raftd_membership(self->raftd));
+    follower_look(self->follower);
+    contacts_look(&self->contacts, self->raftd, follower_voters(self->follower),
+                  loop_now_ms(self->loop));
     if (nodes != NULL && quorum_old_copy(self) == WITNESS_SOUND) {
         quorum_look_at_members(self, nodes);
     }
@@ -231,6 +246,29 @@ bool quorum_can_spare(const struct quorum *self, uint32_t node)
     return members.count == 0 || 2 * up > raft_members_voters(&members);
 }
 
+/* --- ordinary nodes --- */
+
+bool quorum_reaches_out(const struct quorum *self)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    const struct cluster_table *nodes = catalog_nodes(catalog);
+    return nodes == NULL || !cluster_is_large(catalog_mode(catalog), nodes->node_count) ||
+           raftd_leads(self->raftd) ||
+           (!self->contacts.has_leader &&
+            loop_now_ms(self->loop) >= self->contacts.since_ms + CONTACTS_LEADERLESS_MS);
+}
+
+void quorum_feed(struct quorum *self, const struct bus_link *link,
+                 const struct bus_message *message)
+{
+    feed_on_request(self->feed, link, message);
+}
+
+void quorum_turn(struct quorum *self)
+{
+    follower_turn(self->follower);
+}
+
 /* --- time and messages --- */
 
 static void quorum_on_due(struct wheel_timer *timer, void *ud)
@@ -246,6 +284,7 @@ void quorum_wait(struct quorum *self)
     uint64_t due_us = catalog_log_deadline(self->log);
     uint64_t now_us = loop_now_us(self->loop);
     witness_turn(quorum_witness(self));
+    feed_turn(self->feed);
     if (due_us != UINT64_MAX && due_us != self->due_us) {
         self->due_us = due_us;
         loop_timer_start(self->loop, &self->due,
@@ -298,6 +337,10 @@ void quorum_receive(struct quorum *self, struct bus_link *link, const struct bus
         return;
     } else if (quorum_old_copy(self) == WITNESS_SOUND) {
         catalog_log_receive(self->log, loop_now_us(self->loop), message->meta);
+        if ((header.type == RAFT_MESSAGE_APPEND || header.type == RAFT_MESSAGE_SNAPSHOT) &&
+            raft_id_equal(header.to, catalog_log_id(self->log))) {
+            follower_hear(self->follower);
+        }
     } else {
         quorum_overhear(self, &header);
     }
@@ -309,7 +352,7 @@ static void quorum_on_copy(void *ud, enum bus_outcome outcome, const struct bus_
 {
     struct quorum *self = ud;
     self->is_copying = false;
-    if (outcome == BUS_OK && reply->status == 0) {
+    if (outcome == BUS_OK && reply->status == 0 && !follower_is_taking(self->follower)) {
         self->take_copy(self->raftd, reply->meta);
     }
 }
@@ -371,6 +414,8 @@ struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog
                  data_dir);
         quorum_on_old(self);
     }
+    self->feed = feed_new(raftd, loop);
+    self->follower = follower_new(raftd, loop, log, take_copy);
     wheel_timer_init(&self->due, quorum_on_due, self);
     wheel_timer_init(&self->look, quorum_on_look, self);
     quorum_look(self);
@@ -382,6 +427,8 @@ void quorum_destroy(struct quorum **self)
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->loop), &(*self)->due);
         wheel_cancel(loop_wheel((*self)->loop), &(*self)->look);
+        feed_destroy(&(*self)->feed);
+        follower_destroy(&(*self)->follower);
         witness_close(&(*self)->witness);
         MEM_FREE(*self);
     }

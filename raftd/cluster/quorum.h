@@ -43,6 +43,13 @@ void quorum_receive(struct quorum *self, struct bus_link *link, const struct bus
 void quorum_on_up(struct quorum *self, struct bus_link *link);
 void quorum_on_down(struct quorum *self, const struct bus_link *link);
 
+/* Does this raftd connect to all nodes? Otherwise it knows nothing about the others. */
+bool quorum_reaches_out(const struct quorum *self);
+/* Answer BUS_CATALOG_FOLLOW. */
+void quorum_feed(struct quorum *self, const struct bus_link *link,
+                 const struct bus_message *message);
+/* Take entries from a supernode. Call it in each turn, before the log is submitted. */
+void quorum_turn(struct quorum *self);
 /* Set the timer for the log's next deadline. Call it at the end of each turn. */
 void quorum_wait(struct quorum *self);
 

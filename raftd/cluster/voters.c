@@ -3,10 +3,13 @@
 
 #include <string.h>
 
+#include "common/wire/mode.h"
+
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group
  * may rely on it as a voter. So a node gets its priority before it becomes a voter, and loses it
  * only after it has stopped being one. */
-enum { VOTERS = 3, PRIORITY_NONE = 0, PRIORITY = 1 };
+enum { PRIORITY_NONE = 0, PRIORITY = 1 };
+enum { VOTERS = 3, VOTERS_MANY = 5, NODES_MANY = 9 };
 
 /* The ID that a node should have in the group; node 0: none. A node that was not heard from since
  * the group began keeps its present ID. */
@@ -32,14 +35,15 @@ static void put(struct raft_members *members, struct raft_id id, unsigned set, u
     (void) raft_members_put(members, id, set, priority);
 }
 
-/* Give a priority to chosen learners that have none. Returns false if there are none. */
+/* Let chosen nodes learn, and then give them a priority. Returns false if all have one. */
 static bool prepare(const struct raft_members *chosen, struct raft_members *now)
 {
     bool is_changed = false;
     for (unsigned i = 0; i < chosen->count; i++) {
         struct raft_id id = chosen->member[i].id;
-        if (!votes(now, id) && raft_members_find(now, id)->priority == PRIORITY_NONE) {
-            put(now, id, RAFT_LEARNER, PRIORITY);
+        const struct raft_member *member = raft_members_find(now, id);
+        if (member == NULL || (!votes(now, id) && member->priority == PRIORITY_NONE)) {
+            put(now, id, RAFT_LEARNER, member == NULL ? PRIORITY_NONE : PRIORITY);
             is_changed = true;
         }
     }
@@ -70,58 +74,97 @@ enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up
         self->since_ms[at] = now_ms;
         self->count++;
     }
-    return now_ms >= self->since_ms[at] + VOTERS_AWAY_MS ? VOTERS_LOST : VOTERS_DOWN;
+    return now_ms >= self->since_ms[at] + self->lost_after_ms ? VOTERS_LOST : VOTERS_DOWN;
 }
 
-enum { RANK_NEW = 2, RANKS = 4 };
-
-/* Nodes with a lower rank are chosen first. Returns RANKS if the node must not be chosen. */
-static unsigned rank(bool votes_now, enum voters_state state)
+bool voters_leave_others_out(const struct cluster_table *nodes, uint32_t level)
 {
-    return votes_now ? (state == VOTERS_UP     ? 0
-                        : state == VOTERS_DOWN ? 1
-                                               : 3)
-                     : (state == VOTERS_UP ? RANK_NEW : RANKS);
+    return level >= CLUSTER_LEVEL_PLAN && nodes->node_count > VOTERS;
 }
 
-static void choose(const struct cluster_table *nodes, const struct raft_members *now,
-                   const enum voters_state *states, struct raft_members *ret_chosen)
+struct choice {
+    const struct raft_members *now;
+    bool is_open; /* see voters_leave_others_out */
+    unsigned wanted;
+    struct raft_members chosen;
+    const char *zones[VOTERS_MANY]; /* of the chosen nodes */
+    unsigned down;                  /* how many of them are not up */
+};
+
+/* The node with the lowest rank is chosen next. Returns UINT64_MAX if this one must not be. */
+static uint64_t rank(const struct choice *self, const struct cluster_node *node,
+                     enum voters_state state)
 {
-    unsigned wanted = nodes->node_count >= VOTERS ? VOTERS : 1;
+    struct raft_id id = id_of(node, self->now);
+    bool is_member = raft_members_find(self->now, id) != NULL;
+    bool votes_now = votes(self->now, id);
+    if (raft_id_is_none(id) || raft_members_find(&self->chosen, id) != NULL ||
+        !(votes_now || (state == VOTERS_UP && (is_member || self->is_open)))) {
+        return UINT64_MAX;
+    }
+    /* A zone is no reason to choose a majority that is down. */
+    bool is_lost =
+        state == VOTERS_LOST || (state == VOTERS_DOWN && 2 * (self->down + 1) >= self->wanted);
+    uint64_t unfit = is_lost ? 3 : self->is_open && node->drained != 0 ? 2 - votes_now : 0;
+    uint64_t change = votes_now ? state != VOTERS_UP : 3 - is_member;
+    uint64_t neighbours = 0;
+    for (unsigned i = 0; i < self->chosen.count; i++) {
+        neighbours += strcmp(self->zones[i], node->zone) == 0;
+    }
+    return unfit << 48 | neighbours << 40 | change << 32 | node->node;
+}
+
+static void choose(struct choice *self, const struct cluster_table *nodes,
+                   const enum voters_state *states)
+{
     struct raft_id newest = {0, 0};
-    for (unsigned next = 0; next < RANKS; next++) {
-        for (uint32_t number = 1; number < nodes->next_node && ret_chosen->count < wanted;
-             number++) {
-            const struct cluster_node *node = cluster_table_find(nodes, number);
-            struct raft_id id = node != NULL ? id_of(node, now) : (struct raft_id){0, 0};
-            if (raft_members_find(now, id) != NULL &&
-                rank(votes(now, id), states[node - nodes->nodes]) == next) {
-                put(ret_chosen, id, RAFT_VOTER, PRIORITY);
-                newest = next == RANK_NEW ? id : newest;
-            }
+    while (self->chosen.count < self->wanted) {
+        uint64_t lowest = UINT64_MAX;
+        size_t best = 0;
+        for (size_t i = 0; i < nodes->node_count; i++) {
+            uint64_t one = rank(self, &nodes->nodes[i], states[i]);
+            best = one < lowest ? i : best;
+            lowest = one < lowest ? one : lowest;
         }
+        if (lowest == UINT64_MAX) {
+            break;
+        }
+        struct raft_id id = id_of(&nodes->nodes[best], self->now);
+        self->zones[self->chosen.count] = nodes->nodes[best].zone;
+        self->down += states[best] != VOTERS_UP;
+        put(&self->chosen, id, RAFT_VOTER, PRIORITY);
+        newest = votes(self->now, id) ? newest : id;
     }
     /* Two voters are worse than one: if either fails, the group cannot decide anything. */
-    if (ret_chosen->count == 2 && !raft_id_is_none(newest)) {
-        raft_members_remove(ret_chosen, newest);
+    if (self->chosen.count == 2 && !raft_id_is_none(newest)) {
+        raft_members_remove(&self->chosen, newest);
     }
 }
 
-void voters_choose(const struct cluster_table *nodes, const struct raft_members *now,
-                   const enum voters_state *states, struct raft_members *ret_members)
+void voters_choose(const struct cluster_table *nodes, uint32_t level,
+                   const struct raft_members *now, const enum voters_state *states,
+                   struct raft_members *ret_members)
 {
-    struct raft_members chosen = {0};
-    struct raft_members prepared = *now;
-    choose(nodes, now, states, &chosen);
-    if (prepare(&chosen, &prepared)) {
-        *ret_members = prepared;
+    struct choice choice = {.now = now, .is_open = voters_leave_others_out(nodes, level)};
+    choice.wanted = choice.is_open && nodes->node_count >= NODES_MANY ? VOTERS_MANY
+                    : nodes->node_count >= VOTERS                     ? VOTERS
+                                                                      : 1;
+    choose(&choice, nodes, states);
+    *ret_members = *now;
+    for (unsigned i = 0; choice.is_open && i < now->count; i++) {
+        struct raft_id id = now->member[i].id;
+        if (!votes(now, id) && raft_members_find(&choice.chosen, id) == NULL) {
+            raft_members_remove(ret_members, id);
+        }
+    }
+    if (prepare(&choice.chosen, ret_members)) {
         return;
     }
-    *ret_members = chosen;
-    for (uint32_t number = 1; number < nodes->next_node; number++) {
-        const struct cluster_node *node = cluster_table_find(nodes, number);
-        struct raft_id id = node != NULL ? id_of(node, now) : (struct raft_id){0, 0};
-        if (!raft_id_is_none(id) && raft_members_find(&chosen, id) == NULL) {
+    *ret_members = choice.chosen;
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        struct raft_id id = id_of(&nodes->nodes[i], now);
+        if (!raft_id_is_none(id) && raft_members_find(&choice.chosen, id) == NULL &&
+            (!choice.is_open || votes(now, id))) {
             put(ret_members, id, RAFT_LEARNER, votes(now, id) ? PRIORITY : PRIORITY_NONE);
         }
     }

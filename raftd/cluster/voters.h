@@ -1,5 +1,6 @@
-/* voters: chooses which nodes vote in raftd's group. A cluster of three or more nodes has three
- * voters, a smaller one has one. All other nodes learn the log, and so have the same catalogue. */
+/* voters: chooses the members of raftd's group. A cluster of three or more nodes has three voters,
+ * a smaller one has one. At level 2, and up to three nodes, all other nodes are learners.
+ * Otherwise there are five voters from nine nodes on, and a node learns only before it votes. */
 #ifndef RAFTD_CLUSTER_VOTERS_H
 #define RAFTD_CLUSTER_VOTERS_H
 
@@ -13,11 +14,12 @@ enum { VOTERS_AWAY_MS = 10 * 60 * 1000 };
 enum voters_state {
     VOTERS_UP,
     VOTERS_DOWN,
-    VOTERS_LOST, /* down for VOTERS_AWAY_MS */
+    VOTERS_LOST, /* down for `lost_after_ms` */
 };
 
-/* The nodes that are down, in no order. Initialise it with zeros. */
+/* The nodes that are down, in no order. */
 struct voters_away {
+    uint64_t lost_after_ms;
     uint32_t nodes[CLUSTER_NODES_MAX];
     uint64_t since_ms[CLUSTER_NODES_MAX];
     size_t count;
@@ -26,10 +28,14 @@ struct voters_away {
 /* Note whether a node is up, and return its state. Call it regularly for each node. */
 enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up, uint64_t now_ms);
 
-/* The members that the group should have next. Voters stay, unless they are lost and another node
- * can take their place. Only a member that is up becomes a new voter. `states`: in the order of
- * nodes->nodes. */
-void voters_choose(const struct cluster_table *nodes, const struct raft_members *now,
-                   const enum voters_state *states, struct raft_members *ret_members);
+/* Are there ordinary nodes, which are not in the group? */
+bool voters_leave_others_out(const struct cluster_table *nodes, uint32_t level);
+
+/* The members that the group should have next. Voters stay, unless another node can take their
+ * place and they are lost, or drained, or that node is in a zone with fewer voters. Only a node
+ * that is up becomes a new voter. `states`: in the order of nodes->nodes. */
+void voters_choose(const struct cluster_table *nodes, uint32_t level,
+                   const struct raft_members *now, const enum voters_state *states,
+                   struct raft_members *ret_members);
 
 #endif

@@ -18,6 +18,7 @@
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
 #include "raftd/cluster/membership.h"
+#include "raftd/cluster/quorum.h"
 #include "raftd/base/raftd.h"
 
 enum {
@@ -180,7 +181,7 @@ static void decide(struct survey *self)
                                        .refused_by = refused_by(self)};
     bool leads = raftd_leads(self->raftd);
     struct buf verdict = {0};
-    reports->leader = leads ? reports->own : replica_leader(replica).node;
+    reports->leader = leads ? reports->own : raftd_leader_node(self->raftd);
     replica_voters_read(replica, &reports->voters);
     reports->voters.caught_up |= leads ? 0 : UINT32_MAX;
     reports_seal(reports);
@@ -372,6 +373,7 @@ static void on_next(struct wheel_timer *timer, void *ud)
 {
     struct survey *self = ud;
     bool begins = !is_told(self) && self->round_count < ROUNDS_MAX / 2 &&
+                  quorum_reaches_out(raftd_quorum(self->raftd)) &&
                   catalog_revision(raftd_catalog(self->raftd)) != 0;
     if (begins) {
         round_begin(self);
@@ -449,7 +451,7 @@ bool survey_on_message(struct survey *self, struct bus_link *link,
         reporter_collect(self->raftd, self->context, message->meta, answer_asker,
                          mem_copy(&asker, sizeof(asker)));
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_VERDICT && !message->is_request) {
-        if (replica_leader(raftd_replica(self->raftd)).node == bus_link_node(link)) {
+        if (raftd_leader_node(self->raftd) == bus_link_node(link)) {
             self->told_until_ms =
                 loop_now_ms(self->loop) + pb_find_varint(message->meta, VERDICT__VALID_MS);
             take_verdict(self, message->meta, false);

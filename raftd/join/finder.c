@@ -23,10 +23,14 @@ struct finder {
     struct seeds_round *round; /* looks up SRV records; NULL: not now */
 };
 
-/* The session that this raftd has opened to the node. */
-static struct bus_link *link_to(const struct finder *self, uint32_t node)
+/* The next node after `*peer` to which this raftd connects; 0: there is none. Start with NULL. */
+static uint32_t next_node(const struct finder *self, const struct bus_peer **peer)
 {
-    return bus_peer_link(bus_connect_node(self->bus, node, "raftd-0"));
+    do {
+        *peer = bus_peer_next(self->bus, *peer);
+    } while (*peer != NULL &&
+             (bus_peer_node(*peer) == 0 || bus_node_is_removed(self->bus, bus_peer_node(*peer))));
+    return *peer != NULL ? bus_peer_node(*peer) : 0;
 }
 
 /* --- other nodes --- */
@@ -34,13 +38,13 @@ static struct bus_link *link_to(const struct finder *self, uint32_t node)
 void finder_answer(const struct finder *self, uint64_t ticket)
 {
     struct buf meta = {0};
-    for (uint32_t node = 0; (node = bus_next_node(self->bus, node)) != 0;) {
-        const struct bus_link *link = link_to(self, node);
+    for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
+        const struct bus_link *link = bus_peer_link(peer);
         uint16_t port = 0;
         const char *host = link != NULL ? bus_link_address(link, &port) : NULL;
         if (host != NULL) {
             size_t item = pb_begin(&meta, ANSWER_NODES);
-            pb_append_varint(&meta, NODE_NUMBER, node);
+            pb_append_varint(&meta, NODE_NUMBER, bus_peer_node(peer));
             pb_append_bytes(&meta, NODE_HOST, span_of(host));
             pb_append_varint(&meta, NODE_PORT, port);
             pb_end(&meta, item);
@@ -73,11 +77,11 @@ static void on_hosts(void *ud, const struct seeds *seeds)
 {
     struct finder *self = ud;
     self->round = NULL;
-    for (uint32_t node = 0; (node = bus_next_node(self->bus, node)) != 0;) {
-        for (size_t i = 0; i < seeds->count && link_to(self, node) == NULL; i++) {
+    for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
+        for (size_t i = 0; i < seeds->count && bus_peer_link(peer) == NULL; i++) {
             if (seeds->items[i].port != 0) {
-                bus_suggest_address(self->bus, node, seeds->items[i].host, seeds->items[i].port,
-                                    false);
+                bus_suggest_address(self->bus, bus_peer_node(peer), seeds->items[i].host,
+                                    seeds->items[i].port, false);
             }
         }
     }
@@ -101,15 +105,15 @@ void finder_look(struct finder *self, const struct cluster_node *own,
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ADDRESSES};
     bool misses = false;
-    for (uint32_t node = 0; (node = bus_next_node(self->bus, node)) != 0;) {
-        misses = misses || link_to(self, node) == NULL;
+    for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
+        misses = misses || bus_peer_link(peer) == NULL;
     }
     if (!misses) {
         return;
     }
-    for (uint32_t node = 0; (node = bus_next_node(self->bus, node)) != 0;) {
+    for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
         /* if this fails, it is asked again */
-        (void) bus_request(link_to(self, node), &out, ASK_MS, on_answer, self->bus, NULL);
+        (void) bus_request(bus_peer_link(peer), &out, ASK_MS, on_answer, self->bus, NULL);
     }
     suggest_this_machine(self, own, nodes);
     if (!has_leader && self->named.count != 0 && self->round == NULL) {
@@ -143,8 +147,8 @@ bool finder_locate(const struct finder *self, struct cluster_node *own,
         }
     }
     /* The right address is the one from which this node reaches the others. */
-    for (uint32_t node = 0; (node = bus_next_node(self->bus, node)) != 0;) {
-        const struct bus_link *link = link_to(self, node);
+    for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
+        const struct bus_link *link = bus_peer_link(peer);
         uint16_t port = 0;
         char source[CLUSTER_HOST_SIZE];
         if (link == NULL && !hosts_is_loopback(own->host) && hosts_is_own(own->host)) {

@@ -1,0 +1,61 @@
+/* contacts: see the header. Owns nothing. */
+#include "raftd/cluster/contacts.h"
+
+#include "raftd/base/raftd.h"
+#include "raftd/base/to_leader.h"
+
+enum {
+    MORE_MAX = 16,  /* new connections at each look without a leader */
+    KEEP_MS = 2000, /* answers may still be under way in sessions that are no longer needed */
+};
+
+void contacts_linked(const struct bus *bus, struct bits *nodes)
+{
+    const struct bus_link *link;
+    for (size_t at = 0; (link = bus_link_next(bus, &at)) != NULL;) {
+        if (link_is_other_raftd(link)) {
+            bits_add(nodes, bus_link_node(link));
+        }
+    }
+}
+
+void contacts_look(struct contacts *self, struct raftd *raftd, const struct bits *voters,
+                   uint64_t now_ms)
+{
+    struct bus *bus = raftd_bus(raftd);
+    const struct catalog *catalog = raftd_catalog(raftd);
+    const struct cluster_table *table = catalog_nodes(catalog);
+    bool leads = raftd_leads(raftd);
+    bool has_leader = leads || (raftd_leader_node(raftd) != 0 && leader_link(raftd_leader(raftd)));
+    if (has_leader != self->has_leader || self->since_ms == 0) {
+        *self = (struct contacts){has_leader, now_ms};
+    }
+    if (table == NULL || bus_own_node(bus) == 0) {
+        return;
+    }
+    bool is_large = cluster_is_large(catalog_mode(catalog), table->node_count);
+    bool searches = !has_leader && now_ms >= self->since_ms + CONTACTS_LEADERLESS_MS;
+    bool may_rest = has_leader && !leads && now_ms >= self->since_ms + KEEP_MS;
+    struct bits linked = {0};
+    struct bits dialled = {0};
+    unsigned more = 0;
+    contacts_linked(bus, &linked);
+    for (const struct bus_peer *peer = NULL; (peer = bus_peer_next(bus, peer)) != NULL;) {
+        bits_add(&dialled, bus_peer_node(peer));
+    }
+    for (size_t i = 0; i < table->node_count; i++) {
+        uint32_t node = table->nodes[i].node;
+        bool is_needed = !is_large || bits_has(voters, node) || node == raftd_leader_node(raftd) ||
+                         (leads && !bits_has(&linked, node));
+        if (node == bus_own_node(bus)) {
+            continue;
+        }
+        if (!bits_has(&dialled, node) && (is_needed || (searches && more++ < MORE_MAX))) {
+            (void) bus_connect_node(bus, node, "raftd-0"); /* the bus owns the peer */
+        } else if (bits_has(&dialled, node) && !is_needed && may_rest) {
+            bus_peer_rest(bus_peer_find(bus, node, "raftd-0"));
+        }
+    }
+    bits_release(&linked);
+    bits_release(&dialled);
+}

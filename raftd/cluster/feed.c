@@ -1,0 +1,187 @@
+/* feed: see the header. Owns the requests that wait. Must never send an entry that it has not
+ * applied, nor any while this node is an old copy or has left its generation. */
+#include "raftd/cluster/feed.h"
+
+#include "common/base/err.h"
+#include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/replica/stop.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "raftd/base/raftd.h"
+#include "raftd/cluster/generation.h"
+#include "raftd/cluster/quorum.h"
+#include "raftd/cluster/voters.h"
+
+enum { ANSWER_BYTES = 256 << 10 };
+
+struct feed {
+    struct raftd *raftd;
+    struct loop *loop;
+    struct list waiting; /* oldest first */
+    struct wheel_timer timer;
+    uint64_t revision; /* at the last turn */
+    uint32_t leader;
+};
+
+struct waiter {
+    struct list link;
+    uint64_t ticket;
+    uint64_t until_ms;
+    struct raft_id id;
+    uint64_t index;
+    uint64_t term;
+    uint32_t leader;
+};
+
+/* Does this raftd get its entries from the leader, or soon will? */
+static bool is_member(const struct feed *self, const struct waiter *waiter)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    const struct cluster_table *nodes = catalog_nodes(catalog);
+    struct raft_members members;
+    (void) replica_members(raftd_replica(self->raftd), &members); /* committed or not */
+    return nodes == NULL || !voters_leave_others_out(nodes, catalog_level(catalog)) ||
+           raft_members_find(&members, waiter->id) != NULL;
+}
+
+/* Only a new node is told what this one has from hearsay. Otherwise two nodes could confirm a
+ * former leader to each other for ever. */
+static uint32_t leader_for(const struct feed *self, const struct waiter *waiter)
+{
+    return waiter->index != 0 && leader_is_followed(raftd_leader(self->raftd))
+               ? 0
+               : generation_leader(raftd_generation(self->raftd));
+}
+
+/* Returns false if the entries after the waiter's last one are not here. */
+static bool put_entries(const struct feed *self, const struct waiter *waiter, struct buf *out)
+{
+    const struct replica *replica = raftd_replica(self->raftd);
+    struct replica_hard last;
+    struct journal_entry entry;
+    uint64_t index = waiter->index;
+    if (replica_snapshot(replica, index, &last) != 0 || last.commit_term != waiter->term) {
+        return false;
+    }
+    while (index < catalog_revision(raftd_catalog(self->raftd)) && out->size < ANSWER_BYTES &&
+           replica_entry(replica, index + 1, &entry)) {
+        size_t item = pb_begin(out, CATALOG_FOLLOW_OK__ENTRIES);
+        pb_append_varint(out, CATALOG_ENTRY__TERM, entry.term);
+        pb_append_varint(out, CATALOG_ENTRY__KIND, entry.kind);
+        pb_append_bytes(out, CATALOG_ENTRY__PAYLOAD, entry.payload.bytes);
+        pb_end(out, item);
+        index++;
+    }
+    return index != waiter->index;
+}
+
+static void answer(struct feed *self, struct waiter *waiter)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    struct raft_members members;
+    struct buf meta = {0};
+    (void) replica_members(raftd_replica(self->raftd), &members); /* committed or not */
+    pb_append_varint(&meta, CATALOG_FOLLOW_OK__REVISION, catalog_revision(catalog));
+    pb_append_varint(&meta, CATALOG_FOLLOW_OK__GENERATION, catalog_mode(catalog)->generation);
+    pb_append_varint(&meta, CATALOG_FOLLOW_OK__LEADER, leader_for(self, waiter));
+    for (unsigned i = 0; i < members.count; i++) {
+        if ((members.member[i].set & RAFT_VOTER) != 0) {
+            pb_append_varint(&meta, CATALOG_FOLLOW_OK__VOTERS, members.member[i].id.node);
+        }
+    }
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW};
+    if (quorum_old_copy(raftd_quorum(self->raftd)) != WITNESS_SOUND ||
+        generation_awaited(raftd_generation(self->raftd)) != 0) {
+        buf_reset(&meta); /* revision 0: the other node takes nothing */
+    } else if (is_member(self, waiter)) {
+        pb_append_varint(&meta, CATALOG_FOLLOW_OK__IS_MEMBER, 1);
+    } else if (waiter->index < catalog_revision(catalog) && !put_entries(self, waiter, &meta)) {
+        pb_append_varint(&meta, CATALOG_FOLLOW_OK__NEEDS_COPY, 1);
+    }
+    out.meta = buf_span(&meta);
+    (void) bus_reply(raftd_bus(self->raftd), waiter->ticket, &out); /* the sender may be gone */
+    buf_release(&meta);
+    list_remove(&waiter->link);
+    mem_free(waiter);
+}
+
+static bool has_news(const struct feed *self, const struct waiter *waiter)
+{
+    uint64_t revision = catalog_revision(raftd_catalog(self->raftd));
+    uint32_t leader = raftd_leader_node(self->raftd);
+    return (waiter->index < revision ||
+            (waiter->index == revision && leader != 0 && leader != waiter->leader)) &&
+           !is_member(self, waiter);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct feed *self = ud;
+    LIST_FOREACH (&self->waiting, at) {
+        struct waiter *waiter = LIST_ENTRY(at, struct waiter, link);
+        if (waiter->until_ms > loop_now_ms(self->loop)) {
+            wheel_add(loop_wheel(self->loop), timer, waiter->until_ms);
+            return;
+        }
+        answer(self, waiter);
+    }
+}
+
+void feed_turn(struct feed *self)
+{
+    uint64_t revision = catalog_revision(raftd_catalog(self->raftd));
+    uint32_t leader = raftd_leader_node(self->raftd);
+    if (revision == self->revision && leader == self->leader) {
+        return;
+    }
+    self->revision = revision;
+    self->leader = leader;
+    LIST_FOREACH (&self->waiting, at) {
+        if (has_news(self, LIST_ENTRY(at, struct waiter, link))) {
+            answer(self, LIST_ENTRY(at, struct waiter, link));
+        }
+    }
+}
+
+void feed_on_request(struct feed *self, const struct bus_link *link,
+                     const struct bus_message *message)
+{
+    struct waiter *waiter = MEM_NEW(struct waiter);
+    struct span meta = message->meta;
+    *waiter = (struct waiter){
+        .ticket = message->ticket,
+        .until_ms = loop_now_ms(self->loop) + FEED_WAIT_MS,
+        .id = {bus_link_node(link), (uint32_t) pb_find_varint(meta, CATALOG_FOLLOW__INCARNATION)},
+        .index = pb_find_varint(meta, CATALOG_FOLLOW__INDEX),
+        .term = pb_find_varint(meta, CATALOG_FOLLOW__TERM),
+        .leader = (uint32_t) pb_find_varint(meta, CATALOG_FOLLOW__LEADER)};
+    list_push_back(&self->waiting, &waiter->link);
+    if (has_news(self, waiter)) {
+        answer(self, waiter);
+    } else if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->loop, &self->timer, FEED_WAIT_MS);
+    }
+}
+
+struct feed *feed_new(struct raftd *raftd, struct loop *loop)
+{
+    struct feed *self = MEM_NEW(struct feed);
+    self->raftd = raftd;
+    self->loop = loop;
+    list_init(&self->waiting);
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void feed_destroy(struct feed **self)
+{
+    if (*self != NULL) {
+        LIST_FOREACH (&(*self)->waiting, at) {
+            mem_free(LIST_ENTRY(at, struct waiter, link));
+        }
+        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
+        MEM_FREE(*self);
+    }
+}
