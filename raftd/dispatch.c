@@ -9,6 +9,7 @@
 #include "raftd/store/claim.h"
 #include "raftd/cluster/authorities.h"
 #include "raftd/base/to_leader.h"
+#include "raftd/cluster/confirm.h"
 #include "raftd/cluster/generation.h"
 #include "raftd/requests/handle.h"
 #include "raftd/cluster/membership.h"
@@ -80,6 +81,8 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
     case RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW:
         quorum_feed(self->quorum, link, message);
         return true;
+    case RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM:
+        return confirm_answer(self, message);
     case RAILGUN__BUS_TYPE__BUS_ADDRESSES:
         membership_give_addresses(self->membership, message->ticket);
         return true;

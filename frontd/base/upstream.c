@@ -22,7 +22,7 @@ struct queued {
 
 struct upstream {
     struct upstream_options options;
-    struct bus_peer *peer;       /* NULL when the bus is closed */
+    struct bus_peer *peer;       /* NULL while it rests, and when the bus is closed */
     const struct bus_link *link; /* the last link that came up; only compared, never dereferenced */
     struct list queue;           /* list of struct request, in the order of asking */
     struct list in_flight;       /* list of struct request: sent, but without an outcome */
@@ -51,11 +51,28 @@ struct upstream *upstream_new(const struct upstream_options *options)
 
 void upstream_use_node(struct upstream *self, uint32_t node)
 {
-    struct bus_peer *peer = bus_connect_node(self->options.bus, node, self->options.daemon);
-    if (peer != self->peer) {
-        self->peer = peer;
-        self->link = NULL; /* on_up sets the new link */
+    upstream_rest(self);
+    self->options.node = node;
+    self->peer = NULL;
+    self->link = NULL; /* on_up sets the new link */
+}
+
+void upstream_rest(struct upstream *self)
+{
+    if (self->options.node != 0) {
+        bus_peer_rest(self->peer);
+        self->peer = NULL;
     }
+}
+
+void upstream_wake(struct upstream *self)
+{
+    self->peer = bus_connect_node(self->options.bus, self->options.node, self->options.daemon);
+}
+
+bool upstream_rests(const struct upstream *self)
+{
+    return self->peer == NULL;
 }
 
 static uint64_t upstream_now_ms(const struct upstream *self)
@@ -141,7 +158,7 @@ const char *upstream_name(const struct upstream *self)
 
 uint32_t upstream_node(const struct upstream *self)
 {
-    return self->peer != NULL ? bus_peer_node(self->peer) : 0;
+    return self->options.node;
 }
 
 struct bus_link *upstream_link(const struct upstream *self)
@@ -185,7 +202,12 @@ bool upstream_has_session_room(struct upstream *self)
 
 bool upstream_is_idle(const struct upstream *self)
 {
-    return self->link == NULL && self->count == 0 && list_is_empty(&self->in_flight);
+    return self->link == NULL && !upstream_has_requests(self);
+}
+
+bool upstream_has_requests(const struct upstream *self)
+{
+    return self->count != 0 || !list_is_empty(&self->in_flight);
 }
 
 uint64_t upstream_parked_count(const struct upstream *self)

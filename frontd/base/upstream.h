@@ -30,9 +30,13 @@ struct upstream_options {
 
 /* Create the upstream, and connect to its daemon. */
 struct upstream *upstream_new(const struct upstream_options *options);
-/* Use the daemon of the same name on this node of the cluster (0: our own) from now on. Requests
- * that were sent to the former daemon still get their outcome. */
+/* Use the daemon of the same name on this other node from now on, and rest. Requests that were sent
+ * to the former daemon still get their outcome. */
 void upstream_use_node(struct upstream *self, uint32_t node);
+/* Disconnect from the daemon of another node, or connect again. */
+void upstream_rest(struct upstream *self);
+void upstream_wake(struct upstream *self);
+bool upstream_rests(const struct upstream *self);
 /* Call when the bus is closed: no link and no sent requests are left. */
 void upstream_bus_closed(struct upstream *self);
 /* Queued requests end with BUS_FAILED, sent ones with BUS_UNKNOWN. */
@@ -73,6 +77,7 @@ void upstream_down(struct upstream *self);
 
 /* Is there no session, and no request? */
 bool upstream_is_idle(const struct upstream *self);
+bool upstream_has_requests(const struct upstream *self);
 uint64_t upstream_parked_count(const struct upstream *self);
 /* Returns how many requests ended with BUS_UNKNOWN. */
 uint64_t upstream_unknown_count(const struct upstream *self);

@@ -21,6 +21,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/leaders.h"
+#include "frontd/stream/to_logd.h"
 
 enum { PROBE_MS = 2000 }; /* a raftd that does not answer in this time counts as hung */
 
@@ -239,6 +240,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     }
     if (op != RAILGUN__CLUSTER__OP__STATUS && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
+    }
+    if (op == RAILGUN__CLUSTER__OP__STATUS && !reach_all(to_logd_reach(self->frontd->logd))) {
+        return ERR_AGAIN; /* only the logds know which streams they lead */
     }
     int result = session_query(self, view, done_of(op), &request);
     if (result != 0) {

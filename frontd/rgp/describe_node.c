@@ -282,6 +282,9 @@ int describe_node(struct session *self, const struct frame_view *view, bool is_c
     struct gathering *gathering = NULL;
     unsigned cursor = 0;
     int instance = 0;
+    if (is_cluster && !reach_all(to_logd_reach(frontd->logd))) {
+        return ERR_AGAIN;
+    }
     int result = gathering_begin(self, view, node_answer, &gathering);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;

@@ -24,6 +24,7 @@ enum {
     /* After this frontd has started, or the nodes have changed, sessions may be about to begin. */
     EFFECT_CONNECT_MS = 1500,
     EFFECT_LOOK_MS = 20,
+    EFFECT_LEADER_MS = FRESHNESS_GRACE_MS + 200,
     /* fields in the `keep` of the client's request */
     KEPT_REPLICA = 1, /* the node of each replica of the guarded stream */
     KEPT_ANSWER = 2,
@@ -209,7 +210,8 @@ static void ask(struct effect *self)
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
     for (size_t i = 0; i < self->count; i++) {
         struct node *node = &self->nodes[i];
-        if (upstream_link(node->logd) == NULL || (self->is_relaying && node->state == UNREACHED)) {
+        if (upstream_link(node->logd) == NULL ||
+            node->state == (self->is_relaying ? UNREACHED : CONFIRMED)) {
             continue;
         }
         node->question = request_take(frontd->requests);
@@ -227,11 +229,17 @@ static void ask(struct effect *self)
 static bool waits_for_sessions(const struct effect *self)
 {
     const struct frontd *frontd = self->request->frontd;
+    struct reach *reach = to_logd_reach(frontd->logd);
     bool has_all = true;
+    bool is_reached = true;
     for (size_t i = 0; i < self->count; i++) {
-        has_all = has_all && upstream_link(self->nodes[i].logd) != NULL;
+        if (self->nodes[i].state != CONFIRMED) {
+            has_all = has_all && upstream_link(self->nodes[i].logd) != NULL;
+            is_reached = reach_node(reach, self->nodes[i].number) && is_reached;
+        }
     }
-    return !has_all && self->count > 1 && loop_now_ms(frontd->loop) < self->connect_until_ms;
+    return !is_reached ||
+           (!has_all && self->count > 1 && loop_now_ms(frontd->loop) < self->connect_until_ms);
 }
 
 /* No question is open: take the next step. Returns false if there is none, and frees the effect. */
@@ -268,6 +276,44 @@ static void go_on(struct effect *self)
     }
 }
 
+static void on_confirmed(struct request *question, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    struct effect *self = question->ud;
+    struct span rest = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct pb_field field;
+    while (pb_next(&rest, &field) == 1) {
+        for (size_t i = 0; field.number == LOG_SEEN__NODES && i < self->count; i++) {
+            if (self->nodes[i].number == field.value) {
+                self->nodes[i].state = CONFIRMED;
+            }
+        }
+    }
+    go_on(self);
+}
+
+/* In a large cluster, the catalogue's leader asks the nodes first: it has sessions with all. */
+static bool ask_leader(struct effect *self)
+{
+    struct frontd *frontd = self->request->frontd;
+    struct upstream *raftd = to_raftd_upstream(frontd->raftd);
+    struct buf meta = {0};
+    if (!reach_is_partial(to_logd_reach(frontd->logd)) || upstream_link(raftd) == NULL) {
+        return false;
+    }
+    freshness_put_question(frontd->freshness, self->request->number, &meta);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM,
+                               .meta = buf_span(&meta)};
+    struct request *question = request_take(frontd->requests);
+    question->frontd = frontd;
+    question->done = on_confirmed;
+    question->ud = self;
+    question->is_session_bound = true;
+    upstream_ask(raftd, question, &out, EFFECT_LEADER_MS);
+    buf_release(&meta);
+    return true;
+}
+
 /* This frontd has the change, or has waited too long for it. */
 static void begin(struct request *request)
 {
@@ -292,7 +338,7 @@ static void begin(struct request *request)
             };
         }
     }
-    if (step(self)) {
+    if (ask_leader(self) || step(self)) {
         request_hold(request);
     }
 }

@@ -274,8 +274,9 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
     struct gathering *gathering = NULL;
     struct upstream *upstream;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = counts};
-    int result =
-        to_logd_has_room(logd) ? gathering_begin(self, view, counts_answer, &gathering) : ERR_AGAIN;
+    int result = to_logd_has_room(logd) && reach_all(to_logd_reach(logd))
+                     ? gathering_begin(self, view, counts_answer, &gathering)
+                     : ERR_AGAIN;
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }

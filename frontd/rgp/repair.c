@@ -37,6 +37,9 @@ int repair_ask_logd(struct session *self, const struct frame_view *view)
     struct span repair = pb_find_bytes(view->body, CLUSTER__REPAIR);
     struct upstream *logd = verify_find_logd(frontd, pb_find_varint(repair, REPAIR__NODE));
     struct request *request = NULL;
+    if (!reach_node(to_logd_reach(frontd->logd), pb_find_varint(repair, REPAIR__NODE))) {
+        return ERR_AGAIN;
+    }
     if (logd == NULL) {
         return session_refuse(self, view, ERR_NO_QUORUM, "its logd cannot be reached");
     }

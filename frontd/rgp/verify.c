@@ -42,6 +42,9 @@ static int verify_ask(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
+    if (!reach_node(to_logd_reach(frontd->logd), verify->node)) {
+        return ERR_AGAIN;
+    }
     struct upstream *logd = verify_find_logd(frontd, verify->node);
     if (logd == NULL) {
         return session_refuse(self, view, ERR_NO_QUORUM, "the node is down");

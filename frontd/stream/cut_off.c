@@ -42,8 +42,10 @@ uint32_t cut_off_count_reached(const struct session *session, char *const *names
     uint32_t reached = 0;
     for (size_t i = 0; i < count && i < ASKED_MAX; i++) {
         const struct catalog_stream *stream = stream_of(session, span_of(names[i]));
-        reached += stream != NULL && auth_sees(session, stream->name) &&
-                   to_logd_reaches(session->frontd->logd, stream);
+        if (stream != NULL && auth_sees(session, stream->name)) {
+            reach_stream(to_logd_reach(session->frontd->logd), stream); /* the client asks again */
+            reached += to_logd_reaches(session->frontd->logd, stream);
+        }
     }
     return reached;
 }

@@ -188,6 +188,7 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
     if (users_quota(users_of(self), stream->namespace_) == NULL) {
         return;
     }
+    reach_stream(to_logd_reach(self->frontd->logd), stream);
     struct size *size = size_of(self, stream);
     size->look = self->look;
     size->total->groups += stream->group_count;

@@ -24,6 +24,7 @@ struct to_logd {
     struct frontd *frontd;
     struct upstream **all; /* the first one is on our own node */
     size_t count;
+    struct reach *reach;
 };
 
 static struct upstream *to_logd_add(struct to_logd *self)
@@ -48,6 +49,7 @@ struct to_logd *to_logd_new(struct frontd *frontd)
 {
     struct to_logd *self = MEM_NEW(struct to_logd);
     self->frontd = frontd;
+    self->reach = reach_new(frontd);
     (void) to_logd_add(self); /* becomes all[0] */
     return self;
 }
@@ -69,6 +71,7 @@ void to_logd_destroy(struct to_logd **self)
     for (size_t i = 0; i < logd->count; i++) {
         upstream_destroy(&logd->all[i]);
     }
+    reach_destroy(&logd->reach);
     mem_free(logd->all);
     mem_free(logd);
 }
@@ -95,8 +98,8 @@ static struct upstream *to_logd_known(const struct to_logd *self, uint32_t node)
     return NULL;
 }
 
-/* Like to_logd_known, but connects if need be. The entry of a removed node is used again. */
-static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
+/* The entry of a removed node is used again. */
+struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
 {
     struct upstream *logd = to_logd_known(self, node);
     if (logd != NULL) {
@@ -108,7 +111,6 @@ static struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
     }
     logd = logd != NULL ? logd : to_logd_add(self);
     upstream_use_node(logd, node);
-    cut_off_watch(self->frontd->cut_off);
     return logd;
 }
 
@@ -117,10 +119,13 @@ void to_logd_learn(struct to_logd *self, struct span changes)
     struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
     struct cluster_table *table =
         last.size != 0 && self->frontd->node != 0 ? cluster_table_load(last) : NULL;
-    for (size_t i = 0; table != NULL && i < table->node_count; i++) {
-        (void) to_logd_at(self, table->nodes[i].node); /* connects */
-    }
+    reach_learn(self->reach, table);
     mem_free(table);
+}
+
+struct reach *to_logd_reach(const struct to_logd *self)
+{
+    return self->reach;
 }
 
 struct upstream *to_logd_next(const struct to_logd *self, size_t *cursor)
@@ -180,7 +185,8 @@ bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *st
 bool to_logd_reaches_all(const struct to_logd *self)
 {
     for (size_t i = 0; self->count > 1 && i < self->count; i++) {
-        if (upstream_link(self->all[i]) == NULL && is_member(self, self->all[i])) {
+        if (upstream_link(self->all[i]) == NULL && !upstream_rests(self->all[i]) &&
+            is_member(self, self->all[i])) {
             return false;
         }
     }
@@ -223,6 +229,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
                      const struct slice *batch)
 {
     struct buf *meta = &self->frontd->scratch;
+    reach_stream(self->reach, stream);
     if (publish->has_expect) {
         pb_append_bytes(meta, LOG_PUBLISH__EXPECT, publish->expect);
     }
@@ -273,6 +280,7 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 {
     struct bus_outgoing out = {.type = type, .subject = stream->log_group, .meta = meta};
     uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
+    reach_stream(self->reach, stream);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS, meta.size);
     }
@@ -330,7 +338,8 @@ bool to_logd_on_up(struct to_logd *self, struct bus_link *link)
 
 void to_logd_on_down(struct to_logd *self, struct upstream *logd)
 {
-    log_line(self->frontd->is_draining ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "connection to logd lost",
+    log_line(self->frontd->is_draining || upstream_rests(logd) ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
+             "connection to logd lost",
              "node=%" PRIu64 " consumers=%" PRIu64
              " action=\"requests wait, consumers are attached again later\"",
              node_of(self, logd), channels_count(self->frontd->channels));

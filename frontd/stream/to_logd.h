@@ -15,6 +15,7 @@
 #include "frontd/base/upstream.h"
 #include "frontd/session/session.h"
 #include "frontd/session/shares.h"
+#include "frontd/stream/reach.h"
 
 struct to_logd;
 struct to_logd *to_logd_new(struct frontd *frontd);
@@ -24,7 +25,11 @@ void to_logd_destroy(struct to_logd **self);
 /* Call when the catalogue has said which nodes there are. */
 void to_logd_learn(struct to_logd *self, struct span changes);
 
-/* Walk the logds that are used: start with *cursor = 0; NULL at the end. */
+/* Which logds are connected. */
+struct reach *to_logd_reach(const struct to_logd *self);
+/* The logd of this node. A new one rests. */
+struct upstream *to_logd_at(struct to_logd *self, uint32_t node);
+/* Walk the logds, also those that rest: start with *cursor = 0; NULL at the end. */
 struct upstream *to_logd_next(const struct to_logd *self, size_t *cursor);
 /* The logd at the other end of this link; NULL: it is another daemon. */
 struct upstream *to_logd_of(const struct to_logd *self, const struct bus_link *link);
@@ -37,7 +42,7 @@ bool to_logd_is_linked(const struct to_logd *self);
 
 /* Is there a session with the logd that leads this stream? */
 bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *stream);
-/* Is there a session with each logd of the cluster? Always true on a node that is alone. */
+/* Is there a session with each logd that does not rest? Always true on a node that is alone. */
 bool to_logd_reaches_all(const struct to_logd *self);
 
 /* Can clients send more requests that are not about one stream? If not, take no more until

@@ -73,6 +73,11 @@ bool watchers_has(const struct watchers *self, const struct session *session, ui
     return watchers_find(self, session, channel) != NULL;
 }
 
+bool watchers_is_empty(const struct watchers *self)
+{
+    return list_is_empty(&self->all);
+}
+
 static void watcher_remove(struct watchers *self, struct watcher *watcher)
 {
     struct upstream *logd;
@@ -136,7 +141,7 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
     if (watchers_count(self, session) >= WATCHERS_SESSION_MAX) {
         return session_refuse(session, view, ERR_QUOTA, "at most 16 watchers a connection");
     }
-    if (!to_logd_has_room(self->frontd->logd)) {
+    if (!to_logd_has_room(self->frontd->logd) || !reach_all(to_logd_reach(self->frontd->logd))) {
         return ERR_AGAIN;
     }
     int result = session_query(session, view, watch_done, &request);

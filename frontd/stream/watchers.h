@@ -16,6 +16,7 @@ void watchers_destroy(struct watchers **self); /* Call it when all sessions are 
 
 /* Does a watcher use this channel? */
 bool watchers_has(const struct watchers *self, const struct session *session, uint32_t channel);
+bool watchers_is_empty(const struct watchers *self);
 /* Open a watcher, for a valid Watch frame on a free channel. The client is answered when logd has
  * answered. Returns 0 or ERR_AGAIN. */
 int watchers_open(struct watchers *self, struct session *session, const struct frame_view *view);

@@ -26,6 +26,7 @@
 #include "logd/catalog/parking.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
+#include "logd/cluster/neighbours.h"
 #include "logd/cluster/replicas.h"
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
@@ -638,6 +639,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         loop_timer_start(logd->loop, &self->retry, 0);
     }
     nodes_learn(logd->bus, changes);
+    neighbours_learn(logd->neighbours, changes);
     struct span rest = changes;
     struct pb_field field;
     while (pb_next(&rest, &field) == 1) {

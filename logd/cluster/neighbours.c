@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/witness.h"
+#include "common/raft/node.h"
 #include "common/replica/replica.h"
 #include "common/store/steady.h"
 #include "common/wire/bus.pb-c.h"
@@ -19,6 +20,7 @@
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/old_copy.h"
+#include "logd/cluster/partners.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
@@ -50,6 +52,7 @@ struct neighbours {
     struct hash64 *nodes; /* struct neighbour by number */
     struct wheel_timer timer;
     struct old_copy *old_copy;
+    struct partners *partners;
     /* Messages for streams that the catalogue has not named here yet. They are kept, because a new
      * stream would have to wait for an election timeout without them. */
     struct buf early;
@@ -67,6 +70,7 @@ struct neighbours *neighbours_new(struct logd *logd)
     struct neighbours *self = MEM_NEW(struct neighbours);
     self->logd = logd;
     self->nodes = hash64_new();
+    self->partners = partners_new(logd);
     wheel_timer_init(&self->timer, on_timer, self);
     return self;
 }
@@ -87,6 +91,7 @@ void neighbours_destroy(struct neighbours **self)
     }
     hash64_destroy(&(*self)->nodes);
     old_copy_close(&(*self)->old_copy);
+    partners_destroy(&(*self)->partners);
     buf_release(&(*self)->early);
     wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
     MEM_FREE(*self);
@@ -102,6 +107,11 @@ bool neighbours_let_begin(struct neighbours *self)
     return old_copy_lets_begin(self->old_copy);
 }
 
+void neighbours_learn(struct neighbours *self, struct span changes)
+{
+    partners_learn(self->partners, changes);
+}
+
 /* --- messages --- */
 
 static struct neighbour *neighbour_get(struct neighbours *self, uint32_t node)
@@ -110,8 +120,11 @@ static struct neighbour *neighbour_get(struct neighbours *self, uint32_t node)
     if (neighbour == NULL) {
         neighbour = MEM_NEW(struct neighbour);
         neighbour->node = node;
-        neighbour->peer = bus_connect_node(self->logd->bus, node, "logd-0");
         (void) hash64_put(self->nodes, node, neighbour); /* the node was not in the table */
+    }
+    if (neighbour->peer == NULL || bus_peer_link(neighbour->peer) == NULL ||
+        !partners_is_used(self->partners, node)) {
+        neighbour->peer = partners_use(self->partners, node);
     }
     return neighbour;
 }
@@ -169,7 +182,14 @@ static void on_send(void *set_ud, uint32_t node, struct span message)
     if (logd->bus == NULL) {
         return; /* the process ends */
     }
-    struct neighbour *to = neighbour_get(logd->neighbours, node);
+    /* Heartbeats alone are no reason to connect, or to stay connected. */
+    bool is_beat = message.size == RAFT_BEAT_BYTES;
+    struct neighbour *to = is_beat ? hash64_get(logd->neighbours->nodes, node) : NULL;
+    if (to != NULL && bus_peer_link(to->peer) == NULL &&
+        !partners_needs(logd->neighbours->partners, node)) {
+        return;
+    }
+    to = to != NULL && bus_peer_link(to->peer) != NULL ? to : neighbour_get(logd->neighbours, node);
     put_message(&to->out, message);
     to->small_bytes += message.size <= RAFT_HEADER_BYTES ? SIZE_BYTES + message.size : 0;
     if (backlog_exists(&to->backlog) && to->copies.size < KEPT_BYTES) {

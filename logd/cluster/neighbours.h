@@ -7,6 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/span.h"
+
 struct bus_link;
 struct bus_message;
 struct logd;
@@ -22,6 +24,8 @@ void neighbours_handlers(struct replica_handlers *handlers);
 void neighbours_begin(struct neighbours *self);
 /* Call it after recovery, before the first turn. Returns 0, or an error that has been logged. */
 int neighbours_open(struct neighbours *self);
+/* Call it for each CatalogChanges, after the bus has learnt the nodes. */
+void neighbours_learn(struct neighbours *self, struct span changes);
 /* May logd become ready? See old_copy.h. */
 bool neighbours_let_begin(struct neighbours *self);
 

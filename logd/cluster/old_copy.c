@@ -140,7 +140,6 @@ int old_copy_open(struct logd *logd, struct old_copy **ret_old_copy)
     }
     if (logd->bus != NULL) {
         bus_admit_only(logd->bus, PEER);
-        bus_connect_all(logd->bus, PEER);
     }
     *ret_old_copy = self;
     return 0;

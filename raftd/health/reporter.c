@@ -148,7 +148,9 @@ static void ask_optional(struct collection *self, struct span ask, bool needs_ti
 static void ask_other_nodes(struct collection *self, const struct cluster_table *table)
 {
     for (size_t i = 0; table != NULL && i < table->node_count; i++) {
-        struct bus_link *link = leader_link_to(self->bus, table->nodes[i].node);
+        /* an ordinary node asks its supernodes, so they need not ask it */
+        bool is_dialled = bus_peer_find(self->bus, table->nodes[i].node, "raftd-0") != NULL;
+        struct bus_link *link = is_dialled ? leader_link_to(self->bus, table->nodes[i].node) : NULL;
         if (link != NULL) {
             ask_link(self, link, table->nodes[i].node, "raftd-0", (struct span){0});
         }

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/near.h"
 #include "common/wire/pb.h"
 
 static const char LOGD[] = "logd-0";
@@ -132,22 +133,32 @@ static bool daemon_misses(const struct daemon_report *self, uint32_t node, struc
     return false;
 }
 
-/* A daemon names only those that it wants to reach, and in a large cluster these are few. So the
- * silence of the others does not outweigh two that miss it. */
+/* Each raftd connects to all other raftds, and each frontd to the other daemons of all nodes. In a
+ * large cluster, that holds only for the voters' raftds, and for near nodes. */
+static bool connects(const struct reports *self, const struct report *from, const struct report *to,
+                     struct span name)
+{
+    bool votes = false;
+    for (unsigned i = 0; i < self->voters.count; i++) {
+        votes = votes || self->voters.nodes[i] == to->node;
+    }
+    return span_is(name, "raftd-0") ? votes : cluster_is_near(self->count, from->index, to->index);
+}
+
 bool reports_reach(const struct reports *self, uint32_t node, struct span name)
 {
     struct span witness = span_is(name, "raftd-0") ? name : span_of("frontd-0");
     struct daemon_report daemon;
-    unsigned witnesses = 0;
-    unsigned missing = 0;
-    for (size_t i = 0; i < self->count && missing < 2; i++) {
-        if (self->nodes[i].node != node && report_find_daemon(&self->nodes[i], witness, &daemon) &&
-            daemon.version.size != 0 && span_is(daemon.state, "ready")) {
-            witnesses++;
-            missing += daemon_misses(&daemon, node, name);
+    const struct report *to = self->is_large ? reports_find(self, node) : NULL;
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->nodes[i].node != node &&
+            (to == NULL || connects(self, &self->nodes[i], to, name)) &&
+            report_find_daemon(&self->nodes[i], witness, &daemon) && daemon.version.size != 0 &&
+            span_is(daemon.state, "ready") && !daemon_misses(&daemon, node, name)) {
+            return true;
         }
     }
-    return missing < 2 && witnesses > missing;
+    return false;
 }
 
 static enum report_logd logd_of(const struct reports *self, const struct report *report)

@@ -19,6 +19,7 @@ enum { REPORT_VERSION_SIZE = 32 };
 enum report_logd { REPORT_LOGD_DOWN, REPORT_LOGD_SILENT, REPORT_LOGD_REPORTS };
 
 struct report {
+    size_t index; /* of its node in the catalogue's table */
     uint32_t node;
     bool is_drained;
     bool is_up;                        /* its raftd has answered */
@@ -40,6 +41,7 @@ struct daemon_report {
 struct reports {
     struct report *nodes; /* one for each node of the catalogue, in the order of their numbers */
     size_t count;
+    bool is_large;   /* see cluster_is_large */
     uint32_t own;    /* the node that has asked */
     uint32_t leader; /* of the catalogue; 0: none is known */
     /* The catalogue's voters. Only its leader knows which are caught up; others assume that all

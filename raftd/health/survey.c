@@ -260,7 +260,9 @@ static struct reports *reports_for(const struct survey *self)
     struct reports *reports = reports_new(count != 0 ? count : 1);
     reports->own = own_node(self);
     reports->nodes[0].node = reports->own;
+    reports->is_large = cluster_is_large(catalog_mode(raftd_catalog(self->raftd)), count);
     for (size_t i = 0; i < count; i++) {
+        reports->nodes[i].index = i;
         reports->nodes[i].node = table->nodes[i].node;
         reports->nodes[i].is_drained = table->nodes[i].drained != 0;
     }

@@ -25,7 +25,7 @@ enum {
     UNAVAILABLE = 5,
     DENIED = 6,
     LONG = 60,
-    NODES_MAX = 15, /* of a cluster */
+    NODES_OLD_MAX = 15, /* of a cluster at level 2 */
 };
 
 static bool said(struct cluster *self, const char *text)
@@ -272,7 +272,7 @@ TEST_WITHIN(a_number_is_never_given_to_a_second_node, 120)
     cluster_close(&cluster);
 }
 
-TEST_WITHIN(a_full_cluster_says_that_nodes_must_be_removed, 120)
+TEST_WITHIN(a_sixteenth_node_joins, 120)
 {
     struct cluster cluster;
     char token[CLUSTER_TOKEN_SIZE];
@@ -283,14 +283,14 @@ TEST_WITHIN(a_full_cluster_says_that_nodes_must_be_removed, 120)
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), OK);
     cluster_token(&cluster, 0, token);
     ck_assert_int_eq(invitation_read(span_of(token), &invitation), 0);
-    for (int i = 2; i <= NODES_MAX;
+    for (int i = 2; i <= NODES_OLD_MAX;
          i++) { /* like machines whose disks were wiped again and again */
         (void) snprintf(dir, sizeof(dir), "%s/%d", cluster.homes[0].dir, i);
         ck_assert_int_eq(mkdir(dir, 0700), 0);
         ck_assert_int_eq(admission_ask(dir, &invitation, 7480, "127.0.0.1", &place), 0);
     }
-    ck_assert_int_ne(cluster_up(&cluster, 1, token), OK);
-    ck_assert(complained(&cluster, "adminctl node remove"));
+    ck_assert_int_eq(cluster_up(&cluster, 1, token), OK);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 1, "es", "ensure", "topics"), OK);
     buf_release(&place);
     cluster_close(&cluster);
 }
