@@ -68,8 +68,10 @@ static void raftd_on_turn_end(void *ud)
         if (object_store_is_set(claim_store(self->claim))) {
             resign_store_turn(self->resign, survey_reports(self->survey));
         }
-        catalog_release_turn(&self->release, &self->parts, loop_now_ms(daemon_loop(self->context)));
-        quorum_turn(self->quorum);
+        if (!quorum_turn(self->quorum)) {
+            catalog_release_turn(&self->release, &self->parts,
+                                 loop_now_ms(daemon_loop(self->context)));
+        }
         catalog_log_submit(self->parts.log);
         quorum_wait(self->quorum);
     }

@@ -84,6 +84,7 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         output_text(out, "name", span_of(node->name != NULL ? node->name : ""));
         output_text_as(out, "state", span_of(state), state_in_words(answer, node->node, state));
         output_flag(out, "voter", node->votes);
+        output_boolean(out, "leads_catalogue", node->leads_catalog);
         output_flag(out, "drained", node->drained);
         output_boolean(out, "is_removing", node->removing);
         output_number(out, "leads", leads_of(answer, node->node));

@@ -31,6 +31,7 @@ struct upstream {
     struct queued general;
     struct queued of_session; /* requests that are bound to the session */
     uint64_t unknown_count;
+    bool is_closed;           /* the bus is */
     struct wheel_timer timer; /* the deadline of the first request in the queue */
 };
 
@@ -67,7 +68,9 @@ void upstream_rest(struct upstream *self)
 
 void upstream_wake(struct upstream *self)
 {
-    self->peer = bus_connect_node(self->options.bus, self->options.node, self->options.daemon);
+    if (!self->is_closed) {
+        self->peer = bus_connect_node(self->options.bus, self->options.node, self->options.daemon);
+    }
 }
 
 bool upstream_rests(const struct upstream *self)
@@ -127,6 +130,7 @@ void upstream_bus_closed(struct upstream *self)
 {
     INVARIANT(list_is_empty(&self->in_flight)); /* the bus has ended every request */
     self->peer = NULL;
+    self->is_closed = true;
 }
 
 void upstream_destroy(struct upstream **self)

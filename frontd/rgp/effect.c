@@ -282,6 +282,8 @@ static void on_confirmed(struct request *question, enum bus_outcome outcome,
     struct effect *self = question->ud;
     struct span rest = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
     struct pb_field field;
+    /* while the bus closes, no session can begin, and nobody is asked */
+    self->is_connecting = outcome == BUS_OK || !question->frontd->is_draining;
     while (pb_next(&rest, &field) == 1) {
         for (size_t i = 0; field.number == LOG_SEEN__NODES && i < self->count; i++) {
             if (self->nodes[i].number == field.value) {

@@ -106,8 +106,7 @@ void reach_stream(struct reach *self, const struct catalog_stream *stream)
     }
     struct use *use = use_of(self->streams, stream->log_group);
     bool is_new = use->until_ms == 0;
-    /* a request may wait for a while */
-    use->until_ms = now_ms(self) + idle_ms(self) + self->frontd->settings->request_timeout_ms;
+    use->until_ms = now_ms(self) + idle_ms(self);
     if (is_new) {
         keep_stream(self, stream, use->until_ms);
     }
@@ -123,7 +122,7 @@ static bool retry_unless(struct reach *self, bool is_ready)
 
 bool reach_node(struct reach *self, uint64_t node)
 {
-    return retry_unless(self, keep(self, node, now_ms(self) + max_u64(idle_ms(self), ALL_MS)));
+    return retry_unless(self, keep(self, node, now_ms(self) + CONNECT_MS + idle_ms(self)));
 }
 
 static bool keep_all(struct reach *self, uint64_t until_ms)
@@ -138,7 +137,7 @@ static bool keep_all(struct reach *self, uint64_t until_ms)
 
 bool reach_all(struct reach *self)
 {
-    uint64_t keep_ms = min_u64(idle_ms(self) + LOOK_MS, ALL_MS);
+    uint64_t keep_ms = min_u64(CONNECT_MS + idle_ms(self), ALL_MS);
     return !self->is_partial || retry_unless(self, keep_all(self, now_ms(self) + keep_ms));
 }
 
@@ -185,7 +184,7 @@ static void on_look(struct wheel_timer *timer, void *ud)
     }
     look_at_streams(self);
     if (!watchers_is_empty(self->frontd->watchers)) {
-        (void) keep_all(self, now_ms(self) + LOOK_MS); /* each is asked when it is connected */
+        (void) keep_all(self, now_ms(self)); /* each is asked when it is connected */
     }
     for (size_t at = 1; (logd = to_logd_next(self->frontd->logd, &at)) != NULL;) {
         struct use *use = hash64_get(self->nodes, upstream_node(logd));

@@ -264,9 +264,10 @@ void quorum_feed(struct quorum *self, const struct bus_link *link,
     feed_on_request(self->feed, link, message);
 }
 
-void quorum_turn(struct quorum *self)
+bool quorum_turn(struct quorum *self)
 {
     follower_turn(self->follower);
+    return follower_is_taking(self->follower);
 }
 
 /* --- time and messages --- */

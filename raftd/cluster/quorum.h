@@ -48,8 +48,9 @@ bool quorum_reaches_out(const struct quorum *self);
 /* Answer BUS_CATALOG_FOLLOW. */
 void quorum_feed(struct quorum *self, const struct bus_link *link,
                  const struct bus_message *message);
-/* Take entries from a supernode. Call it in each turn, before the log is submitted. */
-void quorum_turn(struct quorum *self);
+/* Take entries from a supernode. Call it in each turn, before the log is submitted. Returns
+ * true while the log has entries that its hard state does not cover yet. */
+bool quorum_turn(struct quorum *self);
 /* Set the timer for the log's next deadline. Call it at the end of each turn. */
 void quorum_wait(struct quorum *self);
 

@@ -8,7 +8,7 @@
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/process.h"
 
-enum { CLUSTER_SIZE_MAX = 5, CLUSTER_TOKEN_SIZE = 2048 };
+enum { CLUSTER_SIZE_MAX = 7, CLUSTER_TOKEN_SIZE = 2048 };
 
 struct cluster {
     struct home homes[CLUSTER_SIZE_MAX];
