@@ -31,6 +31,7 @@ static void client_free(struct rg_client *self)
 {
     fork_unwatch(self);
     publish_release(self);
+    buf_release(&self->committing.scratch);
     outbox_release(self);
     INVARIANT(list_is_empty(&self->asks.open));
     heap_release(&self->deadlines);
@@ -130,6 +131,9 @@ static struct rg_client *client_new(const struct rg_options *options)
     channels_init(self);
     list_init(&self->busy);
     list_init(&self->acks);
+    list_init(&self->committing.live);
+    list_init(&self->committing.senders);
+    list_init(&self->committing.done);
     self->last_reason = ERR_CLOSED;
     self->epoll_fd = -1;
     self->wake_fd = -1;

@@ -5,6 +5,7 @@
 #include "logd/base/core.h"
 #include "logd/catalog/client.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/outputs.h"
 #include "logd/stream/body.h"
 
 static const struct logd_callbacks CALLBACKS = {
@@ -32,6 +33,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_settled_upto = groups_settled_upto,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
+    .outputs_append_info = outputs_append_info,
 };
 
 void callbacks_set(struct logd *logd)

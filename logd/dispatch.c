@@ -14,11 +14,11 @@
 #include "logd/catalog/confirm.h"
 #include "logd/base/events.h"
 #include "logd/cluster/leads.h"
-#include "logd/cluster/dead_letters.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/replicas.h"
+#include "logd/consumers/forward.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/dedup.h"
@@ -166,6 +166,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     case RAILGUN__BUS_TYPE__BUS_LOG_SETTLE:
         groups_handle_settle(stream->groups, message);
         break;
+    case RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED:
+        groups_handle_txn(stream->groups, link, message);
+        break;
     default:
         groups_handle_pending(stream->groups, message);
         break;
@@ -194,6 +197,8 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
         member_handle_detach(member, message);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_EXTEND) {
         member_handle_extend(member, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN) {
+        member_handle_txn(member, message);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_CREDIT) {
         member_handle_credit(member, message);
     } else {
@@ -212,8 +217,8 @@ static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_m
         fetch_answer(self, message);
         return true;
     }
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY && message->is_request) {
-        bury_answer(self, message);
+    if ((message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY || message->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) && message->is_request) {
+        forward_answer(self->forwarder, message);
         return true;
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FITNESS && message->is_request) {
@@ -266,6 +271,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
     case RAILGUN__BUS_TYPE__BUS_LOG_DEDUP:
     case RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS:
     case RAILGUN__BUS_TYPE__BUS_LOG_SETTLE:
+    case RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED:
     case RAILGUN__BUS_TYPE__BUS_LOG_VERIFY:
     case RAILGUN__BUS_TYPE__BUS_LOG_RESTORE:
         if (message->is_request) {
@@ -275,6 +281,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_DETACH:
     case RAILGUN__BUS_TYPE__BUS_LOG_ACK:
+    case RAILGUN__BUS_TYPE__BUS_LOG_TXN:
         if (message->is_request) {
             dispatch_member(self, link, message);
             return;

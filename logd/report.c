@@ -11,6 +11,7 @@
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
+#include "logd/consumers/outputs.h"
 #include "logd/ship/lag.h"
 #include "logd/stream/body.h"
 
@@ -125,6 +126,23 @@ static void put_missing(const struct logd *logd, struct buf *out)
     }
 }
 
+static uint64_t read_stuck(void *ud)
+{
+    const struct logd *logd = ud;
+    const struct stream *stream;
+    uint64_t count = 0;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        count += outputs_are_stuck(stream);
+    }
+    return count;
+}
+
+static uint64_t read_outboxes(void *ud)
+{
+    const struct logd *logd = ud;
+    return logd->outbox_bytes;
+}
+
 void report_write(void *ud, struct span ask, struct buf *out)
 {
     struct logd *logd = ud;
@@ -142,6 +160,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT, read_stuck(logd));
     uint64_t stopped = 0;
     put_missing(logd, out);
     put_disk(logd, out);
@@ -190,6 +209,8 @@ static uint64_t read_missing(void *ud)
 void report_add_gauges(struct metrics *metrics, struct logd *logd)
 {
     metrics_gauge(metrics, "railgun_ship_missing_records", read_missing, logd);
+    metrics_gauge(metrics, "railgun_outbox_bytes", read_outboxes, logd);
+    metrics_gauge(metrics, "railgun_outbox_stuck_streams", read_stuck, logd);
     metrics_gauge(metrics, "railgun_replicas", read_replicas, logd);
     metrics_gauge(metrics, "railgun_leaders", read_leaders, logd);
 }

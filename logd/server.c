@@ -29,6 +29,8 @@
 #include "logd/cluster/stopped.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_move.h"
+#include "logd/consumers/forward.h"
+#include "logd/consumers/outputs.h"
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
 #include "logd/consumers/groups.h"
@@ -106,6 +108,7 @@ void logd_became_ready(struct logd *self)
             groups_usable_again(stream->groups);
         }
     }
+    outputs_catalog_changed(self);
     if (self->options.on_ready != NULL) {
         self->options.on_ready(self->options.ud);
     }
@@ -280,6 +283,7 @@ static void logd_turn_end(void *ud)
         release_note(self->release);
     }
     self->turn_now = (struct logd_now){0};
+    journal_keep_free(self->journal, self->outbox_bytes); /* a purge needs their snapshots */
     logd_tell_room(self);
     fitness_turn(self->fitness);
     if (!list_is_empty(&self->dirty) || is_busy) {
@@ -703,6 +707,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
     self->deadletter = deadletter_new(self);
+    self->forwarder = forwarder_new(self, deadletter_elsewheres(self->deadletter));
     return self;
 }
 
@@ -785,6 +790,7 @@ void logd_close(struct logd **self)
     tail_shrink(logd->tail, 0); /* dropping everything at once is faster than stream by stream */
     streams_destroy_all(logd);
     append_destroy(&logd->append);
+    forwarder_destroy(&logd->forwarder);
     deadletter_destroy(&logd->deadletter);
     ids_pool_destroy(&logd->ids);
     readers_destroy(&logd->readers);

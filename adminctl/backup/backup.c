@@ -106,6 +106,10 @@ static int describe(struct writing *self)
         return result;
     }
     const Railgun__StreamInfo *stream = answer->stream;
+    if (stream->n_outbox != 0) {
+        ctl_note("outputs of transactions wait in this stream. The backup lacks them, although "
+                 "their inputs count as acknowledged: `adminctl stream info` says why they wait");
+    }
     if (stream->spec == NULL || stream->spec->restoring) {
         result =
             ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",

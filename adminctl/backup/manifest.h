@@ -23,6 +23,7 @@ struct backup_group {
     bool has_position; /* it was used */
     uint64_t position; /* everything up to here is acknowledged */
     uint64_t epoch;    /* of an exclusive group; 0: not known */
+    uint64_t id;       /* in the lost cluster; 0: not known */
     bool paused;
     Railgun__GroupSpec *spec;
 };

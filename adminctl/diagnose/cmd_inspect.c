@@ -53,7 +53,7 @@ static const char *type_text(enum journal_type type)
 static const char *kind_text(const struct journal_entry *entry)
 {
     static const char *const stream_kinds[] = {"",     "batch", "config", "group", "acks",
-                                               "trim", "ids",   "state",  "clock", "publish"};
+                                               "trim", "ids",   "state",  "clock", "publish", "shipped", "txn", "forwarded"};
     if (entry->type != JOURNAL_ENTRY) {
         return "";
     }

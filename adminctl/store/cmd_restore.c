@@ -32,6 +32,7 @@
 #include "adminctl/base/options.h"
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/store/recent.h"
+#include "adminctl/store/rewind.h"
 #include "adminctl/store/store.h"
 
 enum { WAIT_MS = 10000, LOOK_MS = 100 };
@@ -431,8 +432,11 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
         result = self->are_open[i] ? 0 : add_stream(self, ctl, i);
     }
     for (size_t i = first; result == 0 && i < end; i++) {
-        const struct lost_stream *stream = &self->live.items[i];
+        struct lost_stream *stream = &self->live.items[i];
         const struct backup *backup = &stream->backup;
+        if (!self->are_open[i]) {
+            self->doubts += lost_rewind(stream, &self->live.items[first], end - first);
+        }
         for (size_t j = 0; result == 0 && !self->are_open[i] && j < backup->group_count; j++) {
             result = rebuild_group_from(ctl, backup->name, &backup->groups[j], &backup->stream_id);
         }

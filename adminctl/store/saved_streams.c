@@ -87,6 +87,7 @@ void lost_stream_release(struct lost_stream *self)
 {
     backup_release(&self->backup);
     mem_free(self->group_ids);
+    buf_release(&self->outbox);
     mem_free(self->marks);
     mem_free(self->path);
     *self = (struct lost_stream){0};
@@ -143,6 +144,12 @@ static int read_stream(struct span state, struct lost_stream *stream)
     *next = *next > backup->first_offset ? *next : backup->first_offset;
     backup->spec->epochs_above += pb_find_varint(config, ENTRY_CONFIG__REPAIRS) * REBUILD_EPOCHS;
     stream->missing = end > *next ? end - *next : 0;
+    struct pb_field field;
+    while (pb_next(&state, &field) == 1) {
+        if (field.number == STREAM_STATE__OUTBOX || field.number == STREAM_STATE__REWINDS) {
+            pb_append_bytes(&stream->outbox, field.number, field.bytes);
+        }
+    }
     return 0;
 }
 
@@ -155,6 +162,7 @@ static int read_group(struct span state, struct lost_stream *stream)
     struct pb_field field;
     group->name = mem_text(name.data, name.size);
     group->version = 1;
+    group->id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
     group->epoch = pb_find_varint(pb_find_bytes(state, GROUP_STATE__EPOCH), EPOCH__EPOCH);
     stream->group_ids = mem_resize(stream->group_ids, stream->backup.group_count, sizeof(uint64_t));
     stream->group_ids[stream->backup.group_count - 1] =

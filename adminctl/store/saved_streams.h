@@ -46,6 +46,7 @@ struct lost_stream {
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
     uint64_t *group_ids;  /* of the groups in the state */
+    struct buf outbox;    /* the fields of its StreamState that common/wire/rewind.h reads */
     uint64_t missing;     /* newer records that were not uploaded */
     uint64_t holes;       /* records before next_offset that the store has lost */
     struct lost_mark *marks;

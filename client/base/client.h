@@ -193,6 +193,18 @@ struct publishing {
     struct buf scratch;
 };
 
+/* Transactions (consume/commit.h). They share the window and rg_flush with publishes. */
+struct commit_life {
+    struct list node;
+    uint64_t serial; /* from publishing.next_serial */
+};
+struct committing {
+    struct list live;    /* struct commit_life of all frames, in the order of creation */
+    struct list senders; /* consumers with frames to send */
+    struct list done;    /* frames that wait for their completion callbacks */
+    struct buf scratch;
+};
+
 struct parcel;
 
 /* Ephemeral messages, requests and replies to be sent, in order (outbox.c). */
@@ -367,6 +379,7 @@ struct rg_client {
     uint64_t deadlines_check_us; /* UINT64_MAX: never */
 
     struct publishing pub;
+    struct committing committing;
     struct outbox outbox;
     struct asks asks;
     struct channels channels;

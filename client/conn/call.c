@@ -33,18 +33,23 @@ static void call_on_due(struct rg_client *client, struct deadline *due)
     call_finish(client, call, call->is_sent ? ERR_TIMEOUT : ERR_CLOSED, 0, (struct slice){0});
 }
 
-void call_start(struct rg_client *client, struct call *call, uint64_t deadline_us)
+void call_await(struct rg_client *client, struct call *call, uint64_t corr, uint64_t deadline_us)
 {
     INVARIANT(!call->is_open);
 
-    call->pending.kind = PENDING_CALL;
-    call->pending.corr = client->next_corr++;
-    call->is_sent = false;
+    call->pending = (struct pending){PENDING_CALL, corr};
+    call->is_sent = true;
     call->is_open = true;
     call->result = 0;
-    (void) hash64_put(client->pending, call->pending.corr, &call->pending); /* the number is new */
+    (void) hash64_put(client->pending, corr, &call->pending); /* the number is not in use */
     list_push_back(&client->calls, &call->of_calls);
     deadline_start(client, &call->deadline, deadline_us, call_on_due);
+}
+
+void call_start(struct rg_client *client, struct call *call, uint64_t deadline_us)
+{
+    call_await(client, call, client->next_corr++, deadline_us);
+    call->is_sent = false;
     if (client->state == CLIENT_UP) {
         call_send(client, call);
         client_push_out(client);

@@ -7,6 +7,8 @@
 /* Send a request with the body in `call->body`. `call->is_open` is true until it ends. Lock
  * held. */
 void call_start(struct rg_client *client, struct call *call, uint64_t deadline_us);
+/* The same for a request that the caller sends itself, with this number. */
+void call_await(struct rg_client *client, struct call *call, uint64_t corr, uint64_t deadline_us);
 /* End the call without a result. */
 void call_cancel(struct rg_client *client, struct call *call);
 void call_finish(struct rg_client *client, struct call *call, int result, uint32_t field,

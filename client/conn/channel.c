@@ -82,7 +82,7 @@ static void channel_answered(struct call *call)
         if (self->kind->attached != NULL) {
             self->kind->attached(self, call->ret_body.bytes);
         }
-        self->was_up = true;
+        self->was_up = self->was_up || self->state == CHANNEL_UP; /* `attached` may close it */
         (void) pthread_cond_broadcast(&self->changed);
     } else if (self->client->state != CLIENT_UP) {
         /* the channel attaches again on the next connection */

@@ -182,6 +182,20 @@ static bool delivered_take(struct ack_book *self, uint64_t *first, uint64_t last
     return true;
 }
 
+bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
+                    struct hot_range *ret_held)
+{
+    acks_lock(self);
+    bool is_held = delivered_take(self, first, last, &ret_held->first, &ret_held->last);
+    acks_unlock(self);
+    return is_held;
+}
+
+void acks_queue_frame(struct rg_consumer *consumer, struct buf *body)
+{
+    frame_flush(consumer, body);
+}
+
 static void tail_merge(struct ack_book *self)
 {
     if (self->has_tail) {

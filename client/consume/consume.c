@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -235,6 +236,12 @@ static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
     consumer_note_ok(self, answer);
+    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 &&
+        pb_find_varint(answer, CONSUME_OK__TRANSACTIONAL) == 0) {
+        channel_cancel(channel);
+        channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
+        return;
+    }
     consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
 }
 
@@ -269,6 +276,8 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     comeback.epoch = self->claim_epoch;
     comeback.planned = self->has_moved;
     consume.comeback = channel->was_up ? &comeback : NULL;
+    consume.has_transactional = consume.transactional =
+        (self->flags & RG_CONSUME_TRANSACTIONAL) != 0;
     consume.has_priority = self->options.priority != 0;
     consume.priority = self->options.priority;
     consume.has_takes_skips = consume.takes_skips = true;
@@ -368,6 +377,7 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
     list_init(&self->deliveries);
     list_init(&self->events);
     acks_init(&self->acks);
+    commits_init(&self->commits);
     return self;
 }
 
@@ -393,6 +403,9 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
     }
     if (options != NULL && options->auto_ack && options->on_message == NULL) {
         return error_note(ERR_USAGE, "rg_consume: auto_ack needs on_message");
+    }
+    if ((flags & RG_CONSUME_TRANSACTIONAL) != 0 && options != NULL && options->auto_ack) {
+        return error_note(ERR_BAD_REQUEST, "auto_ack: not for a transactional consumer");
     }
     if (options != NULL && options->consumer != NULL && !pb_is_text(span_of(options->consumer))) {
         return error_note(ERR_BAD_REQUEST, "consumer: not UTF-8");
@@ -429,6 +442,7 @@ void rg_consumer_close(struct rg_consumer **consumer)
     *consumer = NULL;
     client_lock(client);
     channel_leave(&self->channel);
+    commits_close(self);
     acks_send(self);
     (void) channel_ask(&self->channel, RAILGUN__FRAME__BODY_CANCEL, (struct buf){0});
     channel_remove(&self->channel);

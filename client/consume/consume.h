@@ -9,6 +9,7 @@
 #include "client/conn/channel.h"
 #include "client/base/stream_pin.h"
 #include "client/base/batch_reader.h"
+#include "client/consume/commit.h"
 
 /* A Deliver frame that waits to be taken. */
 enum { EXTENDS_IN_WAIT = 3 }; /* how often deadlines are extended during each ack_wait */
@@ -118,6 +119,8 @@ struct rg_consumer {
     uint64_t claim_epoch; /* in which it was active when its attachment ended; 0: it stood by */
     bool has_moved;       /* that attachment ended because its server did so in an orderly way */
 
+    struct commits commits;
+
     struct call drain;
     atomic_bool is_draining;
     bool is_moving; /* drains because its server ends, then attaches to another server */
@@ -220,6 +223,12 @@ void consumers_send_acks(struct rg_client *client, uint64_t now_us);
 /* Append first..last to the body of a frame: as a field with a range, or as a nack. */
 void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last);
 void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last);
+/* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */
+void acks_queue_frame(struct rg_consumer *consumer, struct buf *body);
+/* Take the first part of *first..last that the program holds, and move *first behind it. Returns
+ * false if there is none. */
+bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
+                    struct hot_range *ret_held);
 int consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last);
 int consumer_nack(struct rg_consumer *self, const struct nack_item *nack);
 

@@ -4,7 +4,7 @@
  *  3 calls callbacks, with the lock released. They run only here, so one at a time. They may take
  *    long; meanwhile the keeper sends
  *  4 does what was due when the socket was read: connecting, heartbeats, deadlines
- *  5 sends acknowledgements, then batches, including those that callbacks have added
+ *  5 sends acknowledgements, transactions, then batches, including those that callbacks have added
  *  6 writes, with the lock released, so that publishers can go on */
 #include <errno.h>
 #include <sys/epoll.h>
@@ -171,7 +171,7 @@ static void io_report_state(struct rg_client *self)
 static bool io_has_calls(const struct rg_client *self)
 {
     return consumers_are_busy(self) || arrivals_are_waiting(self) ||
-           !list_is_empty(&self->pub.done) || self->report_count != 0;
+           !list_is_empty(&self->pub.done) || !list_is_empty(&self->committing.done) || self->report_count != 0;
 }
 
 static void io_call_back(struct rg_client *self)
@@ -181,6 +181,7 @@ static void io_call_back(struct rg_client *self)
     }
     keeper_begin(self);
     publish_call_back(self);
+    commits_call_back(self);
     io_report_state(self);
     consumers_call_back(self);
     arrivals_call_back(self);
@@ -256,7 +257,8 @@ void *io_main(void *ud)
          * during a callback is not late. */
         io_due(self, looked_us);
         consumers_send_acks(self, self->is_closing ? UINT64_MAX : now_us);
-        uint64_t publish_us = publish_turn(self, now_us);
+        uint64_t publish_us = commits_turn(self, now_us);
+        publish_us = min_u64(publish_us, publish_turn(self, now_us));
         io_write(self, ready);
         if (io_is_finished(self, now_us)) {
             break;
@@ -267,6 +269,7 @@ void *io_main(void *ud)
         until_us = is_more ? 0 : io_next_us(self, now_us, publish_us);
     }
     reconnect_stop(self);
+    (void) commits_turn(self, 0); /* ends those that were not sent */
     io_call_back(self);
     keeper_stop(self);
     /* keep the client's memory: open consumers and readers may still need it */

@@ -97,6 +97,8 @@ static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
         next_us = extend_us < next_us ? extend_us : next_us;
     }
     consumers_send_acks(client, now_us);
+    uint64_t commits_us = commits_turn(client, now_us);
+    next_us = commits_us < next_us ? commits_us : next_us;
     session_ping_if_quiet(client, now_us);
     keeper_write(client);
     uint64_t ping_us = client->conn.sent_us + client->heartbeat_us;

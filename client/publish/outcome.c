@@ -336,7 +336,7 @@ void publish_stop(struct rg_client *client)
 
 bool publish_is_idle(const struct rg_client *client)
 {
-    return list_is_empty(&client->pub.live);
+    return list_is_empty(&client->pub.live) && list_is_empty(&client->committing.live);
 }
 
 /* --- completions --- */

@@ -45,7 +45,7 @@ int publish_wait_room(struct rg_client *client, struct span stream)
     return client->is_closing ? error_note(ERR_CLOSED, "the client is closed") : 0;
 }
 
-static bool message_has_null(const struct rg_message *message)
+bool message_has_null(const struct rg_message *message)
 {
     return bytes_are_null(&message->payload) || bytes_are_null(&message->id) ||
            bytes_are_null(&message->key) ||
@@ -123,6 +123,16 @@ int pack_add(struct rg_client *client, struct pack *pack, const struct rg_messag
     return result;
 }
 
+int publish_encode(struct rg_client *client, const struct rg_message *message, struct buf *batch)
+{
+    struct record_parts parts = {0};
+    int result = record_prepare(client, message, &parts);
+    if (result == 0) {
+        batch_append(batch, parts.payload, parts.id, parts.key, parts.headers);
+    }
+    return result;
+}
+
 static void pack_set_completion(struct pack *pack, rg_published_fn *done, void *ud)
 {
     MEM_GROW(pack->completions, pack->count - 1, pack->completions_capacity, 16);
@@ -183,6 +193,16 @@ int rg_publish_async(struct rg_client *client, const char *stream, const struct 
     return result;
 }
 
+/* Has a pack or a transaction from before this serial number no result yet? */
+static bool flush_waits(const struct rg_client *client, uint64_t end)
+{
+    const struct list *packs = &client->pub.live;
+    const struct list *commits = &client->committing.live;
+    return (!list_is_empty(packs) && LIST_ENTRY(packs->next, struct pack, of_live)->serial < end) ||
+           (!list_is_empty(commits) &&
+            LIST_ENTRY(commits->next, struct commit_life, node)->serial < end);
+}
+
 int rg_flush(struct rg_client *client, uint32_t timeout_ms)
 {
     int result = client_check_blocking(client, "rg_flush");
@@ -197,8 +217,7 @@ int rg_flush(struct rg_client *client, uint32_t timeout_ms)
     client_wake(client);
     struct on_cancel on_cancel = {count_down, &self->flushers};
     self->flushers++;
-    while (!list_is_empty(&self->live) &&
-           LIST_ENTRY(self->live.next, struct pack, of_live)->serial < end) {
+    while (flush_waits(client, end)) {
         if (!client_wait(client, &self->flushed, until_us, on_cancel)) {
             result = ERR_TIMEOUT;
             break;

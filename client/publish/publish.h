@@ -164,6 +164,9 @@ void pack_note_refusal(const struct pack *pack);
 int pack_mixed_result(const struct pack *pack, uint64_t *ret_offset);
 /* Append a message. Returns 0, or an error, noted for rg_last_error. */
 int pack_add(struct rg_client *client, struct pack *pack, const struct rg_message *message);
+/* The same for any batch. */
+int publish_encode(struct rg_client *client, const struct rg_message *message, struct buf *batch);
+bool message_has_null(const struct rg_message *message);
 /* The lane for a name. Returns 0, or RG_ERR_BAD_REQUEST, noted for rg_last_error. */
 int lane_find(struct rg_client *client, struct span name, struct lane **ret_lane);
 /* Seal the lane's open pack, so that it is sent before later ones. */

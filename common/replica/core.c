@@ -391,7 +391,8 @@ int core_propose(struct core *self, const struct journal_entry *entry, uint64_t 
     if (!journal_takes(set->journal, entry->payload.bytes.size)) {
         return ERR_TOO_LARGE;
     }
-    int error = entry->count != 0 && self->leads != 0 ? core_check_room(self) : 0;
+    bool is_data = journal_is_data(entry->kind, entry->count);
+    int error = is_data && self->leads != 0 ? core_check_room(self) : 0;
     if (error != 0) {
         return error;
     }

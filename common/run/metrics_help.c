@@ -145,6 +145,12 @@ static const struct metric_help helps[] = {
     {"railgun_nodes", "Nodes of the cluster."},
     {"railgun_nodes_up", "Nodes whose raftd answers."},
     {"railgun_outbound_bytes", "Output that waits for slow clients."},
+    {"railgun_outbox_bytes", "Memory for outputs of transactions that wait for their targets."},
+    {"railgun_outbox_stuck_streams", "Streams whose outputs a target has refused for 30 s."},
+    {"railgun_outputs_dropped_records_total",
+     "Outputs of transactions that were dropped, because their target was deleted for good."},
+    {"railgun_outputs_errors_total", "Failed attempts to store outputs of transactions."},
+    {"railgun_outputs_stored_records_total", "Outputs of transactions that their targets took."},
     {"railgun_overloaded_total", "In frontd: connections closed, because clients read too slowly. "
                                  "In logd: requests refused, because too many waited."},
     {"railgun_parked_total", "Requests that waited until their stream appeared in the catalogue."},
@@ -263,6 +269,8 @@ static const struct metric_help helps[] = {
     {"railgun_subscriptions", "Ephemeral subscriptions."},
     {"railgun_subscriptions_unconfirmed", "Subscriptions that a routerd has not confirmed yet."},
     {"railgun_tail_bytes", "Memory for the newest records."},
+    {"railgun_transactions_refused_total", "Transactions that logd has refused."},
+    {"railgun_transactions_total", "Transactions accepted. The library joins calls into one."},
     {"railgun_unknown_events_total",
      "Messages from other daemons that were of an unknown kind, or for a consumer that has left."},
 };

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/show/fields.h"
 
@@ -160,6 +161,29 @@ static void put_leaving(struct output *out, const Railgun__StreamInfo *info)
     output_end(out);
 }
 
+/* Only for the source of transactions whose outputs wait, or were dropped. */
+static void put_outbox(struct output *out, const Railgun__StreamInfo *info)
+{
+    char human[32];
+    if (info->n_outbox == 0 && info->outputs_dropped == 0) {
+        return;
+    }
+    output_list(out, "outbox");
+    for (size_t i = 0; i < info->n_outbox; i++) {
+        const Railgun__WaitingOutputs *waiting = info->outbox[i];
+        output_object(out, NULL);
+        output_text(out, "target", span_of(waiting->target != NULL ? waiting->target : ""));
+        output_number(out, "transactions", waiting->transactions);
+        output_number(out, "records", waiting->records);
+        output_number_as(out, "bytes", waiting->bytes, output_bytes(waiting->bytes, human));
+        output_text(out, "error", span_of(waiting->code != 0 ? err_name((int) waiting->code) : ""));
+        output_text(out, "reason", span_of(waiting->reason != NULL ? waiting->reason : ""));
+        output_end(out);
+    }
+    output_end(out);
+    output_number(out, "outputs_dropped", info->outputs_dropped);
+}
+
 void show_stream(struct output *out, const Railgun__StreamInfo *info)
 {
     char human[32];
@@ -197,6 +221,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_end(out);
     }
     ensure_put_locked(out, info->locked, info->n_locked);
+    put_outbox(out, info);
     output_list(out, "corrupt");
     for (size_t i = 0; i < info->n_corrupt; i++) {
         output_object(out, NULL);

@@ -8,6 +8,11 @@
 
 enum { EXTENT_DENSE_ABOVE = 64 << 10 };
 
+static bool is_control(const struct journal_entry *entry)
+{
+    return entry->count == 0 || entry->kind == JOURNAL_KIND_MIXED;
+}
+
 struct extent extent_of(const struct journal_entry *entry, uint64_t position, uint32_t frame_bytes)
 {
     return (struct extent){
@@ -22,7 +27,7 @@ struct extent extent_of(const struct journal_entry *entry, uint64_t position, ui
         .records = entry->count,
         .first_ts_us = entry->ts_us,
         .last_ts_us = entry->ts_us,
-        .has_control = entry->count == 0,
+        .has_control = is_control(entry),
     };
 }
 
@@ -57,9 +62,8 @@ bool extent_add(struct extent *self, const struct journal_entry *entry, uint64_t
     if (entry->ts_us > self->last_ts_us) { /* entries of Raft itself have no time */
         self->last_ts_us = entry->ts_us;
     }
-    if (entry->count == 0) {
-        self->has_control = true;
-    } else {
+    self->has_control = self->has_control || is_control(entry);
+    if (entry->count != 0) {
         if (self->records == 0) {
             self->base = entry->base;
         }

@@ -313,11 +313,12 @@ static int append(struct journal *self, const struct journal_entry *entry, bool 
     if (self->queued_bytes != 0 && self->queued_bytes + frame_bytes > self->queue_bytes_max) {
         return ERR_AGAIN;
     }
-    if (entry->count > 0 && !is_shared &&
+    bool is_data = journal_is_data(entry->kind, entry->count);
+    if (is_data && !is_shared &&
         atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
         return ERR_STORAGE_FULL;
     }
-    int error = journal_promise(self, entry->count > 0, frame_bytes);
+    int error = journal_promise(self, is_data, frame_bytes);
     if (error != 0) {
         return error;
     }

@@ -41,6 +41,16 @@ enum journal_type {
     JOURNAL_MARK = 4,       /* no group: stores durable_upto when the journal is idle or closes */
 };
 
+/* Two kinds mean something to the journal, too. */
+enum {
+    JOURNAL_KIND_DATA = 11,  /* has no records, but is refused like them when the disk is full */
+    JOURNAL_KIND_MIXED = 12, /* has records, but is also needed like a control entry */
+};
+static inline bool journal_is_data(uint8_t kind, uint32_t count)
+{
+    return count != 0 || kind == JOURNAL_KIND_DATA;
+}
+
 struct journal_entry {
     enum journal_type type;
     uint8_t kind;
@@ -211,6 +221,10 @@ uint64_t journal_durable_upto(const struct journal *self);
 uint64_t journal_written_upto(const struct journal *self);
 uint64_t journal_queued_bytes(const struct journal *self);
 bool journal_is_full(const struct journal *self); /* true: data entries are refused */
+/* The disk counts as full unless this many bytes are free in addition to disk_free_min. */
+void journal_keep_free(struct journal *self, uint64_t bytes);
+/* Do older releases refuse this journal? */
+bool journal_is_version_2(const struct journal *self);
 /* May a payload of this size be appended? */
 bool journal_takes(const struct journal *self, uint64_t payload_bytes);
 bool journal_is_poisoned(const struct journal *self);

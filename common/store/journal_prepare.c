@@ -38,13 +38,19 @@ enum {
 bool journal_prepare_has_room(struct journal *self, uint64_t bytes)
 {
     uint64_t free_bytes = 0;
+    uint64_t least = self->disk_free_min + atomic_load(&self->kept_free);
     if (self->disk_free_min == 0) {
         return true;
     }
     if (fs_free_bytes(self->dir_fd, &free_bytes) != 0) {
         return true; /* the free space is unknown: if there is none, the allocation will fail */
     }
-    return free_bytes >= self->disk_free_min && free_bytes - self->disk_free_min >= bytes;
+    return free_bytes >= least && free_bytes - least >= bytes;
+}
+
+void journal_keep_free(struct journal *self, uint64_t bytes)
+{
+    atomic_store_explicit(&self->kept_free, bytes, memory_order_relaxed);
 }
 
 /* Is the file as good as a new one? It must have all of its disk space. If new files in this

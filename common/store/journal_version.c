@@ -43,6 +43,11 @@ int journal_raise_last(struct journal *self, uint64_t *ret_seq)
     return error;
 }
 
+bool journal_is_version_2(const struct journal *self)
+{
+    return atomic_load(&self->is_version_2);
+}
+
 int journal_use_version_2(struct journal *self)
 {
     uint64_t seq;

@@ -9,6 +9,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/base/answer.h"
 #include "frontd/stream/attach.h"
@@ -38,6 +39,9 @@ static const char *consume_problem(const struct session *self, const struct fram
     }
     if (consume->spec != NULL && consume->spec->push != NULL) {
         return "spec.push: only Ensure makes a push";
+    }
+    if (consume->transactional && memory_group_is_wanted(consume)) {
+        return "transactional: not with an in-memory group";
     }
     if (view->channel == 0) {
         *ret_error = ERR_CHANNEL;
@@ -126,6 +130,12 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
     to_raftd_when(frontd->raftd, request, pb_find_varint(reply->meta, ENSURE_OK__REVISION));
 }
 
+/* Then a node that is alone lets raftd raise its level, together with the group's Ensure. */
+static bool lacks_level(const struct frontd *frontd, const Railgun__Consume *consume)
+{
+    return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_NEWEST;
+}
+
 static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
 {
     struct frontd *frontd = channel->session->frontd;
@@ -145,6 +155,9 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
     scan_pack(&ensure_bytes, &ensure.base);
     pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, channel->session->namespace_);
     pb_append_bytes(&meta, CATALOG_ENSURE__ENSURE, buf_span(&ensure_bytes));
+    if (lacks_level(frontd, consume)) {
+        pb_append_varint(&meta, CATALOG_ENSURE__FOR_TRANSACTIONS, 1);
+    }
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
     request->consumer = channel->consumer;
@@ -190,6 +203,9 @@ static int consume_open(struct session *self, const struct frame_view *view,
     if (group == NULL && !pushes_allow_member(self, stream, NULL, consume->consumer)) {
         return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
     }
+    if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {
+        return session_refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
+    }
     if (group != NULL && consume_differs(self, view, consume, group)) {
         return 0;
     }
@@ -200,7 +216,7 @@ static int consume_open(struct session *self, const struct frame_view *view,
                      credit_bytes_granted(credit->messages, credit->has_bytes, credit->bytes));
     }
     channel->is_ephemeral = group == NULL && memory_group_is_wanted(consume);
-    if (group != NULL || channel->is_ephemeral) {
+    if ((group != NULL && !lacks_level(frontd, consume)) || channel->is_ephemeral) {
         channel_attach(channel);
     } else {
         consume_ensure(channel, consume);

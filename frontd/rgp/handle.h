@@ -38,6 +38,10 @@ session_handler_fn handle_es_subscribe;
 session_handler_fn handle_request;
 session_handler_fn handle_request_cancel;
 session_handler_fn handle_reply;
+session_handler_fn handle_txn;
+
+#define TXN_NEEDS_LEVEL                                                                            \
+    "transactions need level 3. When all nodes have this version, run `adminctl cluster upgrade`"
 
 /* Returns the logd of this node; NULL if there is no session with it. */
 struct upstream *verify_find_logd(const struct frontd *frontd, uint64_t node);

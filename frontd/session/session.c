@@ -77,6 +77,9 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
     struct buf error = {0};
     if (field == BODY(ERROR)) {
         answer_complete_error(&error, body);
+        if (self->output_at_fault != 0) {
+            pb_append_varint(&error, ERROR__OUTPUT, self->output_at_fault - 1);
+        }
         body = buf_span(&error);
     }
     self->outlet->send(self, channel, corr, field, body);

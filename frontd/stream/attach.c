@@ -268,6 +268,9 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     pb_append_varint(out, LOG_ATTACH__CREDIT_MESSAGES, messages);
     pb_append_varint(out, LOG_ATTACH__CREDIT_BYTES, bytes);
     pb_append_varint(out, LOG_ATTACH__REVISION, catalog_revision(frontd->catalog));
+    if (consume->transactional) {
+        pb_append_varint(out, LOG_ATTACH__TRANSACTIONAL, 1);
+    }
     if (consume->has_priority) {
         pb_append_varint(out, LOG_ATTACH__PRIORITY, consume->priority);
     }

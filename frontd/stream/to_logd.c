@@ -275,20 +275,28 @@ static bool is_safe(uint16_t type)
            type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING;
 }
 
+void to_logd_send(struct to_logd *self, struct request *request,
+                  const struct catalog_stream *stream, struct bus_outgoing *out, uint64_t wait_ms)
+{
+    uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
+    out->subject = stream->log_group;
+    reach_stream(self->reach, stream);
+    if (has_shares(self, stream)) {
+        shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS,
+                    out->meta.size + out->body.bytes.size);
+    }
+    if (has_leader(self, stream)) {
+        leaders_ask(self->frontd->leaders, request, out, timeout_ms, is_safe(out->type));
+    } else {
+        upstream_ask(to_logd_at(self, stream->home), request, out, timeout_ms);
+    }
+}
+
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
                  const struct catalog_stream *stream, struct span meta, uint64_t wait_ms)
 {
-    struct bus_outgoing out = {.type = type, .subject = stream->log_group, .meta = meta};
-    uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
-    reach_stream(self->reach, stream);
-    if (has_shares(self, stream)) {
-        shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS, meta.size);
-    }
-    if (has_leader(self, stream)) {
-        leaders_ask(self->frontd->leaders, request, &out, timeout_ms, is_safe(type));
-    } else {
-        upstream_ask(to_logd_at(self, stream->home), request, &out, timeout_ms);
-    }
+    to_logd_send(self, request, stream, &(struct bus_outgoing){.type = type, .meta = meta},
+                 wait_ms);
 }
 
 int to_logd_query(struct session *session, const struct frame_view *view, int found,

@@ -39,7 +39,7 @@ static void publish_tell_own(struct append *self, struct publish *publish, int e
 {
     append_own_fn *own = publish->own;
     void *own_ud = publish->own_ud;
-    uint32_t count = error == 0 ? publish->total : 0;
+    uint32_t count = error == 0 && publish->forwarded.index == 0 ? publish->total : 0;
     uint64_t *offsets = mem_new_array(count, sizeof(*offsets));
     size_t left;
     const struct publish_exception *exception = publish_exceptions(publish, &left);

@@ -89,11 +89,18 @@ uint64_t append_open_count(const struct append *self)
 
 /* --- proposing --- */
 
+static uint8_t publish_kind(const struct publish *publish)
+{
+    return publish->forwarded.index != 0    ? LOG_KIND_FORWARDED
+           : publish->origin.producer != 0 ? LOG_KIND_PUBLISH
+                                           : LOG_KIND_BATCH;
+}
+
 /* Get the payload of the log entry. Returns 0, or ERR_OVERLOADED if there is no memory. */
 static int publish_payload(const struct publish *publish, const struct slice *batch,
                            struct slice *ret_payload)
 {
-    if (publish->origin.producer == 0) {
+    if (publish_kind(publish) == LOG_KIND_BATCH) {
         *ret_payload = slice_ref(batch);
         return 0;
     }
@@ -101,7 +108,11 @@ static int publish_payload(const struct publish *publish, const struct slice *ba
     if (payload == NULL) {
         return ERR_OVERLOADED;
     }
-    origin_put(&publish->origin, payload_data(payload));
+    if (publish->forwarded.index != 0) {
+        forwarded_put(&publish->forwarded, payload_data(payload));
+    } else {
+        origin_put(&publish->origin, payload_data(payload));
+    }
     memcpy(payload_data(payload) + ORIGIN_BYTES, batch->bytes.data, batch->bytes.size);
     *ret_payload = (struct slice){payload, payload_span(payload)};
     return 0;
@@ -117,8 +128,8 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     int error = publish_payload(publish, &screening->batch, &payload);
     if (error == 0) {
         error = replica_propose(
-            stream->replica, publish->origin.producer != 0 ? LOG_KIND_PUBLISH : LOG_KIND_BATCH,
-            stream->next_proposed, screening->count, ts_us, &payload, &publish->index);
+            stream->replica, publish_kind(publish),
+            screening->count != 0 ? stream->next_proposed : 0, screening->count, ts_us, &payload, &publish->index);
         slice_release(&payload);
     }
     if (error != 0) {
@@ -185,20 +196,40 @@ static bool publish_is_known(struct append *self, struct publish *publish,
     return false;
 }
 
+/* Has the stream some of these outputs, applied or in flight? Leaders of the source may join them
+ * differently, so a batch can begin with old ones and end with new ones. */
+static bool has_outputs(const struct publish *publish)
+{
+    const struct uuid *sender = &publish->forwarded.sender;
+    uint64_t received = received_index(&publish->stream->received, sender);
+    LIST_FOREACH (&publish->stream->publishes, node) {
+        const struct forwarded *proposed = &LIST_ENTRY(node, struct publish, link)->forwarded;
+        if (proposed->index > received && uuid_equal(&proposed->sender, sender)) {
+            received = proposed->index;
+        }
+    }
+    return received >= publish->forwarded_first;
+}
+
 static enum publish_step publish_propose(struct append *self, struct publish *publish)
 {
     struct stream *stream = publish->stream;
     struct screening screening;
     enum publish_step step;
+    bool is_forwarded = publish->forwarded.index != 0;
     int error = 0;
     if (publish_is_known(self, publish, &step)) {
         return step;
+    }
+    if (is_forwarded && has_outputs(publish)) {
+        publish_answer(self, publish);
+        return PUBLISH_GONE;
     }
     if (stream_is_gone(stream)) { /* the stream was deleted while the publish waited */
         error = ERR_STREAM_DELETED;
     } else if (stream->is_restoring) {
         error = ERR_READ_ONLY;
-    } else if (publish->own == NULL && publish->fence_version != stream->fence_version) {
+    } else if (is_forwarded ? stream->fence.size != 0 : publish->own == NULL && publish->fence_version != stream->fence_version) {
         error = ERR_FENCED;
     }
     if (error != 0) {
@@ -211,7 +242,7 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
     if (!publish_screen(self, publish, stream_stamp_us(stream), &screening, &step)) {
         return step;
     }
-    if (screening.count == 0) { /* every record was a duplicate or refused */
+    if (screening.count == 0 && !is_forwarded) { /* every record was a duplicate or refused */
         screening_keep(publish, &screening);
         publish_answer(self, publish);
         return PUBLISH_GONE;
@@ -487,10 +518,12 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     append_submit(self, publish);
 }
 
-void append_own(struct append *self, struct stream *stream, const struct slice *batch,
-                append_own_fn *done, void *ud)
+void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
+                    uint64_t first, const struct slice *batch, append_own_fn *done, void *ud)
 {
     struct publish *publish = publish_new(self);
+    publish->forwarded = *forwarded;
+    publish->forwarded_first = first;
     publish->stream = stream;
     publish->own = done;
     publish->own_ud = ud;
@@ -505,6 +538,12 @@ void append_own(struct append *self, struct stream *stream, const struct slice *
     append_submit(self, publish);
 }
 
+void append_own(struct append *self, struct stream *stream, const struct slice *batch,
+                append_own_fn *done, void *ud)
+{
+    append_outputs(self, stream, &(struct forwarded){0}, 0, batch, done, ud);
+}
+
 bool append_applied(struct stream *stream, const struct journal_entry *entry)
 {
     struct logd *logd = stream->logd;
@@ -517,7 +556,7 @@ bool append_applied(struct stream *stream, const struct journal_entry *entry)
         INVARIANT(publish->index > entry->index);
         return false;
     }
-    INVARIANT(publish->base == entry->base);
+    INVARIANT(publish->base == entry->base || entry->count == 0);
     (*logd->count.publishes)++;
     *logd->count.records += entry->count;
     *logd->count.bytes += entry->payload.bytes.size;

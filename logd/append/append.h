@@ -11,6 +11,7 @@
 #include "common/store/journal.h"
 
 struct append;
+struct forwarded;
 struct logd;
 struct stream;
 
@@ -37,6 +38,13 @@ void append_link_down(struct append *self, const struct bus_link *link);
 typedef void append_own_fn(void *ud, int error, const uint64_t *offsets, uint32_t count);
 void append_own(struct append *self, struct stream *stream, const struct slice *batch,
                 append_own_fn *done, void *ud);
+
+/* Like append_own, for the outputs of the sender's transactions from `first` to forwarded->index.
+ * They are stored, in one entry with that index, only if the stream has none of them yet. `done`
+ * gets no offsets: stream->received says what is stored. A record with a known ID is left out, even
+ * if its payload differs, and one without an ID is accepted. A fence refuses them. */
+void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
+                    uint64_t first, const struct slice *batch, append_own_fn *done, void *ud);
 
 /* The number of publishes not answered yet. */
 uint64_t append_open_count(const struct append *self);

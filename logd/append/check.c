@@ -83,11 +83,15 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
 /* The ID of the record before next_proposed; empty if it has none. */
 static void publish_read_last_id(struct stream *stream, struct buf *ret_id)
 {
-    if (list_is_empty(&stream->publishes)) {
+    struct span rest = {0};
+    for (struct list *node = stream->publishes.previous;
+         rest.size == 0 && node != &stream->publishes; node = node->previous) {
+        rest = LIST_ENTRY(node, struct publish, link)->batch.bytes;
+    }
+    if (rest.size == 0) {
         stream_read_last_id(stream, ret_id);
         return;
     }
-    struct span rest = LIST_ENTRY(stream->publishes.previous, struct publish, link)->batch.bytes;
     struct span id = {0};
     struct batch_record record;
     while (batch_next(&rest, &record) == 1) {
@@ -231,6 +235,7 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
     if (publish->own !=
         NULL) { /* the daemon adds its headers to a stored record, so no limits apply */
         limits.batch_bytes_max = UINT32_MAX;
+        limits.records_max = UINT32_MAX;
         limits.record_bytes_max = UINT32_MAX;
         limits.headers_max = UINT32_MAX;
         limits.header_bytes_max = UINT32_MAX;

@@ -50,6 +50,8 @@ struct publish {
     struct buf exceptions; /* struct publish_exception; sorted by record once in flight */
     append_own_fn *own;    /* callback of append_own; NULL: answered over the bus */
     void *own_ud;
+    struct forwarded forwarded; /* these two: as in append_outputs; zeroed for other publishes */
+    uint64_t forwarded_first;
 };
 
 struct append {

@@ -46,7 +46,7 @@ struct screen {
 static bool screen_drop(struct screen *self, uint32_t at, int error, const struct ids_entry *known)
 {
     struct publish *publish = self->publish;
-    bool is_remark = error == ERR_DUPLICATE;
+    bool is_remark = error == ERR_DUPLICATE || (error == ERR_DUPLICATE_MISMATCH && publish->forwarded.index != 0);
     uint64_t offset = known != NULL ? known->offset : 0;
     uint64_t ts_us = known != NULL ? known->ts_us : 0;
     if (publish->atomic && !is_remark) {
@@ -120,7 +120,7 @@ static bool screen_record(struct screen *self, uint32_t at, const struct ids_mar
             self->error.detail = "message ids of this form are reserved for dead letters";
             return screen_drop(self, at, ERR_BAD_REQUEST, NULL);
         }
-        if (ids_spec(self->ids)->mode == IDS_REQUIRED) {
+        if (ids_spec(self->ids)->mode == IDS_REQUIRED && self->publish->own == NULL) {
             self->error.detail = "the stream requires message ids";
             return screen_drop(self, at, ERR_BAD_REQUEST, NULL);
         }

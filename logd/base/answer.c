@@ -50,6 +50,9 @@ static void answer_put_publish(struct buf *meta, const struct answer_error *erro
     if (error->has_record) {
         pb_append_varint(meta, ERROR__RECORD, error->record);
     }
+    if (error->output != 0) {
+        pb_append_varint(meta, ERROR__OUTPUT, error->output - 1);
+    }
 }
 
 int answer_pack_error(const struct answer_error *error, struct buf *meta)

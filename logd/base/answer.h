@@ -27,6 +27,7 @@ struct answer_error {
     uint64_t ts_us;  /* the time of the original */
     bool has_record;
     uint32_t record; /* the record's number in the batch */
+    uint32_t output; /* 1 + the number of a transaction's output; 0: none */
 };
 
 /* Send a successful reply. `body` may be NULL; the function takes its own reference. */

@@ -22,3 +22,16 @@ bool logd_catalog_is_current(const struct logd *self)
             !progress->went_back && progress->revision >= progress->revision_watched &&
             progress->revision >= progress->revision_heard);
 }
+
+bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision)
+{
+    const struct catalog_progress *progress = &self->catalog_progress;
+    return progress->has_read && !progress->in_snapshot && !progress->went_back &&
+           !self->mode.is_on_hold && progress->revision >= revision &&
+           hash64_get(progress->log_groups, log_group) == NULL;
+}
+
+bool logd_may_write_txns(const struct logd *self)
+{
+    return self->catalog == NULL || journal_is_version_2(self->journal);
+}

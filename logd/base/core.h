@@ -37,6 +37,7 @@ struct deadletter;
 struct events;
 struct fetcher;
 struct fitness;
+struct forwarder;
 struct freshness;
 struct repairer;
 struct group_index;
@@ -140,6 +141,7 @@ struct catalog_progress {
     bool has_read;             /* a complete catalogue was read since the start */
     bool went_back;            /* the last snapshot was older than what was seen before */
     bool has_held;             /* a stream was not served, because a change was missing */
+    struct hash64 *log_groups; /* of all its streams, on any node; belongs to catalog/client.c */
 };
 
 /* What modules call in the daemon above them. callbacks.c names the functions. */
@@ -214,6 +216,9 @@ struct logd {
     struct freshness *freshness; /* belongs to `catalog`; NULL without it */
     struct events *events;
     struct deadletter *deadletter;
+    struct forwarder *forwarder;
+    uint64_t outbox_bytes; /* memory of the outboxes of all streams */
+    bool has_outboxes;     /* it has led a stream with transactions since it started */
     /* struct link_streams by link id: the streams that had members of that link */
     struct hash64 *links;
 

@@ -39,6 +39,10 @@ bool logd_catalog_is_current(const struct logd *self);
 bool logd_lacks_change(const struct stream *stream);
 /* Does logd lack any change, and does raftd send nothing? */
 bool logd_catalog_is_stuck(const struct logd *self);
+/* Is the stream, which the catalogue had at `revision`, certainly deleted for good? */
+bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision);
+/* Are older releases, which would ignore transactions, shut out of this data directory? */
+bool logd_may_write_txns(const struct logd *self);
 
 /* The clock for delays, in ms. Nobody sets it, and it continues over restarts (steady_wait_us).
  * Returns the present time, not that of the turn's start: after a long turn, a delay counted from

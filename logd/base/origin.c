@@ -1,6 +1,9 @@
 /* origin: see the header. Plain values. */
 #include "logd/base/origin.h"
 
+#include <assert.h>
+#include <string.h>
+
 #include "common/base/bytes.h"
 #include "logd/base/kinds.h"
 
@@ -11,6 +14,30 @@ void origin_put(const struct origin *self, uint8_t at[ORIGIN_BYTES])
     bytes_put_u64(at + 16, self->oldest);
 }
 
+static_assert((int) LOG_KIND_TXN == (int) JOURNAL_KIND_DATA, "outputs need room like records");
+static_assert((int) LOG_KIND_FORWARDED == (int) JOURNAL_KIND_MIXED, "recovery must read it");
+
+void forwarded_put(const struct forwarded *self, uint8_t at[ORIGIN_BYTES])
+{
+    memcpy(at, &self->sender, sizeof(self->sender));
+    bytes_put_u64(at + sizeof(self->sender), self->index);
+}
+
+static bool has_sender(const struct journal_entry *entry)
+{
+    return entry->kind == LOG_KIND_FORWARDED && entry->payload.bytes.size >= ORIGIN_BYTES;
+}
+
+struct forwarded entry_forwarded(const struct journal_entry *entry)
+{
+    struct forwarded forwarded = {0};
+    if (has_sender(entry)) {
+        memcpy(&forwarded.sender, entry->payload.bytes.data, sizeof(forwarded.sender));
+        forwarded.index = bytes_get_u64(entry->payload.bytes.data + sizeof(forwarded.sender));
+    }
+    return forwarded;
+}
+
 static bool has_origin(const struct journal_entry *entry)
 {
     return entry->kind == LOG_KIND_PUBLISH && entry->payload.bytes.size >= ORIGIN_BYTES;
@@ -18,7 +45,8 @@ static bool has_origin(const struct journal_entry *entry)
 
 bool entry_has_records(const struct journal_entry *entry)
 {
-    return entry->kind == LOG_KIND_BATCH || entry->kind == LOG_KIND_PUBLISH;
+    return entry->kind == LOG_KIND_BATCH || entry->kind == LOG_KIND_PUBLISH ||
+           (entry->kind == LOG_KIND_FORWARDED && entry->count != 0);
 }
 
 struct origin entry_origin(const struct journal_entry *entry)
@@ -32,7 +60,7 @@ struct origin entry_origin(const struct journal_entry *entry)
 struct slice entry_batch(const struct journal_entry *entry)
 {
     struct slice batch = entry->payload;
-    if (has_origin(entry)) {
+    if (has_origin(entry) || has_sender(entry)) {
         batch.bytes = span_make(batch.bytes.data + ORIGIN_BYTES, batch.bytes.size - ORIGIN_BYTES);
     }
     return batch;

@@ -3,6 +3,7 @@
 #ifndef LOGD_BASE_ORIGIN_H
 #define LOGD_BASE_ORIGIN_H
 
+#include "common/base/uuid.h"
 #include "common/store/journal.h"
 
 enum { ORIGIN_BYTES = 24 };
@@ -14,6 +15,17 @@ struct origin {
 };
 
 void origin_put(const struct origin *self, uint8_t at[ORIGIN_BYTES]);
+
+/* The same bytes of an entry with outputs of transactions: their source, and the index of the last
+ * transaction in its log. */
+struct forwarded {
+    struct uuid sender;
+    uint64_t index; /* 0: none */
+};
+
+void forwarded_put(const struct forwarded *self, uint8_t at[ORIGIN_BYTES]);
+/* Returns an index of 0 if the entry is of another kind. */
+struct forwarded entry_forwarded(const struct journal_entry *entry);
 
 /* Does the entry contain records? */
 bool entry_has_records(const struct journal_entry *entry);

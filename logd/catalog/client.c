@@ -21,6 +21,7 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/outputs.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/deleted.h"
 #include "logd/catalog/parking.h"
@@ -98,6 +99,7 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
     struct catalog_client *self = MEM_NEW(struct catalog_client);
     self->logd = logd;
     self->progress = &logd->catalog_progress;
+    self->progress->log_groups = hash64_new();
     wheel_timer_init(&self->retry, catalog_on_retry, self);
     wheel_timer_init(&self->later_timer, catalog_on_later, self);
     self->later = hash64_new();
@@ -132,6 +134,7 @@ void catalog_client_destroy(struct catalog_client **self)
     hash64_destroy(&client->later);
     deleted_destroy(&client->deleted);
     freshness_destroy(&client->logd->freshness);
+    hash64_destroy(&client->progress->log_groups);
     hash64_destroy(&client->named_streams);
     hash64_destroy(&client->named_groups);
     MEM_FREE(*self);
@@ -366,6 +369,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     if (self->progress->in_snapshot) {
         (void) hash64_put(self->named_streams, told.log_group, self); /* the set needs no value */
     }
+    (void) hash64_put(self->progress->log_groups, told.log_group, self); /* a set, too */
     enum place place = place_of(bytes, self->node);
     enum place_next next = place_leave(logd, bytes, told.log_group, self->node);
     later_free(hash64_remove(self->later, told.log_group));
@@ -453,6 +457,7 @@ static void catalog_on_later(struct wheel_timer *timer, void *ud)
 static void catalog_delete_stream(struct catalog_client *self, uint64_t log_group)
 {
     later_free(hash64_remove(self->later, log_group));
+    (void) hash64_remove(self->progress->log_groups, log_group); /* it may be absent */
     elsewhere_remove(deadletter_elsewheres(self->logd->deadletter), log_group);
     struct stream *stream = streams_find(self->logd, log_group);
     if (stream != NULL) {
@@ -566,6 +571,9 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
             }
         }
         buf_release(&gone);
+        hash64_destroy(&self->progress->log_groups);
+        self->progress->log_groups = self->named_streams;
+        self->named_streams = NULL;
     }
     self->progress->in_snapshot = false;
     hash64_destroy(&self->named_streams);
@@ -669,6 +677,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         }
         self->progress->has_read = true;
         catalog_tell_ready(self);
+        outputs_catalog_changed(logd);
         retention_resume(logd->retention);
     }
     streams_propose_configs(logd);

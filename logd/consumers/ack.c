@@ -198,6 +198,10 @@ void member_handle_ack(struct member *member, struct bus_message *message)
         answer(self, message, ERR_FENCED, "another consumer is active");
         return;
     }
+    if (ack.has_up_to && member->share.is_transactional) {
+        answer(self, message, ERR_BAD_REQUEST, "up_to: not for a transactional consumer");
+        return;
+    }
     if ((uint64_t) ack.ranges + ack.nacks > HOT_ACK_RANGES_MAX) {
         answer(self, message, ERR_TOO_LARGE, "too many ranges in one Ack");
         return;

@@ -12,6 +12,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "logd/consumers/outputs.h"
 #include "logd/consumers/private.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
@@ -93,6 +94,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .takes_skips = wish->takes_skips,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
+        .is_transactional = pb_find_varint(message->meta, LOG_ATTACH__TRANSACTIONAL) != 0,
         .start_given = wish->start.at != START_DEFAULT,
     };
     buf_append(&attach->spec, wish->spec);
@@ -141,6 +143,8 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     member->takes_skips = attach->takes_skips;
     group_member_set_standing(hosted->group, &member->share, attach->priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
+    member->share.is_transactional = attach->is_transactional && !hosted->is_in_memory;
+    outputs_hold_group(self, hosted);
     groups_exclusive_joined(self, member, &attach->comeback);
     group_grant(hosted->group, &member->share, attach->credit_messages, attach->credit_bytes);
     if (attach->revision > hosted->spec_revision) {
@@ -158,6 +162,9 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     }
     if (hosted->is_in_memory) {
         pb_append_bytes(meta, CONSUME_OK__GROUP, span_of(group_replicated(hosted->group)->name));
+    }
+    if (member->share.is_transactional) {
+        pb_append_varint(meta, CONSUME_OK__TRANSACTIONAL, 1);
     }
     pb_append_varint(meta, CONSUME_OK__CREATED, attach->created);
     pb_append_varint(meta, CONSUME_OK__START_IGNORED, attach->start_given && !attach->created);

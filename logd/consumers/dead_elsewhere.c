@@ -2,7 +2,6 @@
  * the records that follow, too, because dead letters are mostly read in order. */
 #include "logd/consumers/dead_elsewhere.h"
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
@@ -14,7 +13,6 @@
 #include "logd/base/core.h"
 
 enum {
-    OFFSET_BYTES = 8,
     ANSWERS_MAX = 8,
     READ_RECORDS = 256,
     READ_BYTES = 64 << 10,
@@ -27,40 +25,6 @@ struct dead_answers {
     struct list all; /* struct answer, oldest first */
     unsigned count;
 };
-
-/* --- appending --- */
-
-struct burial {
-    append_own_fn *done;
-    void *ud;
-};
-
-static void on_buried(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
-{
-    struct burial burial = *(struct burial *) ud;
-    mem_free(ud);
-    if (outcome != BUS_OK || reply->status != 0) {
-        int error = outcome == BUS_OK ? reply->status : ERR_TIMEOUT;
-        burial.done(burial.ud, outcome == BUS_FAILED ? ERR_NOT_LEADER : error, NULL, 0);
-        return;
-    }
-    uint32_t count = (uint32_t) (reply->body.bytes.size / OFFSET_BYTES);
-    uint64_t *offsets = mem_new_array(count, sizeof(*offsets));
-    for (uint32_t i = 0; i < count; i++) {
-        offsets[i] = bytes_get_u64(reply->body.bytes.data + (size_t) i * OFFSET_BYTES);
-    }
-    burial.done(burial.ud, 0, offsets, count);
-    mem_free(offsets);
-}
-
-void dead_append(struct dead_answers *self, const struct elsewhere *dlq, const struct slice *batch,
-                 append_own_fn *done, void *ud)
-{
-    struct burial *burial = MEM_NEW(struct burial);
-    *burial = (struct burial){done, ud};
-    struct bus_outgoing request = {.type = RAILGUN__BUS_TYPE__BUS_LOG_BURY, .body = *batch};
-    elsewhere_ask(self->elsewheres, dlq, &request, on_buried, burial);
-}
 
 /* --- questions about records --- */
 

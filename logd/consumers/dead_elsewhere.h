@@ -1,10 +1,9 @@
-/* dead_elsewhere: dead letters in a stream that another node leads. That node stores and reads them.
+/* dead_elsewhere: dead letters in a stream that another node leads. That node reads them.
  * @thread loop */
 #ifndef LOGD_CONSUMERS_DEAD_ELSEWHERE_H
 #define LOGD_CONSUMERS_DEAD_ELSEWHERE_H
 
 #include "common/base/payload.h"
-#include "logd/append/append.h"
 #include "logd/consumers/elsewhere.h"
 
 struct dead_answers;
@@ -13,10 +12,6 @@ struct stream;
 struct dead_answers *dead_answers_new(struct logd *logd, struct elsewheres *elsewheres);
 /* Call it when the bus is closed. Accepts NULL. */
 void dead_answers_destroy(struct dead_answers **self);
-
-/* Like append_own. */
-void dead_append(struct dead_answers *self, const struct elsewhere *dlq, const struct slice *batch,
-                 append_own_fn *done, void *ud);
 
 /* Both return ERR_AGAIN until the answer is here. Then `source`, the stream that has the dead
  * letters, gets a turn. */

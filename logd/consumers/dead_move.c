@@ -1,19 +1,20 @@
-/* dead_move: copies messages into the dead-letter stream. Owns the batches in flight. Must never
+/* dead_move: copies messages into the dead-letter stream. Must never
  * report a message as moved before its copy is committed, nor append a message under two IDs.
  * Batches in flight when the process ends are appended again, and recognised as duplicates. */
 #include "logd/consumers/dead_move.h"
 
 #include <inttypes.h>
 
-#include "common/base/backoff.h"
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/pb.h"
-#include "logd/append/append.h"
 #include "logd/consumers/dead_elsewhere.h"
+#include "logd/consumers/forward.h"
 #include "logd/consumers/private.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
@@ -22,17 +23,12 @@ enum {
     MOVE_RECORDS_MAX = 512, /* records in one batch */
     MOVE_BYTES = 512 << 10, /* approximate size of a batch */
     PAGE_BYTES = 256 << 10,
-    RETRY_MS_MIN = 100,
-    RETRY_MS_MAX = 5000,
-    TELL_EVERY_MS = 1000,
 };
 
 /* A batch in flight. It may outlive its group and its stream, and the time in which this replica
  * leads. */
 struct move {
-    struct list node;
-    struct deadletter *mover;
-    uint64_t log_group;
+    struct stream *stream;
     uint64_t group_id;
     uint64_t dlq_log_group; /* the log group of the dead-letter stream */
     uint32_t count;
@@ -41,7 +37,6 @@ struct move {
 
 struct deadletter {
     struct logd *logd;
-    struct list moves;
     struct elsewheres *elsewheres;
     struct dead_answers *answers; /* about dead letters on other nodes */
 };
@@ -52,23 +47,13 @@ struct deadletter *deadletter_new(struct logd *logd)
     self->logd = logd;
     self->elsewheres = elsewheres_new(logd);
     self->answers = dead_answers_new(logd, self->elsewheres);
-    list_init(&self->moves);
     return self;
-}
-
-static void move_end(struct move *move)
-{
-    list_remove(&move->node);
-    mem_free(move);
 }
 
 void deadletter_destroy(struct deadletter **self)
 {
     if (*self == NULL) {
         return;
-    }
-    LIST_FOREACH (&(*self)->moves, node) {
-        move_end(LIST_ENTRY(node, struct move, node));
     }
     dead_answers_destroy(&(*self)->answers);
     elsewheres_destroy(&(*self)->elsewheres);
@@ -82,81 +67,56 @@ struct elsewheres *deadletter_elsewheres(struct deadletter *self)
 
 /* --- names --- */
 
-/* A dead-letter stream: the replica here if that leads, else what is known of the others. Both are
- * NULL if there is no such stream. */
-struct dlq {
-    struct stream *here;
-    struct elsewhere *away;
-};
-
-static struct dlq dlq_of(const struct logd *logd, uint64_t log_group)
-{
-    struct stream *stream = streams_find(logd, log_group);
-    struct elsewhere *away = elsewhere_find(logd->deadletter->elsewheres, log_group);
-    if (stream != NULL && !stream_is_gone(stream) && (away == NULL || stream_leads(stream))) {
-        return (struct dlq){.here = stream};
-    }
-    return (struct dlq){.away = away};
-}
-
-static bool dlq_exists(const struct dlq *dlq)
+static bool dlq_exists(const struct forward_target *dlq)
 {
     return dlq->here != NULL || dlq->away != NULL;
 }
 
-static uint64_t dlq_log_group(const struct dlq *dlq)
+static uint64_t dlq_log_group(const struct forward_target *dlq)
 {
     return dlq->here != NULL ? dlq->here->log_group : dlq->away->log_group;
 }
 
-/* Empty if there is no such stream. */
-static struct span dlq_path(const struct dlq *dlq)
-{
-    return dlq->here != NULL   ? stream_path(dlq->here)
-           : dlq->away != NULL ? buf_span(&dlq->away->path)
-                               : (struct span){0};
-}
-
 /* Find the group's dead-letter stream by its name. */
-static struct dlq dlq_find(struct groups *groups, struct hosted *hosted)
+static struct forward_target dlq_find(struct groups *groups, struct hosted *hosted)
 {
     const struct logd *logd = stream_logd(groups->stream);
     struct span name = group_limits_dlq_stream(buf_span(&group_replicated(hosted->group)->spec));
-    struct dlq dlq = dlq_of(logd, hosted->progress.dlq_log_group);
+    struct forward_target dlq = forward_find(logd->forwarder, hosted->progress.dlq_log_group);
     uint8_t room[NAME_PATH_SIZE_MAX];
     struct span path = name_path(name_path_namespace(stream_path(groups->stream)), name, room);
-    if (path.size == 0 || span_equal(dlq_path(&dlq), path)) {
-        return path.size != 0 ? dlq : (struct dlq){0};
+    if (path.size == 0 || span_equal(forward_path(dlq), path)) {
+        return path.size != 0 ? dlq : (struct forward_target){0};
     }
     const struct stream *stream;
     size_t cursor = 0;
     while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
-        dlq = dlq_of(logd, stream->log_group);
-        if (span_equal(dlq_path(&dlq), path)) {
+        dlq = forward_find(logd->forwarder, stream->log_group);
+        if (span_equal(forward_path(dlq), path)) {
             hosted->progress.dlq_log_group = stream->log_group;
             return dlq;
         }
     }
     struct elsewhere *away = elsewhere_find_path(logd->deadletter->elsewheres, path);
     hosted->progress.dlq_log_group = away != NULL ? away->log_group : 0;
-    return (struct dlq){.away = away};
+    return (struct forward_target){.away = away};
 }
 
 /* Find the stream with the copies of these dead letters. The group may have a newer dead-letter
  * stream now. */
-static struct dlq copy_dlq(struct groups *groups, struct hosted *hosted,
+static struct forward_target copy_dlq(struct groups *groups, struct hosted *hosted,
                            const struct dead_letters *letters)
 {
     return letters->dlq_log_group == 0 /* an older version wrote this entry */
                ? dlq_find(groups, hosted)
-               : dlq_of(stream_logd(groups->stream), letters->dlq_log_group);
+               : forward_find(stream_logd(groups->stream)->forwarder, letters->dlq_log_group);
 }
 
 struct span deadletter_copy_in(struct groups *groups, struct hosted *hosted,
                                const struct dead_letters *letters)
 {
-    struct dlq dlq = copy_dlq(groups, hosted, letters);
-    return name_path_name(dlq_path(&dlq));
+    struct forward_target dlq = copy_dlq(groups, hosted, letters);
+    return name_path_name(forward_path(dlq));
 }
 
 struct origin_room {
@@ -177,7 +137,7 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
 /* --- reading --- */
 
 /* Read one record of a dead-letter stream. Returns ERR_AGAIN if it cannot be read yet. */
-static int dlq_read(struct groups *groups, const struct dlq *dlq, uint64_t offset,
+static int dlq_read(struct groups *groups, const struct forward_target *dlq, uint64_t offset,
                     struct stream_page *ret_page)
 {
     struct logd *logd = stream_logd(groups->stream);
@@ -204,7 +164,7 @@ static int dlq_read(struct groups *groups, const struct dlq *dlq, uint64_t offse
 }
 
 /* Read the record at `dlq_offset` if it is the copy of the message at `offset`. */
-static int copy_read(struct groups *groups, struct hosted *hosted, const struct dlq *dlq,
+static int copy_read(struct groups *groups, struct hosted *hosted, const struct forward_target *dlq,
                      uint64_t dlq_offset, uint64_t offset, struct stream_page *ret_page)
 {
     struct stream_page page = {0};
@@ -234,7 +194,7 @@ int deadletter_read_copy(struct groups *groups, struct hosted *hosted, uint64_t 
     if (letters == NULL) {
         return ERR_NOT_FOUND;
     }
-    struct dlq dlq = copy_dlq(groups, hosted, letters);
+    struct forward_target dlq = copy_dlq(groups, hosted, letters);
     return copy_read(groups, hosted, &dlq, letters->dlq_first + (offset - letters->first), offset,
                      ret_page);
 }
@@ -244,7 +204,7 @@ int deadletter_read_copy(struct groups *groups, struct hosted *hosted, uint64_t 
 struct loading {
     struct groups *groups;
     struct hosted *hosted;
-    struct dlq dlq;
+    struct forward_target dlq;
     struct deadletter_origin origin;
     struct move *move;
     struct buf batch;
@@ -349,7 +309,7 @@ static uint64_t load_some(struct loading *self, const struct dead_letters *lette
     if (at < stream->first_offset) {
         uint64_t gone = last < stream->first_offset ? last : stream->first_offset - 1;
         corrupt_last = letters->dlq_first != 0 ? at : gone;
-        struct dlq dlq = copy_dlq(self->groups, self->hosted, letters);
+        struct forward_target dlq = copy_dlq(self->groups, self->hosted, letters);
         error = letters->dlq_first == 0
                     ? ERR_CORRUPT
                     : copy_read(self->groups, self->hosted, &dlq,
@@ -402,14 +362,11 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
     struct dead_progress *progress = &hosted->progress;
     uint64_t now_ms = loop_now_ms(stream_logd(groups->stream)->loop);
     const struct group_state *state = group_replicated(hosted->group);
-    progress->backoff_ms = backoff_next(progress->backoff_ms, RETRY_MS_MIN, RETRY_MS_MAX);
-    progress->retry_at_ms = now_ms + progress->backoff_ms;
     group_block_dead(hosted->group, state->limits.dlq.is_on && !state->limits.dlq.park);
     (*groups->count.dead_errors)++;
-    if (progress->told_ms != 0 && now_ms < progress->told_ms + TELL_EVERY_MS) {
+    if (!retry_later(&progress->retry, now_ms)) {
         return;
     }
-    progress->told_ms = now_ms;
     const struct dead_list *dying = &state->dead.dying;
     groups_note(groups, hosted,
                 &(struct event){.type = RAILGUN__EVENT__TYPE__DLQ_ERROR,
@@ -426,9 +383,7 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
 
 static void move_succeeded(struct groups *groups, struct hosted *hosted)
 {
-    struct dead_progress *progress = &hosted->progress;
-    progress->backoff_ms = 0;
-    progress->retry_at_ms = 0;
+    retry_reset(&hosted->progress.retry);
     group_block_dead(hosted->group, false);
     groups->flush_now = true;
     groups_touched(groups, hosted);
@@ -466,51 +421,50 @@ static void move_note(struct groups *groups, struct hosted *hosted, const struct
     hosted->progress.noted = move->offsets[0];
 }
 
-static void move_done(void *ud, int error, const uint64_t *offsets, uint32_t count)
+static void move_done(void *ud, int error, struct span meta, struct span body)
 {
-    struct move *move = ud;
-    struct stream *stream = streams_find(move->mover->logd, move->log_group);
-    struct groups *groups = stream != NULL ? stream->groups : NULL;
+    (void) meta;
+    const struct move *move = ud;
+    struct groups *groups = move->stream->groups;
     struct hosted *hosted = groups != NULL ? groups_find(groups, move->group_id) : NULL;
-    if (hosted != NULL && hosted->progress.move == move) {
-        hosted->progress.move = NULL;
-        if (error == 0) {
-            INVARIANT(count == move->count);
-            move_note(groups, hosted, move, offsets);
-            move_succeeded(groups, hosted);
-        } else {
-            move_failed(groups, hosted, error);
-            logd_flush_at(move->mover->logd, stream, hosted->progress.retry_at_ms);
-        }
+    uint64_t offsets[MOVE_RECORDS_MAX];
+    if (hosted == NULL || hosted->progress.move != move) {
+        return;
     }
-    move_end(move);
+    hosted->progress.move = NULL;
+    if (error != 0 || body.size != move->count * sizeof(*offsets)) {
+        move_failed(groups, hosted, error != 0 ? error : ERR_PROTOCOL);
+        logd_flush_at(move->stream->logd, move->stream, hosted->progress.retry.at_ms);
+        return;
+    }
+    for (uint32_t i = 0; i < move->count; i++) {
+        offsets[i] = bytes_get_u64(body.data + i * sizeof(*offsets));
+    }
+    move_note(groups, hosted, move, offsets);
+    move_succeeded(groups, hosted);
 }
 
 static void move_send(struct loading *loading)
 {
-    struct logd *logd = stream_logd(loading->groups->stream);
     struct payload *payload = payload_copy(buf_span(&loading->batch));
     if (payload == NULL) {
-        move_end(loading->move);
+        mem_free(loading->move);
         move_failed(loading->groups, loading->hosted, ERR_NO_MEMORY);
         return;
     }
-    struct slice slice = {payload, payload_span(payload)};
+    struct bus_outgoing request = {.type = RAILGUN__BUS_TYPE__BUS_LOG_BURY,
+                                   .body = {payload, payload_span(payload)}};
     loading->hosted->progress.move = loading->move;
-    if (loading->dlq.here != NULL) {
-        append_own(logd->append, loading->dlq.here, &slice, move_done, loading->move);
-    } else {
-        dead_append(logd->deadletter->answers, loading->dlq.away, &slice, move_done, loading->move);
-    }
-    slice_release(&slice);
+    forward_send(stream_logd(loading->groups->stream)->forwarder, loading->dlq, &request, move_done,
+                 loading->move);
+    payload_unref(&payload);
 }
 
 /* --- turns --- */
 
 /* Returns false if another node must answer first. */
-static bool move_begin(struct groups *groups, struct hosted *hosted, struct dlq dlq)
+static bool move_begin(struct groups *groups, struct hosted *hosted, struct forward_target dlq)
 {
-    struct logd *logd = stream_logd(groups->stream);
     struct origin_room room;
     struct loading loading = {
         .groups = groups,
@@ -520,19 +474,16 @@ static bool move_begin(struct groups *groups, struct hosted *hosted, struct dlq 
         .move = MEM_NEW(struct move),
     };
     struct move *move = loading.move;
-    move->mover = logd->deadletter;
-    move->log_group = groups->stream->log_group;
+    move->stream = groups->stream;
     move->dlq_log_group = dlq_log_group(&dlq);
     move->group_id = group_replicated(hosted->group)->id;
-    list_init(&move->node);
-    list_push_back(&logd->deadletter->moves, &move->node);
     load_batch(&loading);
     bool is_waiting = loading.is_waiting && move->count == 0 && hosted->progress.noted == 0;
     if (hosted->progress.noted != 0) {
-        move_end(move);
+        mem_free(move);
         move_succeeded(groups, hosted);
     } else if (move->count == 0) {
-        move_end(move);
+        mem_free(move);
         if (!is_waiting) {
             move_failed(groups, hosted, ERR_IO);
         }
@@ -551,18 +502,18 @@ uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t 
         !stream_is_open(groups->stream)) {
         return UINT64_MAX;
     }
-    if (now_ms < progress->retry_at_ms) {
-        return progress->retry_at_ms;
+    if (now_ms < progress->retry.at_ms) {
+        return progress->retry.at_ms;
     }
     if (!logd_has_read_catalog(logd)) {
         return now_ms + RETRY_MS_MIN; /* the dead-letter stream may be deleted by now */
     }
-    struct dlq dlq = dlq_find(groups, hosted);
+    struct forward_target dlq = dlq_find(groups, hosted);
     bool has_ids = dlq.here != NULL ? dlq.here->ids != NULL : dlq.away != NULL && dlq.away->has_ids;
     if (!has_ids) {
         move_failed(groups, hosted, dlq_exists(&dlq) ? ERR_BAD_CONFIG : ERR_NOT_FOUND);
     } else if (!move_begin(groups, hosted, dlq)) {
         return UINT64_MAX;
     }
-    return progress->move != NULL || progress->noted != 0 ? UINT64_MAX : progress->retry_at_ms;
+    return progress->move != NULL || progress->noted != 0 ? UINT64_MAX : progress->retry.at_ms;
 }

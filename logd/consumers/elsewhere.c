@@ -108,6 +108,11 @@ struct elsewhere *elsewhere_find(const struct elsewheres *self, uint64_t log_gro
     return stream != NULL && !stream->is_deleted ? stream : NULL;
 }
 
+const struct elsewhere *elsewhere_find_any(const struct elsewheres *self, uint64_t log_group)
+{
+    return hash64_get(self->streams, log_group);
+}
+
 struct elsewhere *elsewhere_find_path(const struct elsewheres *self, struct span path)
 {
     struct elsewhere *stream;

@@ -1,5 +1,5 @@
 /* elsewhere: streams that have replicas on other nodes, and requests to the one that leads. Dead
- * letters of streams on this node may go there. @thread loop */
+ * letters and outputs of streams on this node may go there. @thread loop */
 #ifndef LOGD_CONSUMERS_ELSEWHERE_H
 #define LOGD_CONSUMERS_ELSEWHERE_H
 
@@ -42,7 +42,8 @@ void elsewhere_keep(struct elsewheres *self, const struct hash64 *log_groups);
 struct elsewhere *elsewhere_find(const struct elsewheres *self, uint64_t log_group);
 struct elsewhere *elsewhere_find_path(const struct elsewheres *self, struct span path);
 
-/* These two also find deleted streams that can be undeleted. */
+/* These also find deleted streams that can be undeleted. */
+const struct elsewhere *elsewhere_find_any(const struct elsewheres *self, uint64_t log_group);
 /* The first stream with this path whose log group is above this one; NULL: none. */
 const struct elsewhere *elsewhere_next(const struct elsewheres *self, struct span path,
                                        uint64_t log_group);

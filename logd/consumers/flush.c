@@ -9,6 +9,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/consumers/outputs.h"
 #include "logd/consumers/private.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
@@ -208,6 +209,12 @@ static void changes_prune(struct groups *self)
     }
 }
 
+int groups_propose_changes(struct groups *self)
+{
+    changes_prune(self);
+    return acks_propose(self);
+}
+
 /* Returns when to call again for acknowledgements; UINT64_MAX: none wait. */
 static uint64_t acks_flush(struct groups *self, uint64_t now_ms)
 {
@@ -248,12 +255,15 @@ static uint64_t acks_flush(struct groups *self, uint64_t now_ms)
 
 uint64_t groups_flush(struct groups *self, uint64_t now_ms)
 {
+    uint64_t txns_again = txns_turn(self);
+    txns_again = min_u64(txns_again, outputs_turn(self, now_ms));
     if (self->deliver_more) {
         groups_wake(self);
     }
     /* call this first, because it may add changes */
     uint64_t dead_again = groups_dead_turn(self, now_ms);
     uint64_t again = min_u64(dead_again, acks_flush(self, now_ms));
+    again = min_u64(again, txns_again);
     again = min_u64(again, groups_drain_turn(self, now_ms));
     again = min_u64(again, groups_lease_turn(self));
     again = min_u64(again, memory_groups_turn(self, now_ms));

@@ -36,6 +36,7 @@ struct groups *groups_new(struct stream *stream)
     list_init(&self->dying);
     list_init(&self->configures);
     memory_groups_init(&self->memory_groups);
+    txns_init(&self->txns);
     self->count = (struct groups_counters){
         .delivered = metrics_counter(metrics, "railgun_group_delivered_records_total"),
         .redelivered = metrics_counter(metrics, "railgun_group_redelivered_records_total"),
@@ -54,6 +55,11 @@ struct groups *groups_new(struct stream *stream)
         .scanned = metrics_counter(metrics, "railgun_group_scanned_records_total"),
         .filtered = metrics_counter(metrics, "railgun_group_filtered_records_total"),
         .passed_over = metrics_counter(metrics, "railgun_group_passed_over_records_total"),
+        .txns = metrics_counter(metrics, "railgun_transactions_total"),
+        .txns_refused = metrics_counter(metrics, "railgun_transactions_refused_total"),
+        .outputs = metrics_counter(metrics, "railgun_outputs_stored_records_total"),
+        .outputs_dropped = metrics_counter(metrics, "railgun_outputs_dropped_records_total"),
+        .output_errors = metrics_counter(metrics, "railgun_outputs_errors_total"),
         .ages = metrics_histogram(metrics, "railgun_delivery_age_seconds", NULL, NULL),
     };
     self->timer_at_ms = UINT64_MAX;
@@ -113,6 +119,7 @@ void groups_destroy(struct groups **self)
         return;
     }
     groups->is_closing = true;
+    txns_end(groups);
     size_t cursor = 0;
     struct hosted *hosted;
     while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
@@ -385,6 +392,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
     }
     self->acks_applied = index;
     groups_sync_applied(self, index);
+    txns_part_settled(self, index, true);
     return 0;
 }
 
@@ -394,6 +402,7 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_GROUP:
         return groups_apply_group(self, index, payload);
     case LOG_KIND_ACKS:
+    case LOG_KIND_TXN: /* its first field is that of an EntryAcks */
         return groups_apply_acks(self, index, payload);
     case LOG_KIND_BATCH:
     case LOG_KIND_PUBLISH:
@@ -403,7 +412,6 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_STATE:
     case LOG_KIND_CLOCK:
     case LOG_KIND_SHIPPED:
-    case LOG_KIND_TXN:
     case LOG_KIND_FORWARDED:
         break;
     }
@@ -528,6 +536,7 @@ void groups_link_ready(struct groups *self, struct bus_link *link)
 void groups_link_down(struct groups *self, struct bus_link *link)
 {
     groups_keep_for_return(self);
+    txns_link_down(self, link);
     LIST_FOREACH (&self->active, node) {
         struct group *group = LIST_ENTRY(node, struct hosted, active)->group;
         struct group_member *next;

@@ -119,6 +119,7 @@ void groups_handle_pending(struct groups *self, struct bus_message *message);
 void groups_handle_dead(struct groups *self, struct bus_message *message);
 void groups_handle_control(struct groups *self, struct bus_message *message);
 void groups_handle_settle(struct groups *self, struct bus_message *message);
+void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_message *message);
 
 /* The numbers of one group. groups_list visits the groups that have a position here, but not those
  * that exist only in memory. */
@@ -137,6 +138,7 @@ void member_handle_detach(struct member *member,
 /* the message may be a request or a one-way event */
 void member_handle_ack(struct member *member, struct bus_message *message);
 void member_handle_extend(struct member *member, struct bus_message *message);
+void member_handle_txn(struct member *member, struct bus_message *message);
 void member_handle_credit(struct member *member, struct bus_message *message);
 
 /* The daemon's table of members, by link and consumer id. groups_handle_attach adds members;

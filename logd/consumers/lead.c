@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "logd/base/logd.h"
+#include "logd/consumers/outputs.h"
 #include "logd/consumers/private.h"
 #include "logd/stream/stream.h"
 
@@ -45,7 +46,7 @@ bool groups_settle(struct groups *self)
         group_numbers(LIST_ENTRY(node, struct hosted, active)->group, &numbers);
         is_settled = is_settled && numbers.held == 0;
     }
-    return is_settled;
+    return is_settled && txns_are_settled(self);
 }
 
 void groups_unsettle(struct groups *self)
@@ -62,6 +63,8 @@ void groups_follow(struct groups *self)
     size_t cursor = 0;
     struct hosted *hosted;
     memory_groups_follow(self);
+    txns_end(self);
+    outputs_follow(self->stream);
     groups_detach_all(self, ERR_NOT_LEADER);
     groups_sync_refuse(self, UINT64_MAX, ERR_NOT_LEADER);
     while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
@@ -73,8 +76,7 @@ void groups_follow(struct groups *self)
         hosted->still_since_ms = 0;
         progress->move = NULL;
         progress->noted = 0;
-        progress->retry_at_ms = 0;
-        progress->backoff_ms = 0;
+        retry_reset(&progress->retry);
     }
     ranges_destroy(&self->drops_wanted);
     self->flush_at_ms = 0;

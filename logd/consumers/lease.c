@@ -177,6 +177,15 @@ static int receipt_find(const struct groups *self, const struct hosted *hosted,
     return 0;
 }
 
+struct member *lease_holder(const struct groups *self, const struct hosted *hosted,
+                            struct span lease, uint64_t offset)
+{
+    Railgun__Receipt receipt = {.lease = {lease.size, (uint8_t *) (uintptr_t) lease.data},
+                                .offset = offset};
+    struct member *member = NULL;
+    return receipt_find(self, hosted, &receipt, &member) == 0 ? member : NULL;
+}
+
 /* Returns the receipt's error. */
 static int receipt_settle(struct member *member, const Railgun__Settle *settle, uint64_t offset,
                           uint64_t *lease_ms)

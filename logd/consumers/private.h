@@ -5,7 +5,9 @@
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/run/log.h"
+#include "logd/base/retry.h"
 #include "logd/consumers/push_report.h"
+#include "logd/consumers/txn.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
 #include "logd/base/events.h"
@@ -41,9 +43,7 @@ struct dead_progress {
     uint64_t noted;
     /* log group of the dead-letter stream, when it was last looked up */
     uint64_t dlq_log_group;
-    uint64_t retry_at_ms; /* next try after an error; 0: at once */
-    uint64_t backoff_ms;
-    uint64_t told_ms; /* when the last DLQ_ERROR was sent */
+    struct retry retry;
 };
 
 /* A group in its stream. */
@@ -100,6 +100,7 @@ struct attach {
     bool created;
     bool start_given;
     bool takes_skips;
+    bool is_transactional;
     uint32_t priority;
     struct comeback comeback;
     struct buf control; /* the LogGroupControl, if an operator sent the request */
@@ -119,6 +120,7 @@ struct groups_counters { /* pointers into the metrics */
     uint64_t *deadlines, *delay_full, *gap_records, *reattached;
     uint64_t *dead, *dead_errors, *breakers;
     uint64_t *scanned, *filtered, *passed_over;
+    uint64_t *txns, *txns_refused, *outputs, *outputs_dropped, *output_errors;
     struct histogram *ages; /* histogram of the age of delivered records */
 };
 
@@ -136,6 +138,7 @@ struct groups {
     struct list dying;      /* list of struct hosted: groups with dying messages */
     struct list configures; /* see configure.c */
     struct memory_groups memory_groups;
+    struct txns txns;
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
     size_t attach_count;
@@ -262,6 +265,9 @@ uint64_t groups_expiry_turn(struct groups *self);
 /* In lease.c: answer a LogDetach that asks for a lease. Returns true if the member got one; else
  * the caller removes the member. */
 bool lease_begin(struct member *member, const struct bus_message *message);
+/* The member that holds this leased message of the group; NULL: none. `hosted` may be NULL. */
+struct member *lease_holder(const struct groups *self, const struct hosted *hosted,
+                            struct span lease, uint64_t offset);
 /* Take back the messages whose lease is over. Returns the loop time of the next call. */
 uint64_t groups_lease_turn(struct groups *self);
 
@@ -307,6 +313,8 @@ void attach_destroy(struct groups *self, struct attach **attach);
 /* In flush.c: send `reply` as soon as everything accepted so far is applied, which may be now.
  * Takes the content of `reply`. */
 void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struct buf *reply);
+/* Propose the changes of all groups now. Errors as in stream_propose_control. */
+int groups_propose_changes(struct groups *self);
 /* ACKS entries up to `index` are applied. */
 void groups_sync_applied(struct groups *self, uint64_t index);
 /* Refuse the sync acks that wait for the entry `from` or a later one, and those that are not

@@ -224,7 +224,7 @@ void group_die_unread(struct group *self, uint64_t offset)
 
 bool deaths_hold_up(const struct group *self)
 {
-    return self->deaths.is_blocked;
+    return self->deaths.is_blocked || self->outputs_wait;
 }
 
 bool deaths_hold_up_new(const struct group *self)

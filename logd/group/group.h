@@ -75,6 +75,7 @@ struct group_member {
     /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
      * which could free a key too early. */
     bool is_stale;
+    bool is_transactional;          /* its acks are never cumulative; the caller sets this */
     struct group_standing standing; /* the member's role in an exclusive group */
     uint64_t delivered;
     uint64_t acked;

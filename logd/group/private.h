@@ -52,6 +52,7 @@ struct group {
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
     bool is_full;
     bool tell_full;
+    bool outputs_wait; /* see group_hold_for_outputs */
     uint64_t redelivered_total;
     struct group_exclusive exclusive;
     struct group_deaths deaths;

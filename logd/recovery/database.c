@@ -182,6 +182,8 @@ int state_decode_stream(struct stream *stream, struct span value)
                 PB_TO(STREAM_STATE__STATE_INDEX, &stream->state_index),
                 PB_TO(STREAM_STATE__IDS_FORGOTTEN, &ids_forgotten));
     error = error == 0 ? stream_load_clock(stream, value) : error;
+    error = error == 0 ? outbox_read(&stream->outbox, value) : error;
+    error = error == 0 ? received_read(&stream->received, value) : error;
     struct pb_field field;
     while (error == 0 && pb_next(&value, &field) == 1) {
         if (field.number == STREAM_STATE__CLOCK) {
@@ -369,6 +371,7 @@ void state_encode_stream(const struct stream *stream, struct buf *out)
         origins_write(stream->origins, STREAM_STATE__PRODUCERS, out);
     }
     shipped_write(&stream->shipped, out);
+    received_write(&stream->received, out);
 }
 
 static int state_save_stream(struct state *self, struct bdb_txn *txn, struct stream *stream)
@@ -378,6 +381,7 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
     struct buf *value = &self->value;
     buf_reset(value);
     state_encode_stream(stream, value);
+    outbox_write(&stream->outbox, true, value);
     if (stream->clock.is_known) {
         pb_append_fixed64(value, STREAM_STATE__AHEAD_US, (uint64_t) stream->clock.ahead_us);
         pb_append_fixed64(value, STREAM_STATE__WAIT_AHEAD_US,
@@ -404,12 +408,12 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
 }
 
 /* How long to wait before the stream is saved again: one second for each STATE_HEAVY_BYTES of its
- * groups, because many delayed messages make a large value. Nothing is lost: the journal has
+ * groups and its outbox, which can make large values. Nothing is lost: the journal has
  * everything. */
 static uint64_t state_pause_ms(const struct stream *stream)
 {
-    return stream->groups == NULL ? 0
-                                  : groups_saved_bytes(stream->groups) / STATE_HEAVY_BYTES * 1000;
+    uint64_t bytes = stream->groups == NULL ? 0 : groups_saved_bytes(stream->groups);
+    return (bytes + stream->outbox.bytes) / STATE_HEAVY_BYTES * 1000;
 }
 
 /* Move the streams that must not be saved yet to `aside`. */

@@ -96,7 +96,7 @@ static void look_for_control(const struct release *self, uint64_t upto, uint64_t
         uint64_t needed = needs_any(stream);
         oldest = min_u64(oldest, needed);
         if (needed <= upto && stream->state_proposed <= stream->applied_index) {
-            cost += snapshot_guess(stream);
+            cost += snapshot_guess(stream) + stream->outbox.bytes;
         }
     }
     *ret_oldest = oldest;
@@ -263,7 +263,7 @@ static bool look(struct release *self)
     bool is_under_way = control <= upto;
     if (cost != 0) {
         uint64_t gain = journal_file_bytes(logd->journal, stats.first_seq, upto);
-        if (gain / RELEASE_GAIN >= cost) {
+        if (gain / (journal_is_full(logd->journal) ? 1 : RELEASE_GAIN) >= cost) {
             write_snapshots(self, upto);
         } else {
             is_under_way = false;

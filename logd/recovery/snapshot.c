@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/records/cold.h"
@@ -29,11 +30,12 @@ static int snapshot_put_group(void *ud, uint64_t group_id, bool dropped, struct 
     return 0;
 }
 
-void snapshot_make(struct snapshot *self, struct stream *stream)
+static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
 {
     buf_reset(&self->content);
     size_t state = pb_begin(&self->content, STATE_CONTENT__STREAM);
     state_encode_stream(stream, &self->content);
+    outbox_write(&stream->outbox, has_outputs, &self->content);
     pb_end(&self->content, state);
     int error = groups_visit(stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
@@ -42,11 +44,17 @@ void snapshot_make(struct snapshot *self, struct stream *stream)
     self->applied_index = stream->applied_index;
     self->part = 0;
     self->parts = (uint32_t) ((self->content.size + SNAPSHOT_PART_BYTES - 1) / SNAPSHOT_PART_BYTES);
-    stream->state_bytes = self->content.size;
 }
 
-void snapshot_add_unused_groups(struct snapshot *self)
+void snapshot_make(struct snapshot *self, struct stream *stream)
 {
+    make(self, stream, true);
+    stream->state_bytes = self->content.size - min_u64(self->content.size, stream->outbox.bytes);
+}
+
+void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
+{
+    make(self, stream, false);
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
     pb_append_fixed64(&self->content, STATE_CONTENT__SAVED_US, clocks_real_us(self->stream->logd));

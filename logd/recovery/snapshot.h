@@ -24,8 +24,9 @@ struct snapshot {
 
 /* Make a snapshot of the stream's current state. */
 void snapshot_make(struct snapshot *self, struct stream *stream);
-/* Add the groups that only the catalogue has, for a snapshot that does not go into the log. */
-void snapshot_add_unused_groups(struct snapshot *self);
+/* The same for the object store: without the records in the outbox, but with the groups that only
+ * the catalogue has. */
+void snapshot_make_for_store(struct snapshot *self, struct stream *stream);
 /* Propose the remaining parts. Returns 0 when all are proposed, or an error of replica_propose:
  * continue later, or drop the snapshot. */
 int snapshot_go_on(struct snapshot *self);

@@ -7,6 +7,7 @@
 #include "common/chunk/writer.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/rewind.h"
 #include "logd/base/kinds.h"
 #include "logd/base/range.h"
 #include "logd/consumers/groups.h"
@@ -110,6 +111,7 @@ struct grouping {
 static uint64_t position_of(const struct grouping *self, struct span state)
 {
     uint64_t floor = pb_find_varint(state, GROUP_STATE__FLOOR);
+    uint64_t group_id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
     struct pb_field field;
     while (pb_next(&state, &field) == 1) {
         uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
@@ -117,6 +119,10 @@ static uint64_t position_of(const struct grouping *self, struct span state)
                              : 0;
         floor = first != 0 && first <= floor ? first - 1 : floor;
     }
+    /* The head lacks the outputs that waited: their inputs must not count as done. */
+    uint64_t safe =
+        rewind_floor(pb_find_bytes(self->head, STATE_CONTENT__STREAM), group_id, NULL, NULL);
+    floor = floor < safe ? floor : safe;
     return floor < self->last ? floor : self->last;
 }
 

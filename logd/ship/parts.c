@@ -122,8 +122,7 @@ static int copy_next(struct parts *self, struct item *item, struct stream *strea
 static int copy_state(struct stream *stream, struct item *item)
 {
     struct snapshot snapshot = {0};
-    snapshot_make(&snapshot, stream);
-    snapshot_add_unused_groups(&snapshot);
+    snapshot_make_for_store(&snapshot, stream);
     int error = snapshot.content.size > RECENT_CONTENT_BYTES_MAX / 2
                     ? ERR_TOO_LARGE
                     : recent_state_read(buf_span(&snapshot.content), &item->part.state);

@@ -130,6 +130,7 @@ void pendings_store(struct pendings *self, struct pending *pending,
         pending->due_ms = loop_now_ms(self->logd->loop);
         return;
     }
+    pending->stream->ship.recent_end = moment->end;
     pending->since_us = has_changed(pending) ? moment->steady_us : 0;
     pending->due_ms = loop_now_ms(self->logd->loop) +
                       (took_ms < self->interval_ms ? self->interval_ms - took_ms : 0);

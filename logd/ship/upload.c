@@ -233,8 +233,7 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
     struct buf object = {0};
     struct shipped shipped = stream->shipped;
     memcpy(stream->shipped.key, wrapped, CHUNK_WRAPPED_BYTES);
-    snapshot_make(&snapshot, stream);
-    snapshot_add_unused_groups(&snapshot);
+    snapshot_make_for_store(&snapshot, stream);
     stream->shipped = shipped;
     self->index = snapshot.applied_index;
     self->is_head_old = false;

@@ -9,8 +9,10 @@
 #include "common/base/ranges.h"
 #include "logd/base/core.h"
 #include "logd/chunk/shipped.h"
+#include "logd/ids/received.h"
 #include "logd/records/cold.h"
 #include "logd/records/extents.h"
+#include "logd/records/outbox.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
 #include "logd/stream/ship_state.h"
@@ -118,13 +120,15 @@ struct stream {
     /* an applied snapshot (EntryState) contains the entries up to this one */
     uint64_t state_index;
     uint64_t state_proposed; /* index of the last EntryState proposed since the start */
-    uint64_t state_bytes;    /* size of the last snapshot; 0: none since the start */
+    uint64_t state_bytes;    /* size of the last snapshot without its outbox; 0: not known */
     uint64_t state_wanted;   /* another replica needs a snapshot with the entries up to this one */
     struct retained *retained; /* the stream's limits (retention.c); NULL: none */
     struct list purges;        /* requests in flight, oldest first */
     struct list restores;      /* the same */
 
     struct shipped shipped; /* what is in the object store */
+    struct outbox outbox;     /* as the source of transactions */
+    struct received received; /* as their target */
     struct ship_state ship;
     struct extents extents;
     struct tail_stream tail;
@@ -172,7 +176,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
                   uint32_t frame_bytes);
 /* Apply a control entry, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
 int stream_apply_control(struct stream *self, const struct journal_entry *entry);
-/* Remember who published a batch; also during recovery. */
+/* Remember who published or forwarded a batch; also during recovery. */
 void stream_apply_origin(struct stream *self, const struct journal_entry *entry);
 /* Apply an encoded EntryConfig. Returns 0, or ERR_BAD_FORMAT with nothing changed. */
 int stream_take_config(struct stream *self, struct span packed);

@@ -79,6 +79,8 @@ static void stream_delete(struct stream *self)
         ids_cold_drop_all(self->ids);
     }
     ids_destroy(&self->ids);
+    outbox_clear(&self->outbox);
+    received_release(&self->received);
     tail_drop(logd->tail, &self->tail);
     cold_drop(logd->cold, self->log_group);
     extents_release(&self->extents);

@@ -107,6 +107,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                      stream->replica != NULL ? replica_commit_index(stream->replica) : 0);
     info_put_behind(meta, stream);
     info_put_restored_from(meta, stream);
+    logd->listeners->outputs_append_info(stream, meta);
     if (stream->ids != NULL) {
         ids_expire(stream->ids, stream_now_us(stream));
         pb_append_varint(meta, STREAM_INFO__DEDUP_IDS, ids_count(stream->ids));

@@ -32,6 +32,7 @@ struct stream_listeners {
     size_t (*groups_settled_upto)(const struct groups *self, uint64_t *ret_offset);
     size_t (*groups_count)(const struct groups *self);
     void (*groups_append_counts)(const struct groups *self, uint64_t group_id, struct buf *item);
+    void (*outputs_append_info)(const struct stream *stream, struct buf *info);
 };
 
 #endif

@@ -41,6 +41,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->restores);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
+    outbox_init(&self->outbox, &logd->outbox_bytes);
 }
 
 struct stream *stream_new(struct logd *logd, uint64_t log_group)
@@ -64,6 +65,8 @@ static void stream_release(struct stream *stream)
     retention_forget(stream->logd->retention, stream);
     ids_destroy(&stream->ids);
     origins_destroy(&stream->origins);
+    outbox_clear(&stream->outbox);
+    received_release(&stream->received);
     replica_close(&stream->replica);
     tail_drop(stream->logd->tail, &stream->tail);
     extents_release(&stream->extents);
@@ -177,7 +180,7 @@ bool stream_is_open(const struct stream *self)
 
 /* --- proposing --- */
 
-int stream_propose_control(struct stream *self, uint8_t kind, struct span payload,
+int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice *payload,
                            uint64_t *ret_index)
 {
     INVARIANT(kind != LOG_KIND_BATCH && kind != LOG_KIND_PUBLISH && kind != LOG_KIND_CONFIG);
@@ -191,18 +194,25 @@ int stream_propose_control(struct stream *self, uint8_t kind, struct span payloa
     if (!stream_is_open(self)) {
         return ERR_AGAIN;
     }
+    uint64_t ts_us = stream_stamp_us(self);
+    int error = replica_propose(self->replica, kind, 0, 0, ts_us, payload, ret_index);
+    if (error == 0) {
+        self->ts_us = ts_us;
+    }
+    return error == ERR_OVERLOADED ? ERR_AGAIN : error; /* the other replicas are behind */
+}
+
+int stream_propose_control(struct stream *self, uint8_t kind, struct span payload,
+                           uint64_t *ret_index)
+{
     struct payload *copy = payload_copy(payload);
     if (copy == NULL) {
         return ERR_NO_MEMORY;
     }
-    struct slice slice = {copy, payload_span(copy)};
-    uint64_t ts_us = stream_stamp_us(self);
-    int error = replica_propose(self->replica, kind, 0, 0, ts_us, &slice, ret_index);
-    if (error == 0) {
-        self->ts_us = ts_us;
-    }
-    slice_release(&slice);
-    return error == ERR_OVERLOADED ? ERR_AGAIN : error; /* the other replicas are behind */
+    int error =
+        stream_propose_shared(self, kind, &(struct slice){copy, payload_span(copy)}, ret_index);
+    payload_unref(&copy);
+    return error;
 }
 
 /* --- deleted streams --- */
@@ -238,6 +248,7 @@ static void stream_note_groups(struct stream *self, struct span entry)
         group_index_put(self->logd->groups, group_id, self);
     } else if (group_id != 0) {
         group_index_remove(self->logd->groups, group_id);
+        outbox_forget_group(&self->outbox, group_id);
     }
 }
 
@@ -264,6 +275,24 @@ static int stream_apply_snapshot(struct stream *stream, const struct journal_ent
     return 0;
 }
 
+/* Apply an entry that changes groups. */
+static int stream_apply_groups(struct stream *self, const struct journal_entry *entry)
+{
+    struct span payload = entry->payload.bytes;
+    if (self->groups == NULL) {
+        return 0; /* the entry was proposed before the stream was deleted */
+    }
+    int error = self->logd->listeners->groups_apply(self->groups, entry->kind, entry->index, payload);
+    if (error == 0 && entry->kind == LOG_KIND_GROUP) {
+        stream_note_groups(self, payload);
+    } else if (error == 0 && entry->kind == LOG_KIND_TXN) {
+        error = outbox_apply_txn(&self->outbox, entry->index, &entry->payload);
+    } else if (error == 0) {
+        outbox_apply_forwarded(&self->outbox, payload);
+    }
+    return error;
+}
+
 int stream_apply_control(struct stream *self, const struct journal_entry *entry)
 {
     int error = 0;
@@ -276,14 +305,13 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_GROUP:
     case LOG_KIND_ACKS:
-        if (self->groups == NULL) {
-            return 0; /* the entry was proposed before the stream was deleted */
-        }
-        error = self->logd->listeners->groups_apply(self->groups, entry->kind, entry->index,
-                                                    entry->payload.bytes);
-        if (error == 0 && entry->kind == LOG_KIND_GROUP) {
-            stream_note_groups(self, entry->payload.bytes);
-        }
+    case LOG_KIND_TXN:
+        error = stream_apply_groups(self, entry);
+        break;
+    case LOG_KIND_FORWARDED: /* all its records were duplicates */
+        error = entry_forwarded(entry).index != 0 ? 0 : ERR_BAD_FORMAT;
+        stream_apply_origin(self, entry);
+        (void) self->logd->listeners->append_applied(self, entry); /* it may be a former leader's */
         break;
     case LOG_KIND_TRIM:
         error = trim_apply(self, entry);
@@ -313,8 +341,6 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_BATCH:
     case LOG_KIND_PUBLISH:
-    case LOG_KIND_TXN:
-    case LOG_KIND_FORWARDED:
     default:
         error = ERR_BAD_FORMAT;
         break;
@@ -338,6 +364,10 @@ static void stream_take_batch(struct stream *self, const struct journal_entry *e
 void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
 {
     struct origin origin = entry_origin(entry);
+    struct forwarded forwarded = entry_forwarded(entry);
+    if (forwarded.index != 0 && !self->deleted) {
+        received_raise(&self->received, &forwarded);
+    }
     if (origin.producer == 0 || self->deleted) {
         return;
     }
@@ -420,7 +450,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         stream_apply_batch(self, entry);
         /* Saving soon keeps restarts short, because a restart reads the origin of each unsaved
          * publish. */
-        stream_mark_unsaved(self, entry->kind == LOG_KIND_PUBLISH ? STREAM_UNSAVED_CONTROL
+        stream_mark_unsaved(self, entry->kind != LOG_KIND_BATCH ? STREAM_UNSAVED_CONTROL
                                                                   : STREAM_UNSAVED_OFFSETS);
         return;
     }
@@ -439,7 +469,8 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         stream_heed_clock(self, entry->ts_us);
     }
     stream_mark_unsaved(self, STREAM_UNSAVED_CONTROL);
-    logd->unsaved_bytes += frame_bytes;
+    /* Saving would copy the outputs, which are gone in a moment. */
+    logd->unsaved_bytes += entry->kind != LOG_KIND_TXN ? frame_bytes : 0;
     if (self->retained != NULL) {
         retention_touch(self);
     }

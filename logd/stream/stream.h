@@ -86,5 +86,8 @@ uint64_t stream_date_of_us(const struct stream *self, uint64_t wait_ms);
  * is applied (groups_apply for LOG_KIND_GROUP and LOG_KIND_ACKS). Errors as in replica_propose. */
 int stream_propose_control(struct stream *self, uint8_t kind, struct span payload,
                            uint64_t *ret_index);
+/* The same without a copy. */
+int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice *payload,
+                          uint64_t *ret_index);
 
 #endif

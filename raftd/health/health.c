@@ -179,6 +179,8 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
          "damaged records of which there is no other copy"},
         {RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND, REASON_STORE_BEHIND,
          "has changes of the last", "s that are not in the object store: more than store.max_lag"},
+        {RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT, REASON_OUTPUTS_WAIT, "leads",
+         "streams with outputs of transactions that their targets do not take"},
         {RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, REASON_CLOCK_WRONG, "has a clock that is",
          "s away from those of the other nodes"},
     };

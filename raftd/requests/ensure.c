@@ -214,7 +214,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     catalog_decide(raftd_catalog(self), request, &decision);
     catalog_dead_decide(raftd_catalog(self), request, &decision);
     bool is_pending = raftd_is_pending(self, buf_span(&key));
-    if (decision.action == ENSURE_DO_NOTHING && !is_pending) {
+    bool for_transactions = ensure->for_transactions;
+    ensure->has_for_transactions = 0; /* it does not belong into the log */
+    if (decision.action == ENSURE_DO_NOTHING && !is_pending && !for_transactions) {
         handle_ensure_reply(self, ticket, &decision);
     } else {
         bool may_create =
@@ -225,6 +227,7 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         if (error == 0 && spec_uses_keys(&request->wanted)) {
             error = level_need(self, "a keyed or filtered group", problem);
         }
+        error = error == 0 && for_transactions ? level_need(self, "a transaction", problem) : error;
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
         }

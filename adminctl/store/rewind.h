@@ -1,0 +1,14 @@
+/* rewind: for a restore, sets groups back whose transactions may have lost their outputs. */
+#ifndef ADMINCTL_STORE_REWIND_H
+#define ADMINCTL_STORE_REWIND_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct lost_stream;
+
+/* `all` are the streams of a namespace, after their records were restored. Lowers the positions of
+ * the groups of `source`, and prints how far. Returns how many of them lack inputs for that. */
+uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, size_t count);
+
+#endif

@@ -1,0 +1,436 @@
+/* commit_send: sends the frames of transactions in order, and ends them. Must never send one twice.
+ * After a failure it nacks the messages: the server lets the consumer keep them. */
+#include "client/consume/commit.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "client/conn/call.h"
+#include "client/conn/conn.h"
+#include "client/consume/consume.h"
+
+enum {
+    SENT_FREELY = 2, /* with more frames in flight, the next one waits for further calls */
+    JOIN_US = 1000,
+    SENT_MAX = 256,
+    TEMPORARY_DELAY_MS = 1000,
+    NACK_FRAME_BYTES = 64 << 10,
+    LOOK_US = 500 * 1000,
+};
+#define GHOST_US UINT64_C(3600000000)
+#define ABSENT   UINT32_MAX
+
+void commits_init(struct commits *self)
+{
+    list_init(&self->of_client);
+    list_init(&self->queue);
+}
+
+void commit_frame_free(struct commit_frame *frame)
+{
+    for (uint32_t i = 0; i < TXN_OUTPUTS_MAX; i++) {
+        buf_release(&frame->outputs[i].records);
+    }
+    buf_release(&frame->calls);
+    buf_release(&frame->ranges);
+    buf_release(&frame->shares);
+    call_release(&frame->call);
+    mem_free(frame);
+}
+
+/* --- giving messages back --- */
+
+/* Where an Error points. */
+struct fault {
+    uint32_t output; /* ABSENT: it is about the whole frame */
+    uint32_t record;
+};
+
+static struct fault fault_of(const struct commit_frame *frame)
+{
+    struct fault fault = {ABSENT, ABSENT};
+    /* A malformed Error has closed the connection instead. */
+    (void) PB_READ(frame->call.ret_body.bytes, PB_TO(ERROR__OUTPUT, &fault.output),
+                   PB_TO(ERROR__RECORD, &fault.record));
+    return fault.output < frame->output_count ? fault : (struct fault){ABSENT, ABSENT};
+}
+
+static bool call_is_at_fault(const struct commit_frame *frame, uint32_t number, struct fault fault)
+{
+    const struct commit_call *calls = COMMIT_ITEMS(frame->calls, const struct commit_call);
+    for (uint32_t i = number == 0 ? 0 : calls[number - 1].shares_end; i < calls[number].shares_end;
+         i++) {
+        const struct commit_share *share = COMMIT_ITEMS(frame->shares, struct commit_share) + i;
+        if (share->output == fault.output &&
+            (fault.record == ABSENT || fault.record - share->first_record < share->count)) {
+            return true;
+        }
+    }
+    return fault.output == ABSENT;
+}
+
+/* The nack after this error. `is_of_output`: the error is about a target, not about the consumer. */
+static struct nack_item nack_for(int error, bool is_of_output)
+{
+    bool is_taken_back = error == ERR_STALE_DELIVERY || error == ERR_NOT_DELIVERED ||
+                         error == ERR_CHANNEL || (error == ERR_FENCED && !is_of_output);
+    if (is_taken_back || error == ERR_TIMEOUT || error == ERR_CLOSED) {
+        return (struct nack_item){.has_delay = true};
+    }
+    if (error_is_for_now(error) || error == ERR_QUOTA) {
+        return (struct nack_item){.has_delay = true, .delay_ms = TEMPORARY_DELAY_MS};
+    }
+    return (struct nack_item){.count = true};
+}
+
+/* Forget the nacks of an earlier attachment. */
+static void nacks_renew(struct rg_consumer *consumer)
+{
+    struct commits *self = &consumer->commits;
+    unsigned generation = atomic_load(&consumer->generation);
+    if (self->nack_generation != generation || self->blamed.size + self->returned.size == 0) {
+        buf_release(&self->blamed);
+        buf_release(&self->returned);
+        self->lowest_nacked = UINT64_MAX;
+        self->nack_generation = generation;
+    }
+}
+
+static void nacks_add(struct rg_consumer *consumer, const struct hot_range *ranges, size_t count,
+                      struct nack_item nack, int error)
+{
+    struct commits *self = &consumer->commits;
+    char reason[64];
+    if (nack.count) {
+        (void) snprintf(reason, sizeof(reason), "the commit failed: %s", err_name(error)); /* fits */
+        nack.reason = reason;
+    }
+    nacks_renew(consumer);
+    for (size_t i = 0; i < count; i++) {
+        acks_append_nack(nack.count ? &self->blamed : &self->returned, &nack, ranges[i].first,
+                         ranges[i].last);
+        self->lowest_nacked = min_u64(self->lowest_nacked, ranges[i].first);
+    }
+    if (atomic_load(&consumer->is_strict)) {
+        atomic_store(&consumer->is_rewinding, true); /* later messages would be refused, too */
+    }
+}
+
+static void nacks_queue(struct rg_consumer *consumer, struct span nacks)
+{
+    struct buf body = {0};
+    struct span item;
+    consumer_skip_returned(consumer, nacks);
+    while (pb_next_bytes(&nacks, ACK__NACKS, &item)) {
+        pb_append_bytes(&body, ACK__NACKS, item);
+        if (body.size >= NACK_FRAME_BYTES || nacks.size == 0) {
+            acks_queue_frame(consumer, &body);
+        }
+    }
+    buf_release(&body);
+    client_wake(consumer->client);
+}
+
+/* In strict order, a nack returns all later messages without counting them. So the call at fault
+ * comes first, and all wait until the consumer has no other transaction: the group rewinds once. */
+static void nacks_send(struct rg_consumer *consumer)
+{
+    struct commits *self = &consumer->commits;
+    bool is_strict = atomic_load(&consumer->is_strict);
+    struct hot_range held;
+    nacks_renew(consumer);
+    if (self->lowest_nacked == UINT64_MAX ||
+        (is_strict && (self->sent != 0 || !list_is_empty(&self->queue)))) {
+        return;
+    }
+    acks_send(consumer);
+    /* Name the later ones, too: after a timeout, the failed ones may be acknowledged. */
+    for (uint64_t at = self->lowest_nacked;
+         is_strict && acks_take_held(&consumer->acks, &at, UINT64_MAX - 1, &held);) {
+        acks_append_nack(&self->returned, &(struct nack_item){.has_delay = true}, held.first,
+                         held.last);
+    }
+    if (is_strict) {
+        atomic_store(&consumer->is_rewinding, true);
+    }
+    buf_append(&self->blamed, buf_span(&self->returned));
+    nacks_queue(consumer, buf_span(&self->blamed));
+    buf_release(&self->blamed);
+    buf_release(&self->returned);
+}
+
+static bool is_attached(const struct rg_consumer *consumer)
+{
+    return consumer->channel.state == CHANNEL_UP && consumer->client->conn.fd != -1;
+}
+
+void commits_refuse(struct rg_consumer *consumer, const struct hot_range *ranges, size_t count,
+                    int error)
+{
+    if (is_attached(consumer)) {
+        nacks_add(consumer, ranges, count, nack_for(error, false), error);
+        nacks_send(consumer);
+    }
+}
+
+static void frame_give_back(const struct commit_frame *frame)
+{
+    const struct commit_call *calls = COMMIT_ITEMS(frame->calls, const struct commit_call);
+    const struct hot_range *ranges = COMMIT_ITEMS(frame->ranges, const struct hot_range);
+    struct fault fault = fault_of(frame);
+    int error = frame->call.result;
+    for (uint32_t i = 0, from = 0; i < COMMIT_COUNT(frame->calls, struct commit_call); i++) {
+        struct nack_item nack = nack_for(error, fault.output != ABSENT);
+        if (nack.count && !call_is_at_fault(frame, i, fault)) {
+            nack = nack_for(ERR_STALE_DELIVERY, false);
+        }
+        nacks_add(frame->consumer, ranges + from, calls[i].ranges_end - from, nack, error);
+        from = calls[i].ranges_end;
+    }
+}
+
+/* --- results --- */
+
+int commit_frame_result(const struct commit_frame *frame)
+{
+    const struct call *call = &frame->call;
+    struct fault fault = fault_of(frame);
+    char record[32] = "";
+    if (call->result == 0) {
+        return 0;
+    }
+    if (call->ret_field != RAILGUN__FRAME__BODY_ERROR) {
+        return error_note(call->result, "%s", rg_error_text(call->result));
+    }
+    if (fault.output == ABSENT) {
+        return error_note_body(call->result, call->ret_body.bytes);
+    }
+    struct span detail = pb_find_bytes(call->ret_body.bytes, ERROR__DETAIL);
+    if (detail.size == 0) {
+        detail = span_of(rg_error_text(call->result));
+    }
+    if (fault.record != ABSENT && COMMIT_COUNT(frame->calls, struct commit_call) == 1) {
+        (void) snprintf(record, sizeof(record), ", message %u", (unsigned) fault.record); /* fits */
+    }
+    return error_note(call->result, "output to '%s'%s: %.*s", frame->outputs[fault.output].stream,
+                      record, (int) detail.size, (const char *) detail.data);
+}
+
+static void frame_reported(struct commit_frame *frame)
+{
+    struct rg_client *client = frame->consumer->client;
+    list_remove(&frame->life.node);
+    frame->consumer->commits.live--;
+    (void) pthread_cond_broadcast(&client->pub.flushed);
+}
+
+/* The frame is neither queued nor sent any more, and has its result. */
+static void frame_end(struct commit_frame *frame)
+{
+    struct rg_consumer *consumer = frame->consumer;
+    struct rg_client *client = consumer->client;
+    consumer->commits.bytes -= frame->bytes;
+    if (is_attached(consumer)) {
+        if (frame->call.result != 0 && frame->generation == atomic_load(&consumer->generation)) {
+            frame_give_back(frame);
+        }
+        nacks_send(consumer);
+    }
+    if (client->pub.blocked != 0) {
+        (void) pthread_cond_broadcast(&client->pub.room);
+    }
+    if (frame->is_waited) {
+        frame_reported(frame);
+        frame->call.waiter->is_done = true;
+        (void) pthread_cond_signal(&frame->call.waiter->cond);
+    } else {
+        list_push_back(&client->committing.done, &frame->of_queue);
+    }
+    if (!frame->is_waited || !list_is_empty(&client->committing.senders)) {
+        client_wake(client);
+    }
+}
+
+/* A frame that has timed out here, but still counts in the server's window. */
+struct ghost {
+    struct call call;
+    struct rg_client *client;
+    uint64_t bytes;
+};
+
+static void ghost_on_done(struct call *call)
+{
+    struct ghost *ghost = call->ud;
+    ghost->client->pub.unanswered_bytes -= ghost->bytes;
+    call_release(call);
+    mem_free(ghost);
+}
+
+static void frame_on_done(struct call *call)
+{
+    struct commit_frame *frame = call->ud;
+    struct rg_client *client = frame->consumer->client;
+    if (call->ret_field == 0 && client->conn.fd != -1) {
+        struct ghost *ghost = MEM_NEW(struct ghost);
+        *ghost = (struct ghost){{.on_done = ghost_on_done, .ud = ghost}, client, frame->window_bytes};
+        call_await(client, &ghost->call, call->pending.corr, client_now_us() + GHOST_US);
+    } else {
+        client->pub.unanswered_bytes -= frame->window_bytes;
+    }
+    if (call->ret_field != RAILGUN__FRAME__BODY_ERROR) {
+        call->result = call->ret_field == RAILGUN__FRAME__BODY_TXN_OK ? 0 : ERR_TIMEOUT;
+    }
+    frame->consumer->commits.sent--;
+    frame_end(frame);
+}
+
+void commits_call_back(struct rg_client *client)
+{
+    struct list done;
+    struct list *node = NULL;
+    list_take_all(&done, &client->committing.done);
+    while ((node = list_pop_front(&done)) != NULL) {
+        struct commit_frame *frame = LIST_ENTRY(node, struct commit_frame, of_queue);
+        const struct commit_call *calls = COMMIT_ITEMS(frame->calls, const struct commit_call);
+        client_unlock(client);
+        for (uint32_t i = 0; i < COMMIT_COUNT(frame->calls, struct commit_call); i++) {
+            if (calls[i].done != NULL) {
+                calls[i].done(calls[i].ud, commit_frame_result(frame));
+            }
+        }
+        client_lock(client);
+        if (client->pub.first_error == 0) {
+            client->pub.first_error = frame->call.result;
+        }
+        frame_reported(frame);
+        commit_frame_free(frame);
+    }
+}
+
+/* --- sending --- */
+
+static int range_compare(const void *a, const void *b)
+{
+    const struct hot_range *left = a;
+    const struct hot_range *right = b;
+    return left->first < right->first ? -1 : left->first > right->first;
+}
+
+/* Returns false if a message is named twice, because it was delivered twice. */
+static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
+{
+    const struct hot_range *ranges = COMMIT_ITEMS(frame->ranges, const struct hot_range);
+    uint32_t count = COMMIT_COUNT(frame->ranges, struct hot_range);
+    struct buf sorted = {0};
+    bool is_sound = true;
+    for (uint32_t i = 1; i < count && sorted.size == 0; i++) {
+        if (ranges[i].first < ranges[i - 1].first) {
+            buf_append(&sorted, buf_span(&frame->ranges));
+            qsort(sorted.data, count, sizeof(*ranges), range_compare);
+            ranges = COMMIT_ITEMS(sorted, const struct hot_range);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct hot_range run = ranges[i];
+        while (i + 1 < count && ranges[i + 1].first == run.last + 1) {
+            run.last = ranges[++i].last;
+        }
+        acks_append_range(out, TXN__RANGES, run.first, run.last);
+        is_sound = is_sound && (i + 1 == count || ranges[i + 1].first > run.last);
+    }
+    buf_release(&sorted);
+    return is_sound;
+}
+
+static void frame_send(struct commit_frame *frame)
+{
+    struct rg_consumer *consumer = frame->consumer;
+    struct rg_client *client = consumer->client;
+    struct buf *body = &client->committing.scratch;
+    buf_reset(body);
+    if (!encode_ranges(frame, body)) {
+        frame->call.result = ERR_STALE_DELIVERY;
+        frame_end(frame);
+        return;
+    }
+    pb_append_varint(body, TXN__EPOCH, frame->epoch);
+    for (uint32_t i = 0; i < frame->output_count; i++) {
+        struct commit_output *output = &frame->outputs[i];
+        size_t item = pb_begin(body, TXN__OUTPUTS);
+        pb_append_bytes(body, OUTPUT__STREAM, span_of(output->stream));
+        pb_append_bytes(body, OUTPUT__BATCH, buf_span(&output->records));
+        pb_end(body, item);
+        buf_release(&output->records);
+    }
+    acks_send(consumer); /* the earlier ones go first */
+    uint64_t corr = client->next_corr++;
+    frame->call.on_done = frame_on_done;
+    frame->call.ud = frame;
+    frame->window_bytes = body->size;
+    client->pub.unanswered_bytes += body->size;
+    consumer->commits.sent++;
+    call_await(client, &frame->call, corr, client_request_deadline(client, frame->begun_us));
+    conn_queue_frame(client, consumer->channel.number, corr, RAILGUN__FRAME__BODY_TXN,
+                     buf_span(body));
+}
+
+uint64_t commits_send(struct rg_consumer *consumer, uint64_t now_us)
+{
+    struct rg_client *client = consumer->client;
+    struct commits *self = &consumer->commits;
+    while (!list_is_empty(&self->queue)) {
+        struct commit_frame *frame = LIST_ENTRY(self->queue.next, struct commit_frame, of_queue);
+        uint64_t deadline_us = client_request_deadline(client, frame->begun_us);
+        bool is_lost =
+            !is_attached(consumer) || frame->generation != atomic_load(&consumer->generation);
+        bool may_grow = !frame->is_sealed && frame->of_queue.next == &self->queue;
+        if (!is_lost && now_us < deadline_us) {
+            if (self->sent >= SENT_MAX ||
+                client->pub.unanswered_bytes >= client->limits.publish_window) {
+                return deadline_us;
+            }
+            if (may_grow && self->sent >= SENT_FREELY && now_us < frame->begun_us + JOIN_US) {
+                return frame->begun_us + JOIN_US;
+            }
+        }
+        list_remove(&frame->of_queue);
+        if (list_is_empty(&self->queue)) {
+            list_remove(&self->of_client);
+        }
+        if (is_lost || now_us >= deadline_us) {
+            frame->call.result = is_lost ? ERR_STALE_DELIVERY : ERR_OVERLOADED;
+            frame_end(frame);
+        } else {
+            frame_send(frame);
+        }
+    }
+    return UINT64_MAX;
+}
+
+uint64_t commits_turn(struct rg_client *client, uint64_t now_us)
+{
+    uint64_t next_us = UINT64_MAX;
+    LIST_FOREACH (&client->committing.senders, node) {
+        struct rg_consumer *consumer = LIST_ENTRY(node, struct rg_consumer, commits.of_client);
+        next_us = min_u64(next_us, commits_send(consumer, now_us));
+    }
+    return next_us;
+}
+
+void commits_close(struct rg_consumer *consumer)
+{
+    struct rg_client *client = consumer->client;
+    while (consumer->commits.live != 0) {
+        /* the loop checks the condition; each frame ends by its deadline */
+        (void) cond_wait_until(&client->pub.flushed, &client->lock, client_now_us() + LOOK_US);
+    }
+    buf_release(&consumer->commits.blamed);
+    buf_release(&consumer->commits.returned);
+}

@@ -1,0 +1,32 @@
+/* txn: reads the Txn of client.proto in place. Its batches are not looked at. */
+#ifndef COMMON_WIRE_TXN_H
+#define COMMON_WIRE_TXN_H
+
+#include <stdint.h>
+
+#include "common/base/span.h"
+
+enum { TXN_OUTPUTS_MAX = 16, TXN_RANGES_MAX = 65536, TXN_RECEIPTS_MAX = 1000 };
+
+struct txn_output {
+    struct span stream;
+    struct span stream_id;
+    struct span batch;
+};
+
+/* The spans point into the message. Read its ranges and receipts with pb_next_bytes. */
+struct txn {
+    uint64_t epoch;
+    struct span stream;
+    struct span group;
+    uint32_t ranges;
+    uint32_t receipts;
+    uint64_t batch_bytes; /* of all outputs */
+    uint32_t output_count;
+    struct txn_output outputs[TXN_OUTPUTS_MAX];
+};
+
+/* Returns 0 or ERR_PROTOCOL; or ERR_BAD_REQUEST or ERR_TOO_LARGE, and then sets *ret_problem. */
+int txn_read(struct span body, struct txn *ret_txn, const char **ret_problem);
+
+#endif

@@ -1,0 +1,185 @@
+/* txn: transactions. Checks each target as for a publish, and passes the frame on to the logd that
+ * leads the source. That one checks the records. A transaction is never sent twice. */
+#include "frontd/rgp/handle.h"
+
+#include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "common/wire/txn.h"
+
+#include "frontd/base/upstream.h"
+#include "frontd/catalog/to_raftd.h"
+#include "frontd/session/auth.h"
+#include "frontd/stream/channel.h"
+#include "frontd/stream/stored.h"
+#include "frontd/stream/to_logd.h"
+
+/* The functions below return 0; ERR_AGAIN; or 1 if they have refused the frame. */
+static int refuse(struct session *self, const struct frame_view *view, int error,
+                  const char *detail)
+{
+    (void) session_refuse(self, view, error, detail); /* returns 0 */
+    return 1;
+}
+
+static void txn_done(struct request *request, enum bus_outcome outcome,
+                     const struct bus_message *reply)
+{
+    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_TXN_OK, true);
+}
+
+/* Like session_find_stream. A stream that is found must not restart the wait for a later one. */
+static int find_stream(struct session *self, const struct frame_view *view, struct span name,
+                       struct span pin, int unknown_error, const struct catalog_stream **ret_stream)
+{
+    uint64_t mark = self->catalog_mark;
+    int result = session_find_stream(self, view, name, pin, unknown_error, ret_stream);
+    if (result == 0) {
+        self->catalog_mark = mark;
+    }
+    return result;
+}
+
+/* Append the LogTarget. */
+static int check_target(struct session *self, const struct frame_view *view,
+                        const struct txn_output *output, struct buf *meta)
+{
+    const struct catalog_stream *stream = NULL;
+    struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_STREAM, .name = output->stream};
+    char text[128];
+    const char *problem = session_name_problem("stream", output->stream, text, sizeof(text));
+    if (problem != NULL) {
+        return refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
+    if (!auth_allows_wish(self, view, &wish)) {
+        return 1;
+    }
+    int result =
+        find_stream(self, view, output->stream, output->stream_id, ERR_ENSURE_FIRST, &stream);
+    result = result == 0 ? stored_admit(self, view, stream, false) : result;
+    if (result != 0) {
+        return result;
+    }
+    if (pb_find_bytes(stream->spec, STREAM_SPEC__FENCE).size != 0) {
+        return refuse(self, view, ERR_FENCED, "a stream with a fence takes no outputs");
+    }
+    if (pb_find_varint(stream->spec, STREAM_SPEC__RESTORING) != 0) {
+        return refuse(self, view, ERR_READ_ONLY, "the stream is being restored");
+    }
+    size_t target = pb_begin(meta, LOG_TXN__TARGETS);
+    pb_append_varint(meta, LOG_TARGET__LOG_GROUP, stream->log_group);
+    pb_append_bytes(meta, LOG_TARGET__STREAM_ID,
+                    pb_find_bytes(stream->message, CATALOG_STREAM__STREAM_ID));
+    pb_append_varint(meta, LOG_TARGET__RECORD_MAX_BYTES,
+                     pb_find_varint(stream->spec, STREAM_SPEC__RECORD_MAX_BYTES));
+    pb_append_varint(
+        meta, LOG_TARGET__DEDUP,
+        pb_find_varint(pb_find_bytes(stream->spec, STREAM_SPEC__DEDUP), DEDUP_SPEC__MODE));
+    pb_end(meta, target);
+    return 0;
+}
+
+static int find_channel(struct session *self, const struct frame_view *view,
+                        struct channel **ret_channel)
+{
+    struct channel *channel = session_find_channel(self, view->channel);
+    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
+        channel->sm.state == CHANNEL_ENSURING || channel->sm.state == CHANNEL_ATTACHING) {
+        return refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+    }
+    if (channel->logd == NULL) {
+        return refuse(self, view, ERR_STALE_DELIVERY,
+                      "the stream's leader was lost: what was delivered before comes again");
+    }
+    *ret_channel = channel;
+    return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
+}
+
+/* Find the stream of leased messages, and append their group. */
+static int find_source(struct session *self, const struct frame_view *view, const struct txn *txn,
+                       struct buf *meta, const struct catalog_stream **ret_stream)
+{
+    struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, txn->stream, txn->group};
+    const struct catalog_group *group = NULL;
+    if (!auth_allows_wish(self, view, &wish)) {
+        return 1;
+    }
+    int result = find_stream(self, view, txn->stream, (struct span){0}, ERR_NOT_FOUND, ret_stream);
+    /* A fetch at another frontd may have created the group a moment ago. */
+    if (result == 0 && catalog_find_group(self->frontd->catalog, *ret_stream, txn->group) == NULL &&
+        !to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
+        return ERR_AGAIN;
+    }
+    result = result == 0 ? session_find_group(self, view, *ret_stream, txn->group, &group) : result;
+    if (result == 0 && catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_NEWEST) {
+        return refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
+    }
+    if (result == 0) {
+        pb_append_varint(meta, LOG_TXN__GROUP_ID, group->group_id);
+        result = to_logd_admit(self, view, *ret_stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    }
+    return result;
+}
+
+static int txn_pass(struct session *self, const struct frame_view *view, struct payload *owner,
+                    const struct txn *txn, struct buf *meta)
+{
+    struct frontd *frontd = self->frontd;
+    const struct catalog_stream *source = NULL;
+    struct channel *channel = NULL;
+    struct request *request = NULL;
+    int result = view->channel != 0 ? find_channel(self, view, &channel)
+                                    : find_source(self, view, txn, meta, &source);
+    for (uint32_t i = 0; result == 0 && i < txn->output_count; i++) {
+        self->output_at_fault = i + 1;
+        result = check_target(self, view, &txn->outputs[i], meta);
+        self->output_at_fault = 0;
+    }
+    result = result == 0 ? session_query(self, view, txn_done, &request) : result;
+    if (result != 0) {
+        return result;
+    }
+    self->catalog_mark = 0;
+    request->publish_bytes = view->body.size;
+    self->publish_bytes += request->publish_bytes;
+    pb_append_varint(meta, LOG_TXN__REVISION, catalog_revision(frontd->catalog));
+    struct bus_outgoing out = {.meta = buf_span(meta), .body = {owner, view->body}};
+    loop_expect_pause(frontd->loop);
+    if (channel == NULL) {
+        out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED;
+        to_logd_send(frontd->logd, request, source, &out, 0);
+        return 0;
+    }
+    out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN;
+    out.subject = request->consumer = channel->consumer;
+    request->is_session_bound = true;
+    upstream_ask(channel->logd, request, &out, frontd->settings->request_timeout_ms);
+    return 0;
+}
+
+int handle_txn(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    const struct settings *settings = self->frontd->settings;
+    const char *problem = NULL;
+    struct buf meta = {0};
+    struct txn txn;
+    int result = txn_read(view->body, &txn, &problem);
+    if (result == ERR_PROTOCOL) {
+        return result;
+    }
+    if (self->publish_bytes > settings->publish_window_bytes) {
+        conn_fail(self->conn, ERR_CREDIT_VIOLATION, "publish window");
+        return 0;
+    }
+    if (result != 0) {
+        return session_refuse(self, view, result, problem);
+    }
+    if (txn.batch_bytes > settings->batch_bytes_max) {
+        return session_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
+    }
+    result = txn_pass(self, view, owner, &txn, &meta);
+    buf_release(&meta);
+    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+}

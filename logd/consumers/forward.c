@@ -1,0 +1,215 @@
+/* forward: see the header. Owns the batches in flight. A target on this node gives the same reply
+ * as one on another node. */
+#include "logd/consumers/forward.h"
+
+#include "common/base/bytes.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/append/append.h"
+#include "logd/base/answer.h"
+#include "logd/consumers/elsewhere.h"
+#include "logd/stream/body.h"
+
+/* A replica that has stopped leading may never learn what became of its entries. */
+enum { PATIENCE_MS = 5000 };
+
+struct flight {
+    struct list node;
+    struct forwarder *owner;
+    struct wheel_timer timer; /* runs while a replica on this node has the batch */
+    uint16_t type;
+    struct stream *here;
+    struct uuid sender;
+    uint64_t ticket; /* another node has asked, or else: */
+    forward_done_fn *done;
+    void *ud;
+};
+
+struct forwarder {
+    struct logd *logd;
+    struct elsewheres *elsewheres;
+    struct list flights;
+};
+
+struct forward_target forward_find(const struct forwarder *self, uint64_t log_group)
+{
+    struct stream *stream = streams_find(self->logd, log_group);
+    struct elsewhere *away = elsewhere_find(self->elsewheres, log_group);
+    if (stream != NULL && !stream_is_gone(stream) && (away == NULL || stream_leads(stream))) {
+        return (struct forward_target){.here = stream};
+    }
+    return (struct forward_target){.away = away};
+}
+
+struct span forward_path(struct forward_target target)
+{
+    if (target.here != NULL) {
+        return stream_path(target.here);
+    }
+    return target.away != NULL ? buf_span(&target.away->path) : span_make(NULL, 0);
+}
+
+/* --- results --- */
+
+/* Only the first call tells anybody. */
+static void flight_tell(struct flight *self, int error, struct span meta, const struct slice *body)
+{
+    struct logd *logd = self->owner->logd;
+    forward_done_fn *done = self->done;
+    self->done = NULL;
+    if (done != NULL) {
+        done(self->ud, error, meta, body->bytes);
+    } else if (self->ticket != 0 && error != 0) {
+        answer_error(logd, self->ticket, &(struct answer_error){.error = error});
+    } else if (self->ticket != 0) {
+        answer_ok(logd, self->ticket, self->type, meta, body);
+    }
+    self->ticket = 0;
+}
+
+static void flight_free(struct flight *self)
+{
+    wheel_cancel(loop_wheel(self->owner->logd->loop), &self->timer);
+    list_remove(&self->node);
+    mem_free(self->ud);
+    mem_free(self);
+}
+
+static void on_late(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    flight_tell(ud, ERR_TIMEOUT, (struct span){0}, &(struct slice){0});
+}
+
+static void on_reply(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    if (outcome == BUS_OK) {
+        flight_tell(ud, reply->status, reply->meta, &reply->body);
+    } else {
+        flight_tell(ud, outcome == BUS_FAILED ? ERR_NOT_LEADER : ERR_TIMEOUT, (struct span){0},
+                    &(struct slice){0});
+    }
+    flight_free(ud);
+}
+
+static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t count)
+{
+    struct flight *self = ud;
+    const struct stream *stream = self->here;
+    struct buf meta = {0};
+    struct slice body = {0};
+    if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) {
+        pb_append_varint(&meta, FORWARD_OK__RECEIVED,
+                         received_index(&stream->received, &self->sender));
+        pb_append_varint(&meta, FORWARD_OK__NEXT_OFFSET, stream->next_offset);
+        pb_append_varint(&meta, FORWARD_OK__UPLOADED,
+                         max_u64(stream->shipped.end, stream->ship.recent_end));
+    } else if (error == 0) {
+        body.owner = payload_new(count * sizeof(*offsets));
+        error = body.owner == NULL ? ERR_NO_MEMORY : 0;
+        for (uint32_t i = 0; error == 0 && i < count; i++) {
+            bytes_put_u64(payload_data(body.owner) + i * sizeof(*offsets), offsets[i]);
+            body.bytes = payload_span(body.owner);
+        }
+    }
+    flight_tell(self, error, buf_span(&meta), &body);
+    flight_free(self);
+    buf_release(&meta);
+    slice_release(&body);
+}
+
+/* --- sending --- */
+
+static struct flight *flight_new(struct forwarder *owner, uint16_t type)
+{
+    struct flight *self = MEM_NEW(struct flight);
+    self->owner = owner;
+    self->type = type;
+    wheel_timer_init(&self->timer, on_late, self);
+    list_push_back(&owner->flights, &self->node);
+    return self;
+}
+
+/* Why the stream cannot take a Forward now; 0: it can. */
+static int forward_check(const struct stream *stream, struct span meta)
+{
+    struct logd *logd = stream->logd;
+    if (!span_equal(pb_find_bytes(meta, FORWARD__STREAM_ID), uuid_span(&stream->id))) {
+        return ERR_NOT_FOUND; /* a new replica does not know its ID yet */
+    }
+    if (logd->draining || !stream_leads(stream)) {
+        return ERR_NOT_LEADER;
+    }
+    return !logd_may_write_txns(logd) || logd_lacks_change(stream) ? ERR_OVERLOADED : 0;
+}
+
+static void flight_store(struct flight *self, struct stream *stream, struct span meta,
+                         const struct slice *batch)
+{
+    struct logd *logd = self->owner->logd;
+    struct forwarded forwarded = {.index = pb_find_varint(meta, FORWARD__LAST)};
+    uint64_t first = pb_find_varint(meta, FORWARD__FIRST);
+    int error = stream == NULL ? ERR_NOT_FOUND : 0;
+    self->here = stream;
+    loop_timer_start(logd->loop, &self->timer, PATIENCE_MS);
+    if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY) {
+        append_own(logd->append, stream, batch, on_stored, self);
+        return;
+    }
+    error = error == 0 ? forward_check(stream, meta) : error;
+    if (error == 0 && (first == 0 || first > forwarded.index ||
+                       uuid_from_bytes(pb_find_bytes(meta, FORWARD__SENDER), &self->sender) != 0)) {
+        error = ERR_BAD_REQUEST;
+    }
+    if (error != 0) {
+        on_stored(self, error, NULL, 0);
+        return;
+    }
+    forwarded.sender = self->sender;
+    append_outputs(logd->append, stream, &forwarded, first, batch, on_stored, self);
+}
+
+void forward_send(struct forwarder *self, struct forward_target target,
+                  const struct bus_outgoing *request, forward_done_fn *done, void *ud)
+{
+    struct flight *flight = flight_new(self, request->type);
+    flight->done = done;
+    flight->ud = ud;
+    if (target.away != NULL) {
+        elsewhere_ask(self->elsewheres, target.away, request, on_reply, flight);
+    } else {
+        flight_store(flight, target.here, request->meta, &request->body);
+    }
+}
+
+void forward_answer(struct forwarder *self, const struct bus_message *message)
+{
+    struct flight *flight = flight_new(self, message->type);
+    flight->ticket = message->ticket;
+    flight_store(flight, streams_find(self->logd, message->subject), message->meta, &message->body);
+}
+
+/* --- life --- */
+
+struct forwarder *forwarder_new(struct logd *logd, struct elsewheres *elsewheres)
+{
+    struct forwarder *self = MEM_NEW(struct forwarder);
+    self->logd = logd;
+    self->elsewheres = elsewheres;
+    list_init(&self->flights);
+    return self;
+}
+
+void forwarder_destroy(struct forwarder **self)
+{
+    if (*self != NULL) {
+        LIST_FOREACH (&(*self)->flights, node) {
+            flight_free(LIST_ENTRY(node, struct flight, node));
+        }
+        MEM_FREE(*self);
+    }
+}

@@ -1,0 +1,500 @@
+/* txn: see the header. Owns the requests that are not answered. Checks and proposes in one step, so
+ * a refused transaction changes nothing. Once it is proposed, the only error is TIMEOUT. */
+#include "logd/consumers/txn.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/hot.h"
+#include "common/wire/pb.h"
+#include "common/wire/txn.h"
+#include "logd/base/answer.h"
+#include "logd/base/kinds.h"
+#include "logd/consumers/dead_move.h"
+#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/outputs.h"
+#include "logd/consumers/private.h"
+#include "logd/group/txn.h"
+#include "logd/ids/key.h"
+#include "logd/stream/body.h"
+
+enum {
+    ROOM_WAIT_MS = 5000,
+    ANSWER_WAIT_MS = 60000, /* frontd has usually given up long before */
+    SETTLE_WAIT_MS = 1000,
+    OUTPUT_HEAD_BYTES_MAX = 64,
+};
+
+struct request {
+    struct list node;
+    const struct bus_link *link; /* NULL: it has receipts */
+    uint64_t consumer;
+    uint64_t ticket;
+    uint16_t type;
+    struct span meta;
+    struct slice body;
+    uint64_t since_ms;
+};
+
+struct open_txn {
+    struct list node;
+    uint64_t index;
+    uint64_t ticket;
+    uint16_t type;
+    uint32_t left; /* its entry, and its outputs, that are not stored yet */
+    uint64_t since_ms;
+};
+
+/* Messages that one member is said to hold. */
+struct claim {
+    struct member *member;
+    uint64_t lease; /* of the member; 0: it has none */
+    uint64_t first;
+    uint64_t last;
+};
+
+/* One try to propose a request. */
+struct attempt {
+    struct groups *groups;
+    const struct request *request;
+    struct txn txn;
+    struct hosted *hosted;
+    struct claim *claims; /* in rising order */
+    size_t claim_count;
+    struct span targets[TXN_OUTPUTS_MAX]; /* each a LogTarget */
+    uint32_t counts[TXN_OUTPUTS_MAX];
+    struct answer_error error;
+};
+
+static int refuse(struct attempt *self, int error, const char *detail)
+{
+    self->error.detail = detail;
+    return error;
+}
+
+/* --- the messages --- */
+
+static int claim_ranges(struct attempt *self)
+{
+    const struct request *request = self->request;
+    struct member *member = members_find(logd_members(stream_logd(self->groups->stream)),
+                                         request->link, request->consumer);
+    struct span rest = request->body.bytes;
+    struct span item;
+    struct hot_range range;
+    if (member == NULL || member->hosted == NULL || member->groups != self->groups) {
+        return refuse(self, ERR_STALE_DELIVERY, "the consumer has left its group");
+    }
+    if (!member->share.is_transactional) {
+        return refuse(self, ERR_BAD_REQUEST, "the consumer did not attach as transactional");
+    }
+    self->hosted = member->hosted;
+    while (pb_next_bytes(&rest, TXN__RANGES, &item) && hot_range_read(item, &range) == 0) {
+        self->claims[self->claim_count++] = (struct claim){member, 0, range.first, range.last};
+    }
+    return 0;
+}
+
+static int claim_compare(const void *a, const void *b)
+{
+    const struct claim *left = a;
+    const struct claim *right = b;
+    return left->first < right->first ? -1 : left->first > right->first;
+}
+
+static int claim_receipts(struct attempt *self)
+{
+    struct span rest = self->request->body.bytes;
+    struct span item;
+    self->hosted =
+        groups_find(self->groups, pb_find_varint(self->request->meta, LOG_TXN__GROUP_ID));
+    while (pb_next_bytes(&rest, TXN__RECEIPTS, &item)) {
+        uint64_t offset = pb_find_varint(item, RECEIPT__OFFSET);
+        struct member *member =
+            lease_holder(self->groups, self->hosted, pb_find_bytes(item, RECEIPT__LEASE), offset);
+        if (member == NULL) {
+            return refuse(self, ERR_STALE_DELIVERY,
+                          "a message is settled already, or its lease is over");
+        }
+        member->share.is_transactional = true;
+        self->claims[self->claim_count++] = (struct claim){member, member->lease, offset, offset};
+    }
+    qsort(self->claims, self->claim_count, sizeof(*self->claims), claim_compare);
+    return 0;
+}
+
+static int check_claims(struct attempt *self)
+{
+    bool is_leased = self->request->link == NULL;
+    size_t count = is_leased ? self->txn.receipts : self->txn.ranges;
+    if (count == 0) {
+        return refuse(self, ERR_BAD_REQUEST, "receipts belong on channel 0, ranges on any other");
+    }
+    self->claims = MEM_NEW_ARRAY(count, struct claim);
+    int error = is_leased ? claim_receipts(self) : claim_ranges(self);
+    if (error != 0) {
+        return error;
+    }
+    struct group *group = self->hosted->group;
+    if (groups_is_dropped(self->groups, group_replicated(group)->id)) {
+        return refuse(self, ERR_STALE_DELIVERY, "the group was deleted");
+    }
+    uint64_t after = 0;
+    for (size_t i = 0; i < self->claim_count; i++) {
+        const struct claim *claim = &self->claims[i];
+        const struct group_member *share = &claim->member->share;
+        if (group_is_fenced(group, share, self->txn.epoch)) {
+            return refuse(self, ERR_FENCED, "another consumer is active");
+        }
+        if (claim->first <= after) {
+            return refuse(self, ERR_BAD_REQUEST, "a message is named twice");
+        }
+        const char *problem = group_txn_check(group, share, after, claim->first, claim->last);
+        if (problem != NULL) {
+            return refuse(self, ERR_STALE_DELIVERY, problem);
+        }
+        after = claim->last;
+    }
+    return 0;
+}
+
+/* --- the outputs: later, their targets take them as they are --- */
+
+/* Is this the ID of a dead letter of an existing stream? */
+static bool is_reserved(const struct logd *logd, struct span id)
+{
+    struct uuid stream_id;
+    if (!deadletter_id_is(id, &stream_id)) {
+        return false;
+    }
+    const struct stream *origin = hash_get(logd->stream_ids, uuid_span(&stream_id));
+    return origin != NULL ? !origin->deleted && !origin->deleting
+                          : elsewhere_has_id(deadletter_elsewheres(logd->deadletter), &stream_id);
+}
+
+static int check_ids(struct attempt *self, struct span batch, bool are_required)
+{
+    struct batch_record record;
+    for (self->error.record = 0; batch_next(&batch, &record) == 1; self->error.record++) {
+        if (record.id.size == 0 && are_required) {
+            return refuse(self, ERR_BAD_REQUEST, "the stream requires message ids");
+        }
+        if (record.id.size != 0 && is_reserved(stream_logd(self->groups->stream), record.id)) {
+            return refuse(self, ERR_BAD_REQUEST,
+                          "message ids of this form are reserved for dead letters");
+        }
+    }
+    return 0;
+}
+
+static int check_output(struct attempt *self, uint32_t i)
+{
+    struct stream *stream = self->groups->stream;
+    struct span target = self->targets[i];
+    struct span batch = self->txn.outputs[i].batch;
+    struct batch_limits limits = stream->logd->options.limits;
+    struct batch_summary summary = {0};
+    uint64_t record_bytes_max = pb_find_varint(target, LOG_TARGET__RECORD_MAX_BYTES);
+    uint64_t dedup = pb_find_varint(target, LOG_TARGET__DEDUP);
+    bool are_required = dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
+    if (record_bytes_max != 0) {
+        limits.record_bytes_max = min_u64(limits.record_bytes_max, record_bytes_max);
+    }
+    int error = batch_check(batch, &limits, &summary, &self->error.record);
+    if (error == ERR_PROTOCOL) {
+        error = refuse(self, ERR_BAD_REQUEST, "the record is malformed");
+    } else if (error == 0 && dedup != 0 && (summary.with_id != 0 || are_required)) {
+        error = check_ids(self, batch, are_required);
+    }
+    self->error.has_record = error != 0;
+    self->counts[i] = summary.records;
+    if (error == 0 && !outputs_have_room(stream, pb_find_varint(target, LOG_TARGET__LOG_GROUP))) {
+        error = refuse(self, ERR_OVERLOADED, "too many earlier outputs wait for the stream");
+    }
+    return error;
+}
+
+static int check_outputs(struct attempt *self)
+{
+    const struct batch_limits *limits = &stream_logd(self->groups->stream)->options.limits;
+    struct span rest = self->request->meta;
+    uint64_t records = 0;
+    if (self->txn.batch_bytes > limits->batch_bytes_max) {
+        return refuse(self, ERR_TOO_LARGE, "the outputs are larger than limits.batch_size");
+    }
+    for (uint32_t i = 0; i < self->txn.output_count; i++) {
+        if (!pb_next_bytes(&rest, LOG_TXN__TARGETS, &self->targets[i]) ||
+            pb_find_varint(self->targets[i], LOG_TARGET__LOG_GROUP) == 0 ||
+            pb_find_bytes(self->targets[i], LOG_TARGET__STREAM_ID).size != sizeof(struct uuid)) {
+            return refuse(self, ERR_BAD_REQUEST, "LogTxn");
+        }
+        int error = check_output(self, i);
+        if (error != 0) {
+            self->error.output = i + 1;
+            return error;
+        }
+        records += self->counts[i];
+    }
+    return records > limits->records_max
+               ? refuse(self, ERR_TOO_LARGE, "the outputs have more than limits.batch_records")
+               : 0;
+}
+
+/* --- proposing --- */
+
+/* Returns the entry, without an owner if there is no memory. The batches are copied only once. */
+static struct slice entry_make(const struct attempt *self)
+{
+    struct buf *head = &self->groups->meta;
+    struct group *group = self->hosted->group;
+    buf_reset(head);
+    size_t acks = pb_begin(head, ENTRY_TXN__ACKS);
+    pb_append_varint(head, ENTRY_ACKS__OF_GROUP__GROUP_ID, group_replicated(group)->id);
+    for (size_t i = 0; i < self->claim_count; i++) {
+        range_append(head, ENTRY_ACKS__OF_GROUP__ACKED, self->claims[i].first,
+                     self->claims[i].last);
+    }
+    pb_end(head, acks);
+    if (self->txn.output_count != 0) {
+        pb_append_varint(head, ENTRY_TXN__REVISION,
+                         pb_find_varint(self->request->meta, LOG_TXN__REVISION));
+        pb_append_varint(head, ENTRY_TXN__FLOOR, group_floor(group));
+    }
+    struct payload *entry = payload_new(head->size + self->txn.batch_bytes +
+                                        (size_t) self->txn.output_count * OUTPUT_HEAD_BYTES_MAX);
+    if (entry == NULL) {
+        return (struct slice){0};
+    }
+    uint8_t *at = mempcpy(payload_data(entry), head->data, head->size);
+    for (uint32_t i = 0; i < self->txn.output_count; i++) {
+        struct span batch = self->txn.outputs[i].batch;
+        buf_reset(head);
+        pb_append_varint(head, TXN_OUTPUT__LOG_GROUP,
+                         pb_find_varint(self->targets[i], LOG_TARGET__LOG_GROUP));
+        pb_append_bytes(head, TXN_OUTPUT__STREAM_ID,
+                        pb_find_bytes(self->targets[i], LOG_TARGET__STREAM_ID));
+        pb_append_varint(head, TXN_OUTPUT__COUNT, self->counts[i]);
+        at = pb_put_varint(pb_put_tag(at, ENTRY_TXN__OUTPUTS, PB_BYTES),
+                           head->size + 1 + pb_varint_size(batch.size) + batch.size);
+        at = mempcpy(at, head->data, head->size);
+        at = pb_put_varint(pb_put_tag(at, TXN_OUTPUT__BATCH, PB_BYTES), batch.size);
+        at = mempcpy(at, batch.data, batch.size);
+    }
+    return (struct slice){entry, span_make(payload_data(entry), (size_t) (at - payload_data(entry)))};
+}
+
+static int propose(struct attempt *self, uint64_t *ret_index)
+{
+    struct groups *groups = self->groups;
+    groups_propose_soon(groups, self->hosted);
+    int error = group_has_changes(self->hosted->group) ? groups_propose_changes(groups) : 0;
+    if (error != 0) {
+        return error;
+    }
+    struct slice entry = entry_make(self);
+    uint8_t kind = self->txn.output_count != 0 ? LOG_KIND_TXN : LOG_KIND_ACKS;
+    error = entry.owner != NULL ? stream_propose_shared(groups->stream, kind, &entry, ret_index)
+                                : ERR_OVERLOADED;
+    slice_release(&entry);
+    return error;
+}
+
+static void proposed(struct attempt *self, uint64_t index)
+{
+    struct groups *groups = self->groups;
+    struct txns *txns = &groups->txns;
+    struct hosted *hosted = self->hosted;
+    groups_tick(groups, hosted);
+    for (size_t i = 0; i < self->claim_count; i++) {
+        const struct claim *claim = &self->claims[i];
+        group_txn_take(hosted->group, &claim->member->share, claim->first, claim->last);
+        *groups->count.acked += claim->last - claim->first + 1;
+    }
+    group_txn_proposed(hosted->group);
+    groups->acks_proposed = index;
+    (*groups->count.txns)++;
+    group_check_distance(hosted->group);
+    groups_dead_check(groups, hosted);
+    groups_touched(groups, hosted);
+    for (size_t i = 0; self->request->link == NULL && i < self->claim_count; i++) {
+        struct member *member = hash64_get(groups->leases, self->claims[i].lease);
+        if (member != NULL && ranges_total(member->share.held) == 0) {
+            member_destroy(&member, false);
+        }
+    }
+    struct open_txn *open = MEM_NEW(struct open_txn);
+    *open = (struct open_txn){.index = index,
+                              .ticket = self->request->ticket,
+                              .type = self->request->type,
+                              .left = self->txn.output_count + 1,
+                              .since_ms = groups_now_ms(groups)};
+    txns->by_index = txns->by_index != NULL ? txns->by_index : hash64_new();
+    (void) hash64_put(txns->by_index, index, open); /* the index is new */
+    list_push_back(&txns->open, &open->node);
+}
+
+/* Returns false if the request must wait: then nothing has changed. */
+static bool try_request(struct groups *groups, const struct request *request)
+{
+    struct attempt attempt = {.groups = groups, .request = request};
+    struct logd *logd = stream_logd(groups->stream);
+    uint64_t index = 0;
+    int error = txn_read(request->body.bytes, &attempt.txn, &attempt.error.detail);
+    error = error == 0 ? check_claims(&attempt) : error;
+    error = error == 0 ? check_outputs(&attempt) : error;
+    if (error == 0) {
+        error = logd_may_write_txns(logd) ? propose(&attempt, &index) : ERR_AGAIN;
+    }
+    if (error == 0) {
+        proposed(&attempt, index);
+    }
+    mem_free(attempt.claims);
+    if (error == ERR_AGAIN && groups_now_ms(groups) < request->since_ms + ROOM_WAIT_MS) {
+        return false;
+    }
+    answer_release(logd, request->ticket);
+    if (error == ERR_AGAIN) {
+        error = logd_may_write_txns(logd)
+                    ? refuse(&attempt, ERR_OVERLOADED, "the stream's log has no room")
+                    : refuse(&attempt, ERR_UNSUPPORTED, "transactions need level 3");
+    }
+    if (error != 0) {
+        (*groups->count.txns_refused)++;
+        attempt.error.error = error == ERR_PROTOCOL     ? ERR_BAD_REQUEST
+                              : error == ERR_NOT_LEADER ? ERR_STALE_DELIVERY
+                                                        : error;
+        answer_error(logd, request->ticket, &attempt.error);
+    }
+    return true;
+}
+
+/* --- requests --- */
+
+void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_message *message)
+{
+    struct request request = {
+        .link = message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN ? link : NULL,
+        .consumer = message->subject,
+        .ticket = message->ticket,
+        .type = message->type,
+        .meta = message->meta,
+        .body = message->body,
+        .since_ms = groups_now_ms(self),
+    };
+    bus_message_hold(message);
+    if (list_is_empty(&self->txns.waiting) && try_request(self, &request)) {
+        return;
+    }
+    struct request *own = mem_new(sizeof(request) + request.meta.size); /* the meta follows it */
+    *own = request;
+    if (request.meta.size != 0) {
+        own->meta.data = memcpy(own + 1, request.meta.data, request.meta.size);
+    }
+    own->body = slice_ref(&message->body);
+    list_push_back(&self->txns.waiting, &own->node);
+    logd_mark_dirty(stream_logd(self->stream), self->stream);
+}
+
+void member_handle_txn(struct member *member, struct bus_message *message)
+{
+    groups_handle_txn(member->groups, member->link, message);
+}
+
+static void request_free(struct request *request)
+{
+    list_remove(&request->node);
+    slice_release(&request->body);
+    mem_free(request);
+}
+
+/* `doubt` is NULL if everything is stored. */
+static void open_answer(struct groups *groups, struct open_txn *open, const char *doubt)
+{
+    if (doubt == NULL) {
+        groups_answer(groups, open->ticket, open->type, NULL);
+    } else {
+        groups_refuse(groups, open->ticket, ERR_TIMEOUT, doubt);
+    }
+    (void) hash64_remove(groups->txns.by_index, open->index); /* it is `open` */
+    list_remove(&open->node);
+    mem_free(open);
+}
+
+void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
+{
+    struct txns *self = &groups->txns;
+    struct open_txn *open = !list_is_empty(&self->open) ? hash64_get(self->by_index, index) : NULL;
+    if (open != NULL && !is_stored) {
+        open_answer(groups, open, "it is committed, but a target was deleted: outputs are dropped");
+    } else if (open != NULL && --open->left == 0) {
+        open_answer(groups, open, NULL);
+    }
+}
+
+uint64_t txns_turn(struct groups *groups)
+{
+    struct txns *self = &groups->txns;
+    LIST_FOREACH (&self->waiting, node) {
+        struct request *request = LIST_ENTRY(node, struct request, node);
+        if (!try_request(groups, request)) {
+            return groups_now_ms(groups) + 1;
+        }
+        request_free(request);
+    }
+    LIST_FOREACH (&self->open, node) {
+        struct open_txn *open = LIST_ENTRY(node, struct open_txn, node);
+        if (groups_now_ms(groups) < open->since_ms + ANSWER_WAIT_MS) {
+            return open->since_ms + ANSWER_WAIT_MS;
+        }
+        open_answer(groups, open, "its outputs are not stored yet");
+    }
+    return UINT64_MAX;
+}
+
+bool txns_are_settled(const struct groups *groups)
+{
+    const struct list *open = &groups->txns.open;
+    return list_is_empty(open) ||
+           groups_now_ms(groups) >=
+               LIST_ENTRY(open->previous, struct open_txn, node)->since_ms + SETTLE_WAIT_MS;
+}
+
+/* --- life --- */
+
+void txns_init(struct txns *self)
+{
+    list_init(&self->waiting);
+    list_init(&self->open);
+}
+
+void txns_link_down(struct groups *groups, const struct bus_link *link)
+{
+    LIST_FOREACH (&groups->txns.waiting, node) {
+        struct request *request = LIST_ENTRY(node, struct request, node);
+        if (request->link == link) {
+            request_free(request);
+        }
+    }
+}
+
+void txns_end(struct groups *groups)
+{
+    struct txns *self = &groups->txns;
+    LIST_FOREACH (&self->waiting, node) {
+        struct request *request = LIST_ENTRY(node, struct request, node);
+        answer_release(stream_logd(groups->stream), request->ticket);
+        groups_refuse(groups, request->ticket, ERR_STALE_DELIVERY, "the stream's leader has ended");
+        request_free(request);
+    }
+    LIST_FOREACH (&self->open, node) {
+        open_answer(groups, LIST_ENTRY(node, struct open_txn, node),
+                    "the stream's leader has ended before the outputs were confirmed");
+    }
+    hash64_destroy(&self->by_index);
+    self->log_at_ms = 0;
+}

@@ -1,0 +1,44 @@
+/* group_txn: see the header. */
+#include "logd/group/txn.h"
+
+#include "common/base/invariant.h"
+#include "logd/group/private.h"
+
+const char *group_txn_check(const struct group *self, const struct group_member *member,
+                            uint64_t after, uint64_t first, uint64_t last)
+{
+    struct range held;
+    for (uint64_t at = first; at <= last; at = held.last + 1) {
+        if (!ranges_find(member->held, at, &held)) {
+            return "the consumer does not hold all of these messages";
+        }
+    }
+    if (exclusive_is_strict(self) && ranges_find_from(member->held, after + 1, &held) &&
+        max_u64(held.first, after + 1) < first) {
+        return "in strict order, a transaction must not skip a message that the consumer holds";
+    }
+    return NULL;
+}
+
+void group_txn_take(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+{
+    exclusive_check_ack(self, member);
+    group_let_go(self, member, first, last);
+    group_settle(self, first, last);
+    deaths_acked(self, first, last);
+    member->acked += range_length(first, last);
+    group_member_changed(self, member);
+}
+
+void group_txn_proposed(struct group *self)
+{
+    self->proposed++;
+    INVARIANT_SLOW(group_invariant(self));
+}
+
+bool group_hold_for_outputs(struct group *self, bool outputs_wait)
+{
+    bool has_changed = self->outputs_wait != outputs_wait;
+    self->outputs_wait = outputs_wait;
+    return has_changed;
+}

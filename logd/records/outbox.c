@@ -1,0 +1,420 @@
+/* outbox: see the header. Owns targets, outputs, and references to their bytes. Must stay
+ * deterministic, and must never drop an output unless an entry says so. */
+#include "logd/records/outbox.h"
+
+#include "common/base/err.h"
+#include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum { OUTPUT_OVERHEAD_BYTES = 256 }; /* memory of an output besides its batch */
+
+void outbox_init(struct outbox *self, uint64_t *node_bytes)
+{
+    *self = (struct outbox){.node_bytes = node_bytes};
+    list_init(&self->targets);
+}
+
+/* --- finding --- */
+
+struct outbox_target *outbox_find(const struct outbox *self, uint64_t log_group)
+{
+    LIST_FOREACH (&self->targets, node) {
+        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+        if (target->log_group == log_group) {
+            return target;
+        }
+    }
+    return NULL;
+}
+
+static struct outbox_output *output_at(const struct outbox_target *target, struct list *node)
+{
+    return node != &target->outputs ? LIST_ENTRY(node, struct outbox_output, node) : NULL;
+}
+
+struct outbox_output *outbox_next(const struct outbox_target *target,
+                                  const struct outbox_output *output)
+{
+    return output_at(target, output->node.next);
+}
+
+struct outbox_output *outbox_after(const struct outbox_target *target, uint64_t index)
+{
+    struct outbox_output *output = output_at(target, target->outputs.next);
+    while (output != NULL && output->index <= index) {
+        output = outbox_next(target, output);
+    }
+    return output;
+}
+
+static struct outbox_share *share_find(const struct outbox_target *target, uint64_t group_id)
+{
+    for (size_t i = 0; i < target->share_count; i++) {
+        if (target->shares[i].group_id == group_id) {
+            return &target->shares[i];
+        }
+    }
+    return NULL;
+}
+
+uint64_t outbox_share_bytes(const struct outbox_target *target, uint64_t group_id)
+{
+    const struct outbox_share *share = share_find(target, group_id);
+    return share != NULL ? share->bytes : 0;
+}
+
+/* --- adding and removing --- */
+
+/* Returns NULL if `id` is no stream ID. */
+static struct outbox_target *target_get(struct outbox *self, uint64_t log_group, struct span id,
+                                        uint64_t revision)
+{
+    struct uuid uuid;
+    if (log_group == 0 || uuid_from_bytes(id, &uuid) != 0) {
+        return NULL;
+    }
+    struct outbox_target *target = outbox_find(self, log_group);
+    if (target == NULL) {
+        target = MEM_NEW(struct outbox_target);
+        target->log_group = log_group;
+        target->id = uuid;
+        list_init(&target->outputs);
+        list_push_back(&self->targets, &target->node);
+    }
+    target->revision = max_u64(target->revision, revision);
+    return target;
+}
+
+static struct outbox_share *share_get(struct outbox_target *target, uint64_t group_id)
+{
+    struct outbox_share *share = share_find(target, group_id);
+    if (share == NULL) {
+        target->shares = mem_resize(target->shares, target->share_count + 1, sizeof(*share));
+        share = &target->shares[target->share_count++];
+        *share = (struct outbox_share){.group_id = group_id};
+    }
+    return share;
+}
+
+/* Add `bytes` to all sums. They wrap, so this subtracts, too. */
+static void count_bytes(struct outbox *self, struct outbox_target *target, uint64_t group_id,
+                        uint64_t bytes)
+{
+    *self->node_bytes += bytes;
+    self->bytes += bytes;
+    target->bytes += bytes;
+    if (group_id != 0) {
+        share_get(target, group_id)->bytes += bytes;
+    }
+}
+
+/* A batch that waits for long must not keep much more memory than its own. */
+static struct slice batch_keep(struct payload *owner, struct span batch)
+{
+    if (owner != NULL && payload_size(owner) <= batch.size + batch.size / 4) {
+        return slice_make(owner, batch);
+    }
+    struct payload *own = payload_copy(batch);
+    INVARIANT(own != NULL); /* a committed entry cannot be refused */
+    return (struct slice){own, payload_span(own)};
+}
+
+/* `item` is a TxnOutput, in `owner` if that is not NULL. `output` has what the item may lack. */
+static int output_add(struct outbox *self, struct payload *owner, struct span item,
+                      struct outbox_output output, uint64_t revision)
+{
+    uint64_t log_group = 0;
+    struct span id = {0};
+    struct span batch = {0};
+    int error = PB_READ(
+        item, PB_TO(TXN_OUTPUT__LOG_GROUP, &log_group), PB_TO(TXN_OUTPUT__STREAM_ID, &id),
+        PB_TO(TXN_OUTPUT__COUNT, &output.count), PB_TO(TXN_OUTPUT__INDEX, &output.index),
+        PB_TO(TXN_OUTPUT__REVISION, &revision), PB_TO(TXN_OUTPUT__GROUP_ID, &output.group_id),
+        PB_TO(TXN_OUTPUT__FLOOR, &output.floor), PB_TO(TXN_OUTPUT__FIRST, &output.first),
+        PB_TO(TXN_OUTPUT__LAST, &output.last), PB_TO(TXN_OUTPUT__BATCH, &batch));
+    bool is_good = error == 0 && batch.size != 0 && output.index != 0;
+    struct outbox_target *target = is_good ? target_get(self, log_group, id, revision) : NULL;
+    const struct outbox_output *newest =
+        target != NULL ? output_at(target, target->outputs.previous) : NULL;
+    if (target == NULL || (newest != NULL && newest->index >= output.index)) {
+        return ERR_BAD_FORMAT;
+    }
+    struct outbox_output *own = MEM_NEW(struct outbox_output);
+    *own = output;
+    own->batch = batch_keep(owner, batch);
+    list_push_back(&target->outputs, &own->node);
+    count_bytes(self, target, own->group_id, batch.size + OUTPUT_OVERHEAD_BYTES);
+    return 0;
+}
+
+static void output_remove(struct outbox *self, struct outbox_target *target,
+                          struct outbox_output *output)
+{
+    count_bytes(self, target, output->group_id,
+                0 - (uint64_t) (output->batch.bytes.size + OUTPUT_OVERHEAD_BYTES));
+    list_remove(&output->node);
+    slice_release(&output->batch);
+    mem_free(output);
+}
+
+/* Remove the shares that say nothing, and the target if nothing is left. */
+static void target_prune(struct outbox_target *target)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < target->share_count; i++) {
+        if (target->shares[i].bytes != 0 || target->shares[i].rewind_count != 0) {
+            target->shares[kept++] = target->shares[i];
+        }
+    }
+    target->share_count = kept;
+    if (kept == 0 && list_is_empty(&target->outputs)) {
+        list_remove(&target->node);
+        mem_free(target->shares);
+        mem_free(target);
+    }
+}
+
+void outbox_clear(struct outbox *self)
+{
+    LIST_FOREACH (&self->targets, node) {
+        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+        LIST_FOREACH (&target->outputs, of_target) {
+            output_remove(self, target, LIST_ENTRY(of_target, struct outbox_output, node));
+        }
+        target->share_count = 0;
+        target_prune(target);
+    }
+    self->dropped = 0;
+}
+
+/* --- applying --- */
+
+int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry)
+{
+    struct outbox_output output = {.index = index};
+    struct span acks = {0};
+    struct span item;
+    struct span highest = {0};
+    uint64_t revision = 0;
+    int error = PB_READ(entry->bytes, PB_TO(ENTRY_TXN__ACKS, &acks),
+                        PB_TO(ENTRY_TXN__REVISION, &revision),
+                        PB_TO(ENTRY_TXN__FLOOR, &output.floor));
+    error = error != 0 ? error
+                       : PB_READ(acks, PB_TO(ENTRY_ACKS__OF_GROUP__GROUP_ID, &output.group_id),
+                                 PB_TO(ENTRY_ACKS__OF_GROUP__ACKED, &highest));
+    if (error != 0 || !pb_next_bytes(&acks, ENTRY_ACKS__OF_GROUP__ACKED, &item)) {
+        return ERR_BAD_FORMAT;
+    }
+    output.first = pb_find_varint(item, OFFSET_RANGE__FIRST);
+    output.last = pb_find_varint(highest, OFFSET_RANGE__LAST);
+    struct span rest = entry->bytes;
+    while (error == 0 && pb_next_bytes(&rest, ENTRY_TXN__OUTPUTS, &item)) {
+        error = output_add(self, entry->owner, item, output, revision);
+    }
+    return error;
+}
+
+/* Two are enough: the first one does not grow, so it is uploaded in the end. */
+static void rewind_add(struct outbox_share *share, struct outbox_rewind rewind)
+{
+    struct outbox_rewind *newest = &share->rewinds[share->rewind_count == 2];
+    if (share->rewind_count == 0 ||
+        (share->rewind_count == 1 && newest->next_offset != rewind.next_offset)) {
+        share->rewinds[share->rewind_count++] = rewind;
+        return;
+    }
+    newest->floor = min_u64(newest->floor, rewind.floor);
+    newest->next_offset = max_u64(newest->next_offset, rewind.next_offset);
+}
+
+static void rewinds_drop(struct outbox_share *share, uint64_t uploaded)
+{
+    while (share->rewind_count != 0 && share->rewinds[0].next_offset <= uploaded) {
+        share->rewinds[0] = share->rewinds[1];
+        share->rewind_count--;
+    }
+}
+
+static void target_apply(struct outbox *self, struct outbox_target *target,
+                         const struct outbox_stored *stored)
+{
+    struct outbox_output *output;
+    uint64_t uploaded = stored->is_removed ? UINT64_MAX : stored->uploaded;
+    for (size_t i = 0; i < target->share_count; i++) {
+        rewinds_drop(&target->shares[i], uploaded);
+    }
+    while ((output = outbox_after(target, 0)) != NULL && output->index <= stored->index) {
+        if (output->group_id != 0 && stored->next_offset > uploaded) {
+            rewind_add(share_get(target, output->group_id),
+                       (struct outbox_rewind){output->floor, stored->next_offset});
+        }
+        self->dropped += stored->is_removed ? output->count : 0;
+        output_remove(self, target, output);
+    }
+    target_prune(target);
+}
+
+void outbox_apply_forwarded(struct outbox *self, struct span entry)
+{
+    struct span item;
+    while (!list_is_empty(&self->targets) && pb_next_bytes(&entry, ENTRY_ACKS__FORWARDED, &item)) {
+        struct outbox_stored stored = {
+            .index = pb_find_varint(item, FORWARDED__INDEX),
+            .next_offset = pb_find_varint(item, FORWARDED__NEXT_OFFSET),
+            .uploaded = pb_find_varint(item, FORWARDED__UPLOADED),
+            .is_removed = pb_find_varint(item, FORWARDED__IS_REMOVED) != 0,
+        };
+        struct outbox_target *target =
+            outbox_find(self, pb_find_varint(item, FORWARDED__LOG_GROUP));
+        if (target != NULL) {
+            target_apply(self, target, &stored);
+        }
+    }
+}
+
+void outbox_forget_group(struct outbox *self, uint64_t group_id)
+{
+    LIST_FOREACH (&self->targets, node) {
+        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+        struct outbox_share *share = share_find(target, group_id);
+        if (share == NULL) {
+            continue;
+        }
+        LIST_FOREACH (&target->outputs, of_target) {
+            struct outbox_output *output = LIST_ENTRY(of_target, struct outbox_output, node);
+            output->group_id = output->group_id == group_id ? 0 : output->group_id;
+        }
+        *share = (struct outbox_share){0};
+        target_prune(target);
+    }
+}
+
+/* --- for the leader --- */
+
+struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last)
+{
+    /* A higher index may be of entries that a damaged log has lost, and now has others for. */
+    return (struct outbox_stored){
+        .index = min_u64(pb_find_varint(forward_ok, FORWARD_OK__RECEIVED), last),
+        .next_offset = pb_find_varint(forward_ok, FORWARD_OK__NEXT_OFFSET),
+        .uploaded = pb_find_varint(forward_ok, FORWARD_OK__UPLOADED),
+    };
+}
+
+void outbox_append_stored(const struct outbox_target *target, const struct outbox_stored *stored,
+                          struct buf *out)
+{
+    size_t item = pb_begin(out, ENTRY_ACKS__FORWARDED);
+    pb_append_varint(out, FORWARDED__LOG_GROUP, target->log_group);
+    pb_append_bytes(out, FORWARDED__STREAM_ID, uuid_span(&target->id));
+    pb_append_varint(out, FORWARDED__INDEX, stored->index);
+    pb_append_varint(out, FORWARDED__NEXT_OFFSET, stored->next_offset);
+    pb_append_varint(out, FORWARDED__UPLOADED, stored->uploaded);
+    pb_append_varint(out, FORWARDED__IS_REMOVED, stored->is_removed);
+    pb_end(out, item);
+}
+
+/* --- saving --- */
+
+static void write_output(const struct outbox_target *target, const struct outbox_output *output,
+                         bool has_batch, struct buf *out)
+{
+    size_t item = pb_begin(out, STREAM_STATE__OUTBOX);
+    pb_append_varint(out, TXN_OUTPUT__LOG_GROUP, target->log_group);
+    pb_append_bytes(out, TXN_OUTPUT__STREAM_ID, uuid_span(&target->id));
+    pb_append_varint(out, TXN_OUTPUT__COUNT, output->count);
+    pb_append_varint(out, TXN_OUTPUT__INDEX, output->index);
+    pb_append_varint(out, TXN_OUTPUT__REVISION, target->revision);
+    pb_append_varint(out, TXN_OUTPUT__GROUP_ID, output->group_id);
+    pb_append_varint(out, TXN_OUTPUT__FLOOR, output->floor);
+    pb_append_varint(out, TXN_OUTPUT__FIRST, output->first);
+    pb_append_varint(out, TXN_OUTPUT__LAST, output->last);
+    if (has_batch) {
+        pb_append_bytes(out, TXN_OUTPUT__BATCH, output->batch.bytes);
+    }
+    pb_end(out, item);
+}
+
+/* Of the group's outputs, write only the one with the lowest floor. */
+static void write_lowest(const struct outbox_target *target, uint64_t group_id, struct buf *out)
+{
+    const struct outbox_output *lowest = NULL;
+    LIST_FOREACH (&target->outputs, node) {
+        const struct outbox_output *output = LIST_ENTRY(node, struct outbox_output, node);
+        if (output->group_id == group_id && (lowest == NULL || output->floor < lowest->floor)) {
+            lowest = output;
+        }
+    }
+    if (lowest != NULL) {
+        write_output(target, lowest, false, out);
+    }
+}
+
+static void write_rewinds(const struct outbox_target *target, const struct outbox_share *share,
+                          struct buf *out)
+{
+    for (unsigned i = 0; i < share->rewind_count; i++) {
+        size_t item = pb_begin(out, STREAM_STATE__REWINDS);
+        pb_append_varint(out, REWIND__LOG_GROUP, target->log_group);
+        pb_append_bytes(out, REWIND__STREAM_ID, uuid_span(&target->id));
+        pb_append_varint(out, REWIND__GROUP_ID, share->group_id);
+        pb_append_varint(out, REWIND__FLOOR, share->rewinds[i].floor);
+        pb_append_varint(out, REWIND__NEXT_OFFSET, share->rewinds[i].next_offset);
+        pb_append_varint(out, REWIND__REVISION, target->revision);
+        pb_end(out, item);
+    }
+}
+
+void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
+{
+    LIST_FOREACH (&self->targets, node) {
+        const struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+        for (size_t i = 0; i < target->share_count; i++) {
+            write_rewinds(target, &target->shares[i], out);
+            if (!has_batches) {
+                write_lowest(target, target->shares[i].group_id, out);
+            }
+        }
+        for (const struct outbox_output *output = outbox_after(target, 0);
+             has_batches && output != NULL; output = outbox_next(target, output)) {
+            write_output(target, output, true, out);
+        }
+    }
+    if (self->dropped != 0) {
+        pb_append_varint(out, STREAM_STATE__OUTPUTS_DROPPED, self->dropped);
+    }
+}
+
+static int read_rewind(struct outbox *self, struct span item)
+{
+    struct outbox_target *target =
+        target_get(self, pb_find_varint(item, REWIND__LOG_GROUP),
+                   pb_find_bytes(item, REWIND__STREAM_ID), pb_find_varint(item, REWIND__REVISION));
+    if (target == NULL) {
+        return ERR_BAD_FORMAT;
+    }
+    rewind_add(share_get(target, pb_find_varint(item, REWIND__GROUP_ID)),
+               (struct outbox_rewind){pb_find_varint(item, REWIND__FLOOR),
+                                      pb_find_varint(item, REWIND__NEXT_OFFSET)});
+    return 0;
+}
+
+int outbox_read(struct outbox *self, struct span state)
+{
+    struct pb_field field;
+    int error = 0;
+    outbox_clear(self);
+    while (error == 0 && pb_next(&state, &field) == 1) {
+        if (field.number == STREAM_STATE__OUTBOX && field.type == PB_BYTES) {
+            error = output_add(self, NULL, field.bytes, (struct outbox_output){0}, 0);
+        } else if (field.number == STREAM_STATE__REWINDS && field.type == PB_BYTES) {
+            error = read_rewind(self, field.bytes);
+        } else if (field.number == STREAM_STATE__OUTPUTS_DROPPED && field.type == PB_VARINT) {
+            self->dropped = field.value;
+        }
+    }
+    return error;
+}

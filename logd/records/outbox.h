@@ -1,0 +1,108 @@
+/* outbox: the outputs of a stream's transactions, until its log says that their targets have them.
+ * Part of the replicated state: it changes only when entries are applied. Pure.
+ *
+ * It also remembers which inputs led to the newest records of each target. A restore needs that if
+ * these records were not uploaded (common/wire/rewind.h). */
+#ifndef LOGD_RECORDS_OUTBOX_H
+#define LOGD_RECORDS_OUTBOX_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/base/payload.h"
+#include "common/base/uuid.h"
+#include "logd/base/retry.h"
+
+/* What one transaction has for one target. */
+struct outbox_output {
+    struct list node;
+    uint64_t index;    /* of the transaction in the log */
+    uint64_t group_id; /* 0: the group was deleted */
+    uint64_t floor;    /* of the group, before the transaction */
+    uint64_t first;    /* the lowest and the highest input */
+    uint64_t last;
+    uint32_t count;
+    struct slice batch;
+};
+
+/* The part of one group in a target. */
+struct outbox_share {
+    uint64_t group_id;
+    uint64_t bytes;
+    unsigned rewind_count;
+    struct outbox_rewind { /* inputs above `floor` have outputs below `next_offset` */
+        uint64_t floor;
+        uint64_t next_offset;
+    } rewinds[2];
+};
+
+/* A Forwarded of log.proto. */
+struct outbox_stored {
+    uint64_t index;
+    uint64_t next_offset;
+    uint64_t uploaded;
+    bool is_removed;
+};
+
+/* In the leader's memory only. */
+struct outbox_progress {
+    const void *flight;          /* the batch that is under way; NULL: none */
+    struct outbox_stored stored; /* the target's last answer */
+    bool is_unlogged;            /* that answer is not proposed yet */
+    struct retry retry;
+    int error; /* of the last try */
+    uint64_t failing_since_ms;
+};
+
+struct outbox_target {
+    struct list node;
+    uint64_t log_group;
+    struct uuid id;
+    uint64_t revision;   /* the catalogue had the target at this revision */
+    struct list outputs; /* oldest first */
+    uint64_t bytes;      /* their memory */
+    struct outbox_share *shares;
+    size_t share_count;
+    struct outbox_progress progress;
+};
+
+struct outbox {
+    struct list targets;
+    uint64_t bytes;
+    uint64_t *node_bytes; /* of all outboxes */
+    uint64_t dropped;     /* records whose targets were removed */
+};
+
+void outbox_init(struct outbox *self, uint64_t *node_bytes);
+void outbox_clear(struct outbox *self);
+
+/* Apply the outputs of an EntryTxn. Returns 0 or ERR_BAD_FORMAT. */
+int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry);
+/* Apply `forwarded` of an EntryAcks. */
+void outbox_apply_forwarded(struct outbox *self, struct span entry);
+/* The group was deleted. Its outputs stay. */
+void outbox_forget_group(struct outbox *self, uint64_t group_id);
+
+/* Returns NULL if there is nothing for this target. */
+struct outbox_target *outbox_find(const struct outbox *self, uint64_t log_group);
+/* The oldest output after the entry `index`, or the one after `output`; NULL: there is none. */
+struct outbox_output *outbox_after(const struct outbox_target *target, uint64_t index);
+struct outbox_output *outbox_next(const struct outbox_target *target,
+                                  const struct outbox_output *output);
+/* The memory of this group's outputs for the target. */
+uint64_t outbox_share_bytes(const struct outbox_target *target, uint64_t group_id);
+
+/* The target has answered a batch that ended with the entry `last`. Returns what to log. */
+struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last);
+/* Append a field of an EntryAcks. */
+void outbox_append_stored(const struct outbox_target *target, const struct outbox_stored *stored,
+                          struct buf *out);
+
+/* Append the fields of a StreamState. Without `has_batches`, they say only what a restore needs. */
+void outbox_write(const struct outbox *self, bool has_batches, struct buf *out);
+/* Replace everything by what a StreamState has. Returns 0 or ERR_BAD_FORMAT. */
+int outbox_read(struct outbox *self, struct span state);
+
+#endif
