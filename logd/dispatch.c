@@ -217,7 +217,9 @@ static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_m
         fetch_answer(self, message);
         return true;
     }
-    if ((message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY || message->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) && message->is_request) {
+    if ((message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY ||
+         message->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) &&
+        message->is_request) {
         forward_answer(self->forwarder, message);
         return true;
     }

@@ -41,9 +41,10 @@ uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, 
         }
         floor = max_u64(floor, removed);
         if (floor < group->position) {
-            ctl_note("stream '%s': group '%s' gets the messages %" PRIu64 " to %" PRIu64
-                     " again, because the store may lack their outputs. Some may be published twice",
-                     source->path, group->name, floor + 1, group->position);
+            ctl_note(
+                "stream '%s': group '%s' gets the messages %" PRIu64 " to %" PRIu64
+                " again, because the store may lack their outputs. Some may be published twice",
+                source->path, group->name, floor + 1, group->position);
             group->position = floor;
         }
     }

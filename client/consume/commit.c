@@ -50,7 +50,8 @@ static int txn_measure(const struct rg_txn *txn, struct call_size *ret_size)
             if (message_has_null(message)) {
                 return error_note(ERR_USAGE, "rg_commit: data is NULL, but its size is not 0");
             }
-            size.bytes += RECORD_BYTES + message->payload.size + message->id.size + message->key.size;
+            size.bytes +=
+                RECORD_BYTES + message->payload.size + message->id.size + message->key.size;
             for (size_t k = 0; k < message->header_count && k < HEADERS_MAX; k++) {
                 size.bytes +=
                     HEADER_BYTES + message->headers[k].name.size + message->headers[k].value.size;
@@ -86,7 +87,8 @@ static bool frame_takes(const struct commit_frame *frame, const struct rg_txn *t
         streams += output_find(frame, txn->outputs[i].stream) == frame->output_count;
     }
     return !frame->is_sealed && frame->generation == atomic_load(&frame->consumer->generation) &&
-           frame->epoch == frame->consumer->epoch && frame->bytes + size.bytes <= bytes_max && streams <= TXN_OUTPUTS_MAX &&
+           frame->epoch == frame->consumer->epoch && frame->bytes + size.bytes <= bytes_max &&
+           streams <= TXN_OUTPUTS_MAX &&
            frame->records + size.records <= client->limits.batch_records_max;
 }
 
@@ -184,8 +186,8 @@ static int check_size(const struct commit_frame *frame, struct call_size size)
 }
 
 /* After an error, the frame is as it was, and the messages are given back. */
-static int frame_add(struct commit_frame *frame, const struct rg_txn *txn,
-                     struct call_size size, struct commit_call call)
+static int frame_add(struct commit_frame *frame, const struct rg_txn *txn, struct call_size size,
+                     struct commit_call call)
 {
     size_t sizes[TXN_OUTPUTS_MAX];
     uint32_t counts[TXN_OUTPUTS_MAX];

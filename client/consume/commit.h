@@ -48,9 +48,9 @@ struct commit_frame {
     struct rg_consumer *consumer;
     unsigned generation; /* of the attachment that delivered its messages */
     uint64_t epoch;
-    struct buf calls;    /* struct commit_call */
-    struct buf ranges;   /* struct hot_range, in the order of the calls */
-    struct buf shares;   /* struct commit_share */
+    struct buf calls;  /* struct commit_call */
+    struct buf ranges; /* struct hot_range, in the order of the calls */
+    struct buf shares; /* struct commit_share */
     struct commit_output outputs[TXN_OUTPUTS_MAX];
     uint32_t output_count;
     uint64_t records;

@@ -109,7 +109,8 @@ static void nacks_add(struct rg_consumer *consumer, const struct hot_range *rang
     struct commits *self = &consumer->commits;
     char reason[64];
     if (nack.count) {
-        (void) snprintf(reason, sizeof(reason), "the commit failed: %s", err_name(error)); /* fits */
+        (void) snprintf(reason, sizeof(reason), "the commit failed: %s",
+                        err_name(error)); /* fits */
         nack.reason = reason;
     }
     nacks_renew(consumer);
@@ -279,7 +280,8 @@ static void frame_on_done(struct call *call)
     struct rg_client *client = frame->consumer->client;
     if (call->ret_field == 0 && client->conn.fd != -1) {
         struct ghost *ghost = MEM_NEW(struct ghost);
-        *ghost = (struct ghost){{.on_done = ghost_on_done, .ud = ghost}, client, frame->window_bytes};
+        *ghost =
+            (struct ghost){{.on_done = ghost_on_done, .ud = ghost}, client, frame->window_bytes};
         call_await(client, &ghost->call, call->pending.corr, client_now_us() + GHOST_US);
     } else {
         client->pub.unanswered_bytes -= frame->window_bytes;

@@ -171,7 +171,8 @@ static void io_report_state(struct rg_client *self)
 static bool io_has_calls(const struct rg_client *self)
 {
     return consumers_are_busy(self) || arrivals_are_waiting(self) ||
-           !list_is_empty(&self->pub.done) || !list_is_empty(&self->committing.done) || self->report_count != 0;
+           !list_is_empty(&self->pub.done) || !list_is_empty(&self->committing.done) ||
+           self->report_count != 0;
 }
 
 static void io_call_back(struct rg_client *self)

@@ -76,7 +76,8 @@ void core_fit_message(const struct core *self, const struct core_message *decode
         return;
     }
     for (unsigned i = 0; i < header->count; i++) {
-        if (journal_is_data(decoded->notes[i].kind, decoded->notes[i].count) && header->index + 1 + i > self->trail.last) {
+        if (journal_is_data(decoded->notes[i].kind, decoded->notes[i].count) &&
+            header->index + 1 + i > self->trail.last) {
             /* Without entries, do not answer: the leader would send them again at once. */
             header->count = (uint16_t) i;
             header->flags = i == 0 ? RAFT_FLAG_SILENT : 0;

@@ -314,8 +314,7 @@ static int append(struct journal *self, const struct journal_entry *entry, bool 
         return ERR_AGAIN;
     }
     bool is_data = journal_is_data(entry->kind, entry->count);
-    if (is_data && !is_shared &&
-        atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
+    if (is_data && !is_shared && atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
         return ERR_STORAGE_FULL;
     }
     int error = journal_promise(self, is_data, frame_bytes);

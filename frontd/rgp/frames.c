@@ -155,7 +155,8 @@ static bool is_refused_after_removal(const struct session *self, const struct fr
 {
     return self->is_owner && removal_is_known(self->frontd->removal) &&
            (kind->verb == ACCESS_PUB || kind->verb == ACCESS_ENSURE ||
-            kind->verb == ACCESS_MANAGE || view->field == BODY(CONSUME) || view->field == BODY(TXN));
+            kind->verb == ACCESS_MANAGE || view->field == BODY(CONSUME) ||
+            view->field == BODY(TXN));
 }
 
 int session_frame(void *ud, struct span frame, struct payload *owner)
@@ -189,8 +190,8 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
     }
     /* quotas limit only publishes, replies and transactions */
-    bool is_limited =
-        self->quota != NULL && (kind->verb == ACCESS_PUB || view.field == BODY(REPLY) || view.field == BODY(TXN));
+    bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB ||
+                                              view.field == BODY(REPLY) || view.field == BODY(TXN));
     result = is_limited ? quotas_check_publish(self, &view) : 0;
     if (result != 0) {
         return result < 0 ? result : 0;

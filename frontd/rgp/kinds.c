@@ -44,7 +44,7 @@
     FROM_CLIENT(REQUEST_CANCEL, handle_request_cancel, ACCESS_FREE, ABOUT_NOTHING)                 \
     /* the handler decides whether these need a verb */                                            \
     FROM_CLIENT(REPLY, handle_reply, ACCESS_FREE, ABOUT_NOTHING)                                   \
-    FROM_CLIENT(TXN, handle_txn, ACCESS_FREE, ABOUT_NOTHING) \
+    FROM_CLIENT(TXN, handle_txn, ACCESS_FREE, ABOUT_NOTHING)                                       \
     FROM_CLIENT(DESCRIBE, handle_describe, ACCESS_FREE, ABOUT_NOTHING)                             \
     FROM_CLIENT(LIST, handle_list, ACCESS_FREE, ABOUT_NOTHING)                                     \
     FROM_CLIENT(ACCESS, handle_access, ACCESS_FREE, ABOUT_NOTHING)                                 \

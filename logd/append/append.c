@@ -91,7 +91,7 @@ uint64_t append_open_count(const struct append *self)
 
 static uint8_t publish_kind(const struct publish *publish)
 {
-    return publish->forwarded.index != 0    ? LOG_KIND_FORWARDED
+    return publish->forwarded.index != 0   ? LOG_KIND_FORWARDED
            : publish->origin.producer != 0 ? LOG_KIND_PUBLISH
                                            : LOG_KIND_BATCH;
 }
@@ -127,9 +127,9 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     struct slice payload;
     int error = publish_payload(publish, &screening->batch, &payload);
     if (error == 0) {
-        error = replica_propose(
-            stream->replica, publish_kind(publish),
-            screening->count != 0 ? stream->next_proposed : 0, screening->count, ts_us, &payload, &publish->index);
+        error = replica_propose(stream->replica, publish_kind(publish),
+                                screening->count != 0 ? stream->next_proposed : 0, screening->count,
+                                ts_us, &payload, &publish->index);
         slice_release(&payload);
     }
     if (error != 0) {
@@ -229,7 +229,9 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
         error = ERR_STREAM_DELETED;
     } else if (stream->is_restoring) {
         error = ERR_READ_ONLY;
-    } else if (is_forwarded ? stream->fence.size != 0 : publish->own == NULL && publish->fence_version != stream->fence_version) {
+    } else if (is_forwarded
+                   ? stream->fence.size != 0
+                   : publish->own == NULL && publish->fence_version != stream->fence_version) {
         error = ERR_FENCED;
     }
     if (error != 0) {

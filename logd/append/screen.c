@@ -46,7 +46,8 @@ struct screen {
 static bool screen_drop(struct screen *self, uint32_t at, int error, const struct ids_entry *known)
 {
     struct publish *publish = self->publish;
-    bool is_remark = error == ERR_DUPLICATE || (error == ERR_DUPLICATE_MISMATCH && publish->forwarded.index != 0);
+    bool is_remark = error == ERR_DUPLICATE ||
+                     (error == ERR_DUPLICATE_MISMATCH && publish->forwarded.index != 0);
     uint64_t offset = known != NULL ? known->offset : 0;
     uint64_t ts_us = known != NULL ? known->ts_us : 0;
     if (publish->atomic && !is_remark) {

@@ -105,7 +105,7 @@ static struct forward_target dlq_find(struct groups *groups, struct hosted *host
 /* Find the stream with the copies of these dead letters. The group may have a newer dead-letter
  * stream now. */
 static struct forward_target copy_dlq(struct groups *groups, struct hosted *hosted,
-                           const struct dead_letters *letters)
+                                      const struct dead_letters *letters)
 {
     return letters->dlq_log_group == 0 /* an older version wrote this entry */
                ? dlq_find(groups, hosted)

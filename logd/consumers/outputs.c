@@ -184,7 +184,8 @@ static struct slice join(const struct logd *logd, const struct outbox_target *ta
         return slice_ref(&oldest->batch);
     }
     struct slice batch = {.owner = payload_new(size)};
-    for (size_t at = 0; batch.owner != NULL && oldest != end; oldest = outbox_next(target, oldest)) {
+    for (size_t at = 0; batch.owner != NULL && oldest != end;
+         oldest = outbox_next(target, oldest)) {
         memcpy(payload_data(batch.owner) + at, oldest->batch.bytes.data, oldest->batch.bytes.size);
         at += oldest->batch.bytes.size;
         batch.bytes = payload_span(batch.owner);
@@ -389,7 +390,8 @@ void outputs_append_info(const struct stream *stream, struct buf *info)
         pb_append_varint(info, WAITING_OUTPUTS__RECORDS, records);
         pb_append_varint(info, WAITING_OUTPUTS__BYTES, bytes);
         if (error != 0) {
-            bool is_away = error == ERR_NOT_LEADER || error == ERR_NOT_FOUND || error == ERR_TIMEOUT;
+            bool is_away =
+                error == ERR_NOT_LEADER || error == ERR_NOT_FOUND || error == ERR_TIMEOUT;
             pb_append_varint(info, WAITING_OUTPUTS__CODE,
                              (uint64_t) - (is_away ? ERR_NO_QUORUM : error));
             pb_append_bytes(info, WAITING_OUTPUTS__REASON, span_of(reason_of(error)));

@@ -285,7 +285,8 @@ static struct slice entry_make(const struct attempt *self)
         at = pb_put_varint(pb_put_tag(at, TXN_OUTPUT__BATCH, PB_BYTES), batch.size);
         at = mempcpy(at, batch.data, batch.size);
     }
-    return (struct slice){entry, span_make(payload_data(entry), (size_t) (at - payload_data(entry)))};
+    return (struct slice){entry,
+                          span_make(payload_data(entry), (size_t) (at - payload_data(entry)))};
 }
 
 static int propose(struct attempt *self, uint64_t *ret_index)

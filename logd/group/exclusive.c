@@ -281,8 +281,8 @@ void exclusive_before_ack(struct group *self, struct group_member *member, uint6
                           uint64_t last)
 {
     struct range held;
-    if (exclusive_is_strict(self) && !member->is_transactional && first > 1 && ranges_find_from(member->held, first, &held) &&
-        held.first <= last) {
+    if (exclusive_is_strict(self) && !member->is_transactional && first > 1 &&
+        ranges_find_from(member->held, first, &held) && held.first <= last) {
         group_ack_up_to(self, member, first - 1);
     }
 }

@@ -199,9 +199,9 @@ int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *en
     struct span item;
     struct span highest = {0};
     uint64_t revision = 0;
-    int error = PB_READ(entry->bytes, PB_TO(ENTRY_TXN__ACKS, &acks),
-                        PB_TO(ENTRY_TXN__REVISION, &revision),
-                        PB_TO(ENTRY_TXN__FLOOR, &output.floor));
+    int error =
+        PB_READ(entry->bytes, PB_TO(ENTRY_TXN__ACKS, &acks), PB_TO(ENTRY_TXN__REVISION, &revision),
+                PB_TO(ENTRY_TXN__FLOOR, &output.floor));
     error = error != 0 ? error
                        : PB_READ(acks, PB_TO(ENTRY_ACKS__OF_GROUP__GROUP_ID, &output.group_id),
                                  PB_TO(ENTRY_ACKS__OF_GROUP__ACKED, &highest));

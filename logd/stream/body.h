@@ -126,7 +126,7 @@ struct stream {
     struct list purges;        /* requests in flight, oldest first */
     struct list restores;      /* the same */
 
-    struct shipped shipped; /* what is in the object store */
+    struct shipped shipped;   /* what is in the object store */
     struct outbox outbox;     /* as the source of transactions */
     struct received received; /* as their target */
     struct ship_state ship;

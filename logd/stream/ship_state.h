@@ -26,7 +26,7 @@ struct ship_state {
     uint64_t head_index; /* the last entry in the head that this node uploaded; 0: none */
     char head[CHUNK_OBJECT_NAME_BYTES]; /* the name of that head */
     uint64_t recent_end; /* with its recent changes, the store has the records below it */
-    uint64_t after_ms; /* its records or key could not be read: other streams go first */
+    uint64_t after_ms;   /* its records or key could not be read: other streams go first */
     struct list due_link;
 
     enum ship_check wants_check; /* a check that has not begun yet */

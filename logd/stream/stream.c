@@ -181,7 +181,7 @@ bool stream_is_open(const struct stream *self)
 /* --- proposing --- */
 
 int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice *payload,
-                           uint64_t *ret_index)
+                          uint64_t *ret_index)
 {
     INVARIANT(kind != LOG_KIND_BATCH && kind != LOG_KIND_PUBLISH && kind != LOG_KIND_CONFIG);
 
@@ -282,7 +282,8 @@ static int stream_apply_groups(struct stream *self, const struct journal_entry *
     if (self->groups == NULL) {
         return 0; /* the entry was proposed before the stream was deleted */
     }
-    int error = self->logd->listeners->groups_apply(self->groups, entry->kind, entry->index, payload);
+    int error =
+        self->logd->listeners->groups_apply(self->groups, entry->kind, entry->index, payload);
     if (error == 0 && entry->kind == LOG_KIND_GROUP) {
         stream_note_groups(self, payload);
     } else if (error == 0 && entry->kind == LOG_KIND_TXN) {
@@ -451,7 +452,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         /* Saving soon keeps restarts short, because a restart reads the origin of each unsaved
          * publish. */
         stream_mark_unsaved(self, entry->kind != LOG_KIND_BATCH ? STREAM_UNSAVED_CONTROL
-                                                                  : STREAM_UNSAVED_OFFSETS);
+                                                                : STREAM_UNSAVED_OFFSETS);
         return;
     }
     if (entry->index == self->wanted_index) {
