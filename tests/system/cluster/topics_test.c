@@ -5,6 +5,7 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/railgun.h"
@@ -296,7 +297,10 @@ TEST_WITHIN(subscribers_are_told_when_another_node_is_cut_off_and_when_it_is_bac
     ck_assert_int_eq(kill(routerd, SIGCONT), 0);
     expect(late, "after the ok");
     expect(subscription, "after the ok");
-    ck_assert(WAIT_FOR(__atomic_load_n(&told, __ATOMIC_RELAXED) == 2, LONG));
+    ck_assert(WAIT_FOR(__atomic_load_n(&told, __ATOMIC_RELAXED) >= 2, LONG));
+    /* If it is relayed, the session between the frontds has ended, too. That is told as well. */
+    ck_assert_int_le(__atomic_load_n(&told, __ATOMIC_RELAXED),
+                     getenv("RAILGUN_FRONTD_MESH_RELAY_ALL") != NULL ? 3 : 2);
     publish(&nodes, 1, "topic", "after the event");
     expect(subscription, "after the event");
     rg_subscription_close(&late);

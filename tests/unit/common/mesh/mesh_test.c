@@ -135,6 +135,31 @@ TEST(frames_find_a_way_around_every_cut_link_without_circles)
     ck_assert_uint_le(world.hops_max, 4);
 }
 
+/* Pastry's rule leads to the node's former neighbours, whose detours lead back. */
+TEST(all_nodes_reach_a_node_that_has_only_one_link_left)
+{
+    enum { COUNT = 100 };
+    struct world world CLOSED_BY(world_close);
+    world_open(&world, COUNT, 4, 1);
+    for (unsigned last = 1; last < 4; last++) {
+        for (unsigned i = 1; i < COUNT; i++) {
+            if (i != last) {
+                world_cut(&world, 0, i);
+            }
+        }
+        world_run(&world, MESH_SILENT_MS + 2 * MESH_STATE_MS);
+        for (uint32_t from = 2; from <= COUNT; from++) {
+            bool is_detour = false;
+            uint32_t at = from;
+            for (unsigned hops = 0; at > 1 && hops < MESH_HOPS_MAX; hops++) {
+                at = mesh_map_next(&world.nodes[at - 1].map, 1, &is_detour);
+            }
+            ck_assert_uint_eq(at, 1);
+        }
+        world_heal(&world);
+    }
+}
+
 TEST(the_same_message_to_all_nodes_crosses_each_link_once)
 {
     enum { COUNT = 48 };

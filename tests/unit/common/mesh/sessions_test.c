@@ -45,9 +45,11 @@ TEST(a_relay_that_dies_or_hangs_costs_no_message)
     for (unsigned relay = 2; relay < 4; relay++) {
         send_for(&world, flow, 100);
         world_hang(&world, relay, true);
-        send_for(&world, flow, 2000);
+        send_for(&world, flow, 3000);
         world_hang(&world, relay, false);
         send_for(&world, flow, 500);
+        flow_send(&world, flow, 0);
+        world_run(&world, 1);
         world_kill(&world, relay);
         send_for(&world, flow, 500);
         world_start(&world, relay);
