@@ -121,8 +121,12 @@ static void relay_hear(struct mesh_relay *self, uint32_t node, uint64_t now_ms)
 static void relay_watch_links(struct mesh_relay *self, uint64_t now_ms)
 {
     struct relay_link *link;
+    /* If this process stood still, it could not hear anything. On an overloaded machine, floods
+     * about that would only add to the load. */
+    bool was_paused = now_ms >= self->beat_ms + MESH_BEAT_MS;
     self->silence_ms = now_ms + MESH_SILENT_MS;
     for (size_t at = 0; (link = hash64_next(self->links, &at)) != NULL;) {
+        link->heard_ms = was_paused && !link->is_silent ? now_ms : link->heard_ms;
         if (now_ms < link->heard_ms + MESH_SILENT_MS) {
             self->silence_ms = min_u64(self->silence_ms, link->heard_ms + MESH_SILENT_MS);
         } else if (!link->is_silent) {

@@ -63,6 +63,13 @@ TEST(a_link_that_is_silent_for_a_second_is_down_and_comes_back)
     ck_assert(mesh_map_link_counts(map, 2));
 }
 
+TEST(a_relay_that_stood_still_does_not_blame_its_links)
+{
+    struct world world CLOSED_BY(world_close);
+    world_open(&world, 3, 16, 1);
+    ck_assert(!mesh_relay_tick(world.nodes[0].relay, world.now_ms + 5000));
+}
+
 /* The last state of a dead node still lists its links, and so may a state that is late. */
 TEST(a_link_counts_only_if_both_ends_list_it)
 {
