@@ -3,13 +3,12 @@
  *
  *   filter   reads the stream again and again, with a filter that matches one record in AHEAD (10
  *            or 100). It counts the scanned records
- *   get      gets the last record of a random key
+ *   get      gets the last record of one key after the other
  *   offset   reads one of the same records by its offset
  */
 #include <railgun.h>
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "bench/load/load.h"
 
@@ -28,17 +27,19 @@ static struct rg_bytes key_of(uint64_t number, char text[32])
     return (struct rg_bytes){text, (size_t) snprintf(text, 32, "k.%u.%u.%u", n % 10, n % 100, n)};
 }
 
-static uint64_t random_last_record(const struct load_client *self)
+static uint64_t next_last_record(const struct load_client *self)
 {
     uint64_t amount = self->options->amount;
-    return amount - 1 - (uint64_t) random() % (amount < KEYS ? amount : KEYS);
+    static uint64_t turn;
+    turn += 7919; /* a prime: all records come, in a scattered order */
+    return amount - 1 - turn % (amount < KEYS ? amount : KEYS);
 }
 
 static void get_one(struct load_client *self)
 {
     struct rg_record *record = NULL;
     char text[32];
-    uint64_t number = random_last_record(self);
+    uint64_t number = next_last_record(self);
     must(rg_get(self->state, self->options->stream, key_of(number, text), &record), "get");
     self->lost += record == NULL || record->offset != number + 1;
     rg_record_free(&record);
@@ -110,7 +111,7 @@ static void run_offset(struct load_client *self)
 {
     while (load_is_running()) {
         uint64_t began_ns = load_now_ns();
-        uint64_t offset = random_last_record(self) + 1;
+        uint64_t offset = next_last_record(self) + 1;
         /* Read {start {offset}, max_records: 1, stream} */
         char body[128] = {0x12, 6, 0x10, 0, 0, 0, 0, 0, 0x18, 1, 0x0a};
         for (int i = 0; i < 5; i++) {
