@@ -186,7 +186,13 @@ static void fetch_answer(struct web_call *call, const struct web_answer *answer)
         fetch_event(call, pb_find_varint(body, GROUP_EVENT__TYPE));
         break;
     case BODY(CANCEL): /* the group or the stream was deleted, for example */
-        web_fail(call, -(int) pb_find_varint(body, CANCEL__CODE), NULL);
+        if (pb_find_varint(body, CANCEL__CODE) == (uint64_t) -ERR_STALE_DELIVERY) {
+            /* a keyed group has just taken the messages back: the request was not wrong */
+            web_respond(call, 200, WEB_JSON,
+                        span_of("{\"messages\": [], \"lease_ms\": 0, \"paused\": false}\n"));
+        } else {
+            web_fail(call, -(int) pb_find_varint(body, CANCEL__CODE), NULL);
+        }
         break;
     case BODY(CANCEL_OK):
         fetch_respond(call, body);

@@ -166,7 +166,8 @@ def by_key() -> None:
     assert found("key=big&limit=99") == ([6, 7, 8, 9, 10], 11)  # too much to hold back
     assert ask("GET", "/v1/streams/orders/keys/eu.b%2F%C3%A4").json()["offset"] == 4
     ask("GET", "/v1/streams/orders/keys/eu").problem(404, "NOT_FOUND")
-    ask("GET", "/v1/streams/orders/keys/eu.a", bearer("ann", "--role", "write")).problem(403, "DENIED")
+    writer = bearer("ann", "--role", "write")
+    ask("GET", "/v1/streams/orders/keys/eu.a", writer).problem(403, "DENIED")
     for bad in ("filter=eu.", "filter=eu*", "filter=%ff", "key=", "key=" + "k" * 5000):
         ask("GET", f"{RECORDS}?{bad}").problem(400, "BAD_REQUEST")
     following = Wire().follow(RECORDS + "?filter=eu.a")
@@ -205,7 +206,13 @@ def processing() -> None:
     commit([held[1]], "out").problem(409, "STALE_DELIVERY")
     assert ask("GET", "/v1/streams/out/records").payloads() == ["p"]
     held = fetch()
+    ask("POST", group + "/extend?lease=1ms", body=held[3].encode()).json()
+    late, held = held, fetch()
     assert list(held) == [3]
+    commit([late[3]], "out").problem(409, "STALE_DELIVERY")
+    body = {"receipts": [held[3]], "outputs": [{"stream": "out", "records": [{"payload": "p"}]}]}
+    ask("POST", group + "/commit", bearer("ann", "--role", "consume"),
+        json.dumps(body).encode()).problem(403, "DENIED")
     assert commit([held[3]]).json() == {"done": 1, "records": 0}
     assert ask("GET", group).json()["lag"] == 0
 

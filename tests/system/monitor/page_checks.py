@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from urllib.request import urlopen
 
 from browser import Browser
 
@@ -162,6 +163,29 @@ def records_are_found_by_offset_time_and_key(page: Browser, cluster: Cluster) ->
     page.open(f"{cluster.url}/#/streams/orders/records?from=@{seconds}&open=1")
     offsets_shown(page, [121])
     page.shows(json.dumps({MARKUP: [12345678901234567891, {}]}, indent=2), "Header <b>", MARKUP)
+
+
+def blocked_keys_and_waiting_outputs_are_shown(page: Browser, cluster: Cluster) -> None:
+    cluster.ctl("stream", "ensure", "steps")
+    cluster.ctl("pub", "steps", "-K", "|", lines=f"{MARKUP}|1\n{MARKUP}|2\n")
+    cluster.ctl("group", "ensure", "steps", "g", "--group-mode", "keyed", "--filter", "*.#")
+    group = f"{cluster.url}/v1/streams/steps/groups/g"
+    with urlopen(f"{group}/fetch?wait=100s", b"") as response:
+        receipt = json.load(response)["messages"][0]["receipt"]
+    urlopen(f"{group}/nack?delay=1h", receipt.encode()).close()
+    page.open(f"{cluster.url}/#/streams/steps/groups/g")
+    page.shows("keyed", "filter: *.#", within=".actions")
+    page.shows(MARKUP, "delayed", within="[aria-label='Blocked keys']")
+    # No target is stuck here, so the answers about the stream get an outbox in the browser.
+    page.run("""void ((real) => window.fetch = async (url, ...rest) => {
+        if (!url.endsWith("/streams/steps")) return real(url, ...rest);
+        const outbox = [{target: "orders", records: 7, bytes: 700, reason: "it is fenced"}];
+        return new Response(JSON.stringify({...await (await real(url, ...rest)).json(), outbox}));
+    })(window.fetch)""")
+    page.click("steps")
+    page.shows("orders", "it is fenced", within="[aria-label='Outputs that wait']")
+    page.click("Streams")
+    cluster.ctl("stream", "delete", "steps", "--now", "--yes", "steps")
 
 
 def a_group_is_controlled_from_the_page(page: Browser, cluster: Cluster) -> None:
@@ -375,6 +399,7 @@ CHECKS = [
     the_old_address_leads_to_the_page,
     the_views_show_the_whole_cluster,
     records_are_found_by_offset_time_and_key,
+    blocked_keys_and_waiting_outputs_are_shown,
     a_group_is_controlled_from_the_page,
     a_failing_push_says_why,
     topics_are_watched,

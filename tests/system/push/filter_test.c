@@ -35,7 +35,7 @@ TEST_WITH(site, a_filtered_push_shows_the_receiver_that_wanted_records_were_lost
     TAKE(4, 5, 1);
     site_answer(site, "200", "");
     WAIT_INFO("\"floor\": 4");
-    RUN("$A push pause orders shop; " PUB("a b a") "$A group seek orders shop --to 6; "
+    RUN("$A push pause orders shop; " PUB("a b a") "$A group seek orders shop --to 6 --yes shop; "
                                                    "$A push resume orders shop");
     TAKE(7, 8, 1);
     site_answer(site, "409", "{\"expected\": 5}");
