@@ -9,16 +9,102 @@
 
 enum { BLOCKED_MS = 1000, CHANGES_MAX = 65536, DEATHS_BYTES_MAX = 256 << 10 };
 
-static struct key *key_of(const struct range *first)
+/* --- the table --- */
+
+static size_t bucket_of(const struct group_keys *keys, uint64_t hash)
 {
-    return (struct key *) (uintptr_t) first->value; /* NOLINT(performance-no-int-to-ptr) */
+    return (hash >> 1) & (keys->buckets - 1); /* hashes are even */
+}
+
+static struct key **firsts_at(const struct group_keys *keys, uint64_t offset)
+{
+    return &keys->by_first[offset & (keys->buckets - 1)];
+}
+
+static void link_by_hash(struct group_keys *keys, struct key *key)
+{
+    key->next_by_hash = keys->by_hash[bucket_of(keys, key->hash)];
+    keys->by_hash[bucket_of(keys, key->hash)] = key;
+}
+
+static void link_by_first(struct group_keys *keys, struct key *key)
+{
+    key->next_by_first = *firsts_at(keys, key->first);
+    *firsts_at(keys, key->first) = key;
+}
+
+struct key *keys_find(const struct group_keys *keys, uint64_t hash)
+{
+    struct key *key = keys->by_hash[bucket_of(keys, hash)];
+    while (key != NULL && key->hash != hash) {
+        key = key->next_by_hash;
+    }
+    return key;
+}
+
+struct key *keys_next(const struct group_keys *keys, const struct key *key)
+{
+    struct key *next = key != NULL ? key->next_by_hash : NULL;
+    for (size_t i = key != NULL ? bucket_of(keys, key->hash) + 1 : 0;
+         next == NULL && i < keys->buckets; i++) {
+        next = keys->by_hash[i];
+    }
+    return next;
+}
+
+static void table_resize(struct group_keys *keys, size_t buckets)
+{
+    struct group_keys old = *keys;
+    keys->buckets = buckets;
+    keys->by_hash = MEM_NEW_ARRAY(buckets, struct key *);
+    keys->by_first = MEM_NEW_ARRAY(buckets, struct key *);
+    for (struct key *key = keys_next(&old, NULL), *next; key != NULL; key = next) {
+        next = keys_next(&old, key);
+        link_by_hash(keys, key);
+        if (key->first != 0) {
+            link_by_first(keys, key);
+        }
+    }
+    mem_free(old.by_hash);
+    mem_free(old.by_first);
+}
+
+struct key *keys_get(struct group *self, uint64_t hash)
+{
+    struct group_keys *keys = self->keys;
+    struct key *key = keys_find(keys, hash);
+    if (key != NULL) {
+        return key;
+    }
+    if (++keys->count > keys->buckets / 2) {
+        table_resize(keys, 2 * keys->buckets);
+    }
+    key = keys->spare != NULL ? keys->spare : MEM_NEW(struct key);
+    keys->spare = key->next_by_hash;
+    *key = (struct key){.hash = hash};
+    link_by_hash(keys, key);
+    return key;
+}
+
+/* It must not be in by_first. */
+static void key_remove(struct group *self, struct key *key)
+{
+    struct group_keys *keys = self->keys;
+    struct key **link = &keys->by_hash[bucket_of(keys, key->hash)];
+    while (*link != key) {
+        link = &(*link)->next_by_hash;
+    }
+    *link = key->next_by_hash;
+    keys->count--;
+    MEM_FREE(key->waiting);
+    key->next_by_hash = keys->spare;
+    keys->spare = key;
 }
 
 void keys_new(struct group *self)
 {
     struct group_keys *keys = MEM_NEW(struct group_keys);
-    keys->by_hash = hash64_new();
-    keys->firsts = ranges_new();
+    table_resize(keys, 4);
     keys->unread = ranges_new();
     keys->resumed_new = ranges_new();
     keys->behind_new = ranges_new();
@@ -48,13 +134,16 @@ void keys_start(struct group *self)
 void keys_destroy(struct group *self)
 {
     struct group_keys *keys = self->keys;
-    struct key *key;
-    for (size_t cursor = 0; (key = hash64_next(keys->by_hash, &cursor)) != NULL;) {
-        mem_free(key->waiting);
+    for (struct key *key = keys_next(keys, NULL), *next; key != NULL; key = next) {
+        next = keys_next(keys, key);
+        key_remove(self, key);
+    }
+    for (struct key *key = keys->spare, *next; key != NULL; key = next) {
+        next = key->next_by_hash;
         mem_free(key);
     }
-    hash64_destroy(&keys->by_hash);
-    ranges_destroy(&keys->firsts);
+    mem_free(keys->by_hash);
+    mem_free(keys->by_first);
     ranges_destroy(&keys->unread);
     ranges_destroy(&keys->resumed_new);
     ranges_destroy(&keys->behind_new);
@@ -63,29 +152,11 @@ void keys_destroy(struct group *self)
 
 /* --- queues --- */
 
-struct key *keys_get(struct group *self, uint64_t hash)
-{
-    struct key *key = hash64_get(self->keys->by_hash, hash);
-    if (key == NULL) {
-        key = MEM_NEW(struct key);
-        key->hash = hash;
-        hash64_put(self->keys->by_hash, hash, key);
-    }
-    return key;
-}
-
-static void key_remove(struct group *self, struct key *key)
-{
-    hash64_remove(self->keys->by_hash, key->hash);
-    mem_free(key->waiting);
-    mem_free(key);
-}
-
 static void key_set_first(struct group *self, struct key *key, uint64_t offset)
 {
     key->first = offset;
     key->since_ms = self->now_ms;
-    ranges_set(self->keys->firsts, offset, offset, (uintptr_t) key);
+    link_by_first(self->keys, key);
 }
 
 /* Move the queue to the beginning of its memory, and free what it no longer needs. */
@@ -126,7 +197,11 @@ bool keys_put(struct group *self, struct key *key, uint64_t offset)
 uint64_t keys_swap_first(struct group *self, struct key *key, uint64_t offset)
 {
     uint64_t former = key->first;
-    ranges_clear_range(self->keys->firsts, former, former);
+    struct key **link = firsts_at(self->keys, former);
+    while (*link != key) {
+        link = &(*link)->next_by_first;
+    }
+    *link = key->next_by_first;
     key_set_first(self, key, offset);
     return former;
 }
@@ -158,19 +233,19 @@ static void key_go_on(struct group *self, struct key *key)
 void keys_go_on(struct group *self, uint64_t first, uint64_t last)
 {
     struct group_keys *keys = self->keys;
-    struct range found;
-    uint64_t highest = 0;
     if (ranges_count(keys->unread) > 0) {
         ranges_clear_range(keys->unread, first, last);
     }
-    for (uint64_t at = first;
-         at <= last && ranges_find_from(keys->firsts, at, &found) && found.first <= last;
-         at = found.first + 1) {
-        highest = found.first;
-        key_go_on(self, key_of(&found));
-    }
-    if (highest != 0) {
-        ranges_clear_range(keys->firsts, first, highest);
+    for (uint64_t at = first; at <= last && at - first < keys->buckets; at++) {
+        for (struct key **link = firsts_at(keys, at); *link != NULL;) {
+            struct key *key = *link;
+            if (key->first < first || key->first > last) {
+                link = &key->next_by_first;
+            } else {
+                *link = key->next_by_first;
+                key_go_on(self, key);
+            }
+        }
     }
 }
 
@@ -212,7 +287,7 @@ void keys_trim(struct group *self, uint64_t last)
     keys->trimmed = last;
     keys->page_at = 0;
     keys->behind_lowest = max_u64(keys->behind_lowest, last + 1);
-    for (size_t cursor = 0; (key = hash64_next(keys->by_hash, &cursor)) != NULL;) {
+    for (key = keys_next(keys, NULL); key != NULL; key = keys_next(keys, key)) {
         if (key->behind != 0 && key->behind <= last) {
             keys_set_behind(self, key, last + 1);
         }
@@ -281,9 +356,9 @@ void group_keys_info(const struct group *self, struct group_keys_info *ret_info)
     if (self->keys == NULL) {
         return;
     }
-    ret_info->keys = hash64_count(self->keys->by_hash);
+    ret_info->keys = self->keys->count;
     ret_info->waiting = self->keys->waiting;
-    for (size_t cursor = 0; (key = hash64_next(self->keys->by_hash, &cursor)) != NULL;) {
+    for (key = keys_next(self->keys, NULL); key != NULL; key = keys_next(self->keys, key)) {
         struct range range;
         uint64_t until;
         if (keys_is_blocked(self, key) && !ranges_find(self->ready, key->first, &range)) {
@@ -303,20 +378,17 @@ bool keys_invariant(const struct group *self)
     const struct group_keys *keys = self->keys;
     struct group_keys sum = {0};
     const struct key *key;
-    for (size_t cursor = 0; (key = hash64_next(keys->by_hash, &cursor)) != NULL;) {
-        struct range first;
-        bool is_sound = key->first == 0
-                            ? key->behind != 0 && key->at == key->end
-                            : ranges_find(keys->firsts, key->first, &first) &&
-                                  key_of(&first) == key && !group_is_settled(self, key->first);
+    for (key = keys_next(keys, NULL); key != NULL; key = keys_next(keys, key)) {
+        bool is_sound = key->first == 0 ? key->behind != 0 && key->at == key->end
+                                        : !group_is_settled(self, key->first);
         if (!is_sound || (key->behind != 0 && key->behind < keys->behind_lowest)) {
             return false;
         }
         sum.waiting += key->end - key->at;
         sum.behind_count += key->behind != 0 ? 1 : 0;
         sum.empty += key->first == 0 ? 1 : 0;
+        sum.count++;
     }
     return sum.waiting == keys->waiting && sum.behind_count == keys->behind_count &&
-           sum.empty == keys->empty &&
-           ranges_total(keys->firsts) + sum.empty == hash64_count(keys->by_hash);
+           sum.empty == keys->empty && sum.count == keys->count;
 }

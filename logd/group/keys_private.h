@@ -2,12 +2,13 @@
 #ifndef LOGD_GROUP_KEYS_PRIVATE_H
 #define LOGD_GROUP_KEYS_PRIVATE_H
 
-#include "common/base/hash.h"
 #include "logd/group/keys.h"
 
 /* A key that has unfinished messages, or is behind. */
 struct key {
     uint64_t hash;
+    struct key *next_by_hash; /* in its bucket, or among the spare keys */
+    struct key *next_by_first;
     uint64_t first;    /* its first message; 0: none */
     uint64_t since_ms; /* since when it is the first */
     uint64_t *waiting; /* the offsets from `at` to before `end`, in order */
@@ -21,8 +22,13 @@ struct key {
 };
 
 struct group_keys {
-    struct hash64 *by_hash;
-    struct ranges *firsts; /* the first message of each key; value: the struct key */
+    /* Most keys come and go with each message. Chains in two arrays of buckets take half the time
+     * of the general tables for that. */
+    struct key **by_hash;
+    struct key **by_first; /* the keys that have a first message, by its offset */
+    size_t buckets;        /* a power of two */
+    size_t count;
+    struct key *spare;
     struct ranges *unread; /* ready or delayed messages whose keys are not known yet */
     uint64_t waiting;      /* in all queues */
     uint64_t trimmed;      /* no queue has an offset up to this one, except replayed messages */
@@ -50,6 +56,10 @@ struct group_keys {
 void keys_new(struct group *self);
 void keys_start(struct group *self);
 void keys_destroy(struct group *self);
+/* Returns NULL if there is no such key. */
+struct key *keys_find(const struct group_keys *keys, uint64_t hash);
+/* Returns the key after `key` (NULL: the first), or NULL at the end. Add none during a walk. */
+struct key *keys_next(const struct group_keys *keys, const struct key *key);
 /* Returns the key, which is added if it is new. */
 struct key *keys_get(struct group *self, uint64_t hash);
 /* Add a message to the key's queue. Returns true if it is the first: the caller makes it ready. */

@@ -56,9 +56,8 @@ static uint64_t make_room(struct group *self)
     struct group_keys *keys = self->keys;
     uint64_t window = self->state.limits.waiting_max;
     uint64_t passed = 0;
-    struct key *key;
-    for (size_t cursor = 0;
-         passed < PASS_MAX && (key = hash64_next(keys->by_hash, &cursor)) != NULL;) {
+    for (struct key *key = keys_next(keys, NULL); key != NULL && passed < PASS_MAX;
+         key = keys_next(keys, key)) {
         uint64_t waiting = key->end - key->at;
         if (waiting > 0 && keys_is_blocked(self, key)) {
             passed += pass_key(self, key, PASS_MAX - passed);
@@ -120,7 +119,7 @@ static void page_begin(struct group *self)
 static void add_behind(struct group *self, uint64_t offset, uint64_t hash)
 {
     struct group_keys *keys = self->keys;
-    struct key *key = hash64_get(keys->by_hash, hash);
+    struct key *key = keys_find(keys, hash);
     if (key == NULL || key->behind == 0 || !key->is_served || offset < key->behind ||
         !group_is_settled(self, offset)) { /* it was damaged at the first scan */
         return;
