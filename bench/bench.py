@@ -14,6 +14,7 @@ import by_key
 import consensus
 import history
 import idle
+import keyed_groups
 import machine
 import over_http
 import pages
@@ -31,6 +32,7 @@ ONE_NODE: Plan = {
     "single": ("One record at a time", single_records.on_one_node),
     "batches": ("Batches", batches.on_one_node),
     "keys": ("Reads by key", by_key.on_one_node),
+    "keyed": ("Keyed groups and filters", keyed_groups.on_one_node),
     "topics": ("Topics", topics.messages),
     "requests": ("Requests", topics.requests),
     "tls": ("Encrypted connections", batches.encrypted),
@@ -45,7 +47,8 @@ CLUSTER: Plan = {
     "batches": ("Batches, three replicas", batches.on_three_nodes),
     "idle": ("Without traffic, three nodes", idle.on_three_nodes),
 }
-ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory)}
+ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory),
+                    "blocked": ("A blocked key", keyed_groups.long_backlog)}
 
 
 def read_arguments() -> tuple[argparse.Namespace, Plan]:

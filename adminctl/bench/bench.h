@@ -17,7 +17,10 @@ struct bench_options {
     uint64_t batch;    /* records in a publish request */
     uint64_t streams;
     bool ids;
-    uint64_t members; /* for `bench consume`: number of consumers */
+    uint64_t members;   /* for `bench consume`: number of consumers */
+    uint64_t keys;      /* records have one of so many keys; 0: none */
+    bool blocked;       /* every tenth has one more key, whose messages always fail */
+    const char *filter; /* of the group */
     /* ephemeral */
     uint64_t subs;
     uint64_t topics;
@@ -47,6 +50,10 @@ int bench_consume(struct ctl *ctl, const struct bench_options *options,
 /* Like bench_consume, with options->members consumers at the same time. */
 int bench_consume_members(struct ctl *ctl, const struct bench_options *options,
                           struct bench_result *ret_result);
+int bench_keyed(struct ctl *ctl, const struct bench_options *options,
+                struct bench_result *ret_result);
+int bench_filtered(struct ctl *ctl, const struct bench_options *options,
+                   struct bench_result *ret_result);
 int bench_read(struct ctl *ctl, const struct bench_options *options,
                struct bench_result *ret_result);
 
@@ -66,6 +73,11 @@ void bench_payload_fill(uint8_t *payload, uint64_t size, uint64_t number);
 void bench_payload_renumber(uint8_t *payload, uint64_t number);
 /* The number in the payload; UINT64_MAX if the payload is not from bench_payload_fill. */
 uint64_t bench_payload_check(const void *payload, uint64_t size);
+
+/* The key of record n, written into `out`. */
+enum { BENCH_KEY_SIZE = 32 };
+struct rg_bytes bench_key(const struct bench_options *options, uint64_t number,
+                          char out[BENCH_KEY_SIZE]);
 
 /* Write the name of stream n (from 0) into `out`; returns `out`. */
 const char *bench_stream_name(const struct bench_options *options, uint64_t number, char *out,

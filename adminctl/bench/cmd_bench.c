@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 
 #include "adminctl/bench/bench.h"
 #include "adminctl/base/options.h"
@@ -62,9 +63,10 @@ static const struct work {
     work_fn *run;
     uint64_t inflight; /* default of --inflight */
 } works[] = {
-    {"publish", bench_publish, 65536}, {"consume", bench_consume, 65536},
-    {"read", bench_read, 65536},       {"ephemeral", bench_ephemeral, 8192},
-    {"request", bench_request, 1},
+    {"publish", bench_publish, 65536},   {"consume", bench_consume, 65536},
+    {"read", bench_read, 65536},         {"ephemeral", bench_ephemeral, 8192},
+    {"request", bench_request, 1},       {"keyed", bench_keyed, 65536},
+    {"filtered", bench_filtered, 65536},
 };
 
 static const struct work *work_find(const char *name)
@@ -86,6 +88,18 @@ static uint64_t inflight_of(const struct work *work, const struct bench_options 
         return work->inflight;
     }
     return fit > EPHEMERAL_INFLIGHT_MIN ? fit : EPHEMERAL_INFLIGHT_MIN;
+}
+
+static const char *check_keys(const struct work *work, const struct bench_options *bench)
+{
+    bool needs_keys = work->run == bench_keyed || work->run == bench_filtered || bench->blocked;
+    if (bench->keys > 10000000 || (needs_keys && bench->keys == 0)) {
+        return "--keys is between 1 and 10,000,000";
+    }
+    if (bench->keys > 0 && (bench->streams > 1 || bench->members > 1)) {
+        return "--keys needs a single stream and a single member";
+    }
+    return key_filter_check(span_of(bench->filter));
 }
 
 /* Check the options. Returns NULL, or what is wrong. */
@@ -125,6 +139,7 @@ static const char *check(struct bench_options *bench)
 int cmd_bench(struct ctl *ctl, int argc, char **argv)
 {
     struct bench_options bench = {.group = "bench",
+                                  .filter = "",
                                   .count = 1000000,
                                   .size = 100,
                                   .inflight = INFLIGHT_OF_WORK,
@@ -147,6 +162,12 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
         {"group", 'g', OPTION_TEXT, &bench.group, "GROUP", "group to consume with (default bench)"},
         {"members", 0, OPTION_NUMBER, &bench.members, "N", "consumers of the group (default 1)"},
         {"ids", 0, OPTION_FLAG, &bench.ids, NULL, "give each record a random 16-byte id"},
+        {"keys", 0, OPTION_NUMBER, &bench.keys, "N",
+         "give each record a random one of the keys k.(n % 100).n, for n below N"},
+        {"blocked", 0, OPTION_FLAG, &bench.blocked, NULL,
+         "every tenth record has one more key, which always fails"},
+        {"filter", 0, OPTION_TEXT, &bench.filter, "MATCHERS",
+         "the filter of the group (default: keyed has none; filtered has k.7.*)"},
         {"subs", 0, OPTION_NUMBER, &bench.subs, "N",
          "ephemeral: subscribers; each gets every message (default 1)"},
         {"topics", 0, OPTION_NUMBER, &bench.topics, "N",
@@ -156,10 +177,11 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
         {"json", 0, OPTION_FLAG, &json, NULL, "print the result as one JSON object (as -o json)"},
     };
     const struct command_help help = {
-        "adminctl bench publish|consume|read|ephemeral|request STREAM [options]",
+        "adminctl bench publish|consume|keyed|filtered|read|ephemeral|request STREAM [options]",
         "Measure speed, and check the count, order and payload of all records. publish creates its "
         "streams. consume and read expect new streams, filled by a publish with the same --count, "
-        "--size, --batch and --streams. ephemeral and request use STREAM as the topic."};
+        "--size, --batch and --streams; keyed and filtered also need the same --keys and "
+        "--blocked. ephemeral and request use STREAM as the topic."};
     struct options_result args;
     struct bench_result result = {0};
 
@@ -168,10 +190,14 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
     }
     const struct work *work = work_find(args.arguments[0]);
     if (work == NULL) {
-        return ctl_usage("bench: choose publish, consume, read, ephemeral or request, not '%s'",
-                         args.arguments[0]);
+        return ctl_usage(
+            "bench: choose publish, consume, keyed, filtered, read, ephemeral or request, not '%s'",
+            args.arguments[0]);
     }
     bench.stream = args.arguments[1];
+    if (work->run == bench_filtered && bench.filter[0] == '\0') {
+        bench.filter = "k.7.*";
+    }
     if (bench.inflight == INFLIGHT_OF_WORK) {
         bench.inflight = inflight_of(work, &bench);
     }
@@ -184,6 +210,7 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
         work->run == bench_ephemeral ||
         (work->run == bench_publish && bench.batch == BATCH_BY_SIZE && bench.streams == 1);
     const char *problem = check(&bench);
+    problem = problem != NULL ? problem : check_keys(work, &bench);
     if (problem == NULL && may_shrink && bench.batch > bench.inflight) {
         bench.batch = bench.inflight;
     }

@@ -79,6 +79,7 @@ static int publish_all(struct ctl *ctl, struct publishing *self, struct rg_messa
     uint64_t sent = 0;
     uint64_t batches = 0;
     char(*names)[288] = mem_new_array(options->streams, sizeof(*names));
+    char(*keys)[BENCH_KEY_SIZE] = mem_new_array(options->batch, sizeof(*keys));
     uint64_t *numbers = MEM_NEW_ARRAY(options->streams, uint64_t);
     int result = 0;
     INVARIANT(options->streams > 0);
@@ -90,6 +91,9 @@ static int publish_all(struct ctl *ctl, struct publishing *self, struct rg_messa
             options->count - sent < options->batch ? options->count - sent : options->batch;
         uint64_t stream = batches++ % options->streams;
         for (uint64_t i = 0; i < count; i++) {
+            if (options->keys > 0) {
+                messages[i].key = bench_key(options, numbers[stream], keys[i]);
+            }
             bench_payload_fill(payloads + i * options->size, options->size, numbers[stream]++);
         }
         if (options->ids) {
@@ -107,6 +111,7 @@ static int publish_all(struct ctl *ctl, struct publishing *self, struct rg_messa
     }
     int flushed = rg_flush(ctl->client, 60000);
     mem_free(names);
+    mem_free(keys);
     mem_free(numbers);
     return result < 0 ? result : self->error < 0 ? self->error : flushed;
 }
@@ -201,7 +206,8 @@ int bench_publish(struct ctl *ctl, const struct bench_options *options,
         }
     }
     uint64_t started = bench_now_ns();
-    if (result == 0 && options->inflight == 1 && options->batch == 1 && !options->ids) {
+    if (result == 0 && options->inflight == 1 && options->batch == 1 && !options->ids &&
+        options->keys == 0) {
         result = publish_one_by_one(ctl, self, payloads);
     } else if (result == 0) {
         result = publish_all(ctl, self, messages, payloads, ids);
