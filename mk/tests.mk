@@ -143,7 +143,7 @@ partitions: ## let links, daemons, disks and clocks of three nodes fail while pr
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
 	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
 	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
-LISTS ?= logd history cluster
+LISTS ?= logd history cluster keyed
 planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS))
 	@for list in $(LISTS); do \

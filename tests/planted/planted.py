@@ -159,6 +159,7 @@ FIND = {
     "logd": find_in_logd,
     "history": find_in_history,
     "cluster": find_in_history,
+    "keyed": find_in_history,
 }
 
 

@@ -47,6 +47,10 @@ def refuse_push(cluster, number):
     done = cluster.run(number, 'push', 'ensure', 'old.flow', 'shop', '--url', 'http://127.0.0.1:0/')
     if done.returncode == 0 or 'needs level 3' not in done.stderr:
         raise Failed(f'a push was not refused at level 2: {cluster.said}')
+    for option in ('--group-mode', 'keyed'), ('--filter', 'a'):
+        done = cluster.run(number, 'group', 'ensure', 'old.flow', 'keys', *option)
+        if done.returncode == 0 or 'needs level 3' not in done.stderr:
+            raise Failed(f'{option} was not refused at level 2: {cluster.said}')
 
 
 def roll(cluster, flows, name, order, programs):
