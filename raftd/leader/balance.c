@@ -17,10 +17,13 @@ enum {
     BASE_RATE = 1024,       /* what each stream weighs on its leader beside its bytes per second */
 };
 
-/* Loads may differ by this part of the mean. Once they differ by more, balancing goes on to the
- * second value, so that the next small change moves nothing. */
+/* Balancing begins when loads differ by this part of the mean, and a move shifts at most this part
+ * of the difference. It then goes on to the second values, so that the next small change, such as
+ * the sizes that new leaders report, moves nothing. */
 static const double GAP = 0.10;
 static const double GAP_AFTER = 0.08;
+static const double SHIFT = 0.4;
+static const double SHIFT_AFTER = 0.5;
 
 struct ranked {
     double load;
@@ -34,6 +37,7 @@ struct balance {
     uint32_t *first;   /* for each node: where its streams begin in `streams` */
     uint32_t *streams; /* indexes */
     double gap;
+    double shift;
 };
 
 struct move {
@@ -182,7 +186,8 @@ static void consider(struct balance *self, uint16_t source, uint16_t target, str
         const struct need need = target_need(move->stream, move->at, PERCENT_TARGET);
         double weight = (double) need.bytes + (double) plan->base_bytes;
         /* With more than half the difference, the stream might move back. */
-        if (weight * (from->scale + to->scale) > difference || !target_fits(plan, &need, target) ||
+        if (weight * (from->scale + to->scale) / 2 > self->shift * difference ||
+            !target_fits(plan, &need, target) ||
             target_crowd(plan, &need, target) > target_crowd(plan, &need, source)) {
             continue;
         }
@@ -233,6 +238,7 @@ static void even_out(struct balance *self)
         while (target->is_steady && target->copies < COPIES_MAX && plan_may_change(plan) &&
                fill(self, rank)) {
             plan->history->is_balancing = true;
+            self->shift = SHIFT_AFTER;
         }
     }
     if (plan->moving == 0 && !plan->only_looks) {
@@ -297,8 +303,8 @@ void balance_all(struct plan *plan)
 {
     struct balance self = {.plan = plan,
                            .order = MEM_NEW_ARRAY(plan->node_count, struct ranked),
-                           .gap =
-                               plan->mean_load * (plan->history->is_balancing ? GAP_AFTER : GAP)};
+                           .gap = plan->mean_load * (plan->history->is_balancing ? GAP_AFTER : GAP),
+                           .shift = plan->history->is_balancing ? SHIFT_AFTER : SHIFT};
     bool may_begin = !plan->settings.is_balance_off && !plan->is_replacing;
     bool has_full = false;
     for (uint16_t i = 0; i < plan->node_count; i++) {

@@ -65,8 +65,10 @@ static unsigned find_worst(const struct plan *self, const struct plan_stream *st
     return worst;
 }
 
+enum crowding { CROWDING_NONE, CROWDING_UNEVEN, CROWDING_LACKS_ZONE };
+
 /* Could the replicas be in more zones, or more evenly in them? */
-static bool is_crowded(const struct plan *self, const struct plan_stream *stream)
+static enum crowding crowding_of(const struct plan *self, const struct plan_stream *stream)
 {
     unsigned zones = 0;
     unsigned most = 0;
@@ -79,7 +81,10 @@ static bool is_crowded(const struct plan *self, const struct plan_stream *stream
         zones += same == 1;
         most = same > most ? same : most;
     }
-    return most > 1 && (zones < self->zones || (most - 1) * self->zones >= stream->count);
+    if (most > 1 && zones < self->zones) {
+        return CROWDING_LACKS_ZONE;
+    }
+    return most > 1 && (most - 1) * self->zones >= stream->count ? CROWDING_UNEVEN : CROWDING_NONE;
 }
 
 /* One replica changes at a time. While one is being copied, only that one may get another node. */
@@ -120,7 +125,7 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
         plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
     } else if (stream->is_manual) {
         plan_wait(self, PLAN_WAIT_MANUAL, stream);
-    } else if (stream->is_settled && is_crowded(self, stream)) {
+    } else if (stream->is_settled && crowding_of(self, stream) != CROWDING_NONE) {
         job.task = TASK_SPREAD;
     }
     return job;
@@ -237,8 +242,12 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     if (job.task == TASK_RESIZE && stream->count > stream->due) {
         job.at = (uint8_t) find_worst(self, stream, &crowd);
     }
-    if (job.task == TASK_SPREAD ? !draft_spread(&draft, self, stream)
-                                : !draft_fill(&draft, self, stream, job)) {
+    if (job.task == TASK_SPREAD && !draft_spread(&draft, self, stream)) {
+        /* a small zone may have a replica on each of its nodes already */
+        return crowding_of(self, stream) == CROWDING_UNEVEN ? PLAN_WAIT_UNEVEN
+                                                            : PLAN_WAIT_NO_TARGET;
+    }
+    if (job.task != TASK_SPREAD && !draft_fill(&draft, self, stream, job)) {
         return stream->is_stalled ? PLAN_WAIT_STALLED : PLAN_WAIT_NO_TARGET;
     }
     self->is_replacing = true;

@@ -314,6 +314,10 @@ void reconciler_write_plan(struct reconciler *self, struct buf *out)
     }
     reconcile(self, 0);
     view_write(&self->plan, raftd_catalog(self->raftd), out);
+    if (self->plan.node_count == 1) { /* it makes no further plans, so its metrics would stay */
+        view_release(&self->plan);
+        self->has_nodes = false;
+    }
 }
 
 void reconciler_put_metrics(const struct reconciler *self, struct buf *out)

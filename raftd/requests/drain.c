@@ -129,9 +129,9 @@ static uint64_t count_moving(const struct catalog *catalog, uint32_t node)
 }
 
 /* Let the reconciler move the replicas of a running node to others, as far as there are any. The
- * node is drained, so that it gets no new ones, and so that no other node may stop meanwhile. A node
- * that is down goes at once, unless its streams are changing. Returns false if there is nothing to
- * wait for; otherwise the request is answered. */
+ * node is drained, so that it gets no new ones, and so that no other node may stop meanwhile. A
+ * node that is down goes at once, unless its streams are changing. Returns false if there is
+ * nothing to wait for; otherwise the request is answered. */
 static bool moves_first(struct raftd *self, const struct reports *reports, uint32_t node,
                         uint64_t ticket)
 {
@@ -156,7 +156,7 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         struct buf text = {0};
         buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s left to move",
                    node, left, left == 1 ? "" : "s");
-        answer_waiting(self, ticket, buf_span(&text), is_removing(self, node));
+        answer_waiting(self, ticket, buf_span(&text), is_saved);
         buf_release(&text);
     }
     return left != 0;

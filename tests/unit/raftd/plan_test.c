@@ -359,6 +359,15 @@ TEST_WITH(site, replicas_spread_over_the_zones_once_all_nodes_have_one)
     ck_assert_str_eq(nodes_of(stream), "312");
 }
 
+TEST_WITH(site, five_replicas_in_zones_of_different_sizes_lack_no_target)
+{
+    begin_quiet(site, 6);
+    set_zones(site, "aaaaab");
+    add_streams(site, 1, "01234", GB);
+    ck_assert_uint_eq(settle(site), 1);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_TARGET), 0);
+}
+
 /* --- new streams --- */
 
 TEST_WITH(site, new_streams_and_their_leaders_are_spread_over_nodes_and_zones)

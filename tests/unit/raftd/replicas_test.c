@@ -225,7 +225,7 @@ TEST(the_replicas_of_a_stream_are_saved)
 
 /* --- which nodes --- */
 
-/* The nodes that the stream should get, one bit each; 0: no change. `up` has a bit for each node. */
+/* The nodes that the stream should get, one bit each; 0: no change. `up` has such bits, too. */
 static unsigned renew(const struct catalog *catalog, unsigned up)
 {
     struct plan plan CLOSED_BY(view_release) = {0};
