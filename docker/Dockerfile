@@ -9,11 +9,11 @@ RUN apt-get update && apt-get install -y --no-install-recommends make && sh test
 COPY . .
 RUN make -j2 BUILD=release programs
 
-# All images share this layer.
+# All images share this layer. With curl, the pods of the chart ask Kubernetes about themselves.
 FROM $DEBIAN AS base
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        ca-certificates libc-ares2 '^libconfig[0-9]+$' libcurl4 libczmq4 libdb5.3 '^libhiredis[0-9.]+$' libhttp-parser2.9 libmicrohttpd12 libprotobuf-c1 libssl3 libwslay1 libxxhash0 libzmq5 libzstd1 \
+        ca-certificates curl libc-ares2 '^libconfig[0-9]+$' libcurl4 libczmq4 libdb5.3 '^libhiredis[0-9.]+$' libhttp-parser2.9 libmicrohttpd12 libprotobuf-c1 libssl3 libwslay1 libxxhash0 libzmq5 libzstd1 \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
 # Volumes that are mounted here belong to this user when they are new.
 RUN install -d -o 7470 -g 7470 -m 750 /run/railgun /var/lib/railgun
@@ -39,7 +39,7 @@ FROM base AS pushd
 COPY --from=build /src/build/release/bin/pushd /usr/bin/
 ENTRYPOINT ["pushd"]
 
-# adminctl drains the node before Kubernetes stops it, and adds users.
+# adminctl drains or removes the node before Kubernetes stops it, and adds users.
 FROM base AS frontd
 COPY --from=build /src/build/release/bin/frontd /src/build/release/bin/adminctl /usr/bin/
 ENV RAILGUN_SERVER=unix:/run/railgun/clients-0.sock

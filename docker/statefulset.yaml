@@ -16,6 +16,30 @@ spec:
   selector:
     matchLabels: {app: railgun}
 ---
+# A pod that stops asks whether the StatefulSet was scaled down.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: railgun
+  labels: {app: railgun}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: railgun
+  labels: {app: railgun}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [railgun], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: railgun
+  labels: {app: railgun}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: railgun}
+subjects:
+  - {kind: ServiceAccount, name: railgun}
+---
 # The nodes find each other here, also before they are ready.
 apiVersion: v1
 kind: Service
@@ -58,8 +82,10 @@ spec:
       labels: {app: railgun}
     spec:
       # Other nodes take over first (60 s at most). Then frontd finishes its open work, and after it
-      # the others: each for at most 30 s.
-      terminationGracePeriodSeconds: 160
+      # the others: each for at most 30 s. Only a pod that is scaled away needs longer: it moves its
+      # replicas first.
+      terminationGracePeriodSeconds: 3600
+      serviceAccountName: railgun
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -70,6 +96,11 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: railgun}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: railgun}
@@ -85,11 +116,36 @@ spec:
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: ["--set=http.address=::"]
+          command:
+            - sh
+            - -c
+            - |
+              #!/bin/sh
+              # Starts raftd, before the other daemons of the pod.
+              data=${POD_DATA:-/var/lib/railgun} run=${POD_RUN:-/run/railgun}
+              account=${POD_ACCOUNT:-/var/run/secrets/kubernetes.io/serviceaccount}
+              # An earlier pod has removed this node (stop.sh), so this one joins as a new node.
+              if [ -e "$data/removed" ] && [ ! -e "$run/removed" ]; then
+                  rm -rf "$data/raftd" "$data/logd" "$data/tierd" "$data/routerd" "$data/frontd" "$data/pushd" &&
+                      sync "$data" && rm "$data/removed" && sync "$data" || exit 1
+              fi
+              if [ -z "${RAILGUN_RAFTD_CLUSTER_ZONE:-}" ] && [ -n "${POD_MACHINE:-}" ]; then
+                  RAILGUN_RAFTD_CLUSTER_ZONE=$(sed 's/^/Authorization: Bearer /' "$account/token" |
+                      curl -fsS -m 10 --retry 3 --cacert "$account/ca.crt" -H @- \
+                          "${POD_API:-https://kubernetes.default.svc}/api/v1/nodes/$POD_MACHINE" |
+                      tr -d ' \n' | sed -n 's|.*"topology.kubernetes.io/zone":"\([^"]*\)".*|\1|p')
+                  export RAILGUN_RAFTD_CLUSTER_ZONE
+              fi
+              exec raftd "$@"
+            - raftd
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # Kubernetes 1.35 and newer copy this label from the machine to the pod.
+            - name: RAILGUN_RAFTD_CLUSTER_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: RAILGUN_RAFTD_CLUSTER_ADVERTISE
               value: $(POD_NAME).railgun-nodes.$(POD_NAMESPACE).svc
             - name: RAILGUN_RAFTD_CLUSTER_SEEDS
@@ -101,6 +157,7 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: 8473}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8473}
           startupProbe:
@@ -125,6 +182,7 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: 8474}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8474}
           startupProbe:
@@ -148,6 +206,7 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: 8471}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8471}
           startupProbe:
@@ -171,6 +230,7 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: 8472}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8472}
           startupProbe:
@@ -194,6 +254,7 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: 8475}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8475}
           startupProbe:
@@ -230,10 +291,39 @@ spec:
             - containerPort: 7470
           lifecycle:
             preStop:
-              exec: {command: [adminctl, --server, "unix:/run/railgun/clients-0.sock", node, drain, --local]}
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    #!/bin/sh
+                    # Runs before a pod is stopped. It removes the node only if Kubernetes says that the StatefulSet
+                    # has no room for this pod any more, and keeps three nodes or more. Otherwise it drains the node.
+                    data=${POD_DATA:-/var/lib/railgun} run=${POD_RUN:-/run/railgun}
+                    account=${POD_ACCOUNT:-/var/run/secrets/kubernetes.io/serviceaccount}
+                    ctl() { adminctl --server "unix:$run/clients-0.sock" "$@"; }
+                    ask() {
+                        sed 's/^/Authorization: Bearer /' "$account/token" |
+                            curl -fsS -m 5 --cacert "$account/ca.crt" -H @- \
+                                "${POD_API:-https://kubernetes.default.svc}/apis/apps/v1/namespaces/$POD_NAMESPACE/statefulsets/${POD_NAME%-*}/scale" |
+                            tr -d ' \n' | sed -n -e 's/.*"spec":{"replicas":\([0-9]*\)}.*/\1/p' -e 's/.*"spec":{}.*/0/p'
+                    }
+                    wanted=$(ask) has_begun=
+                    while [ "${wanted:-0}" -ge 3 ] && [ "${POD_NAME##*-}" -ge "$wanted" ]; do
+                        has_begun=yes
+                        if ctl node remove --local --timeout 20s || ctl -o json cluster status | grep -q '"reason": "removed"'; then
+                            exec touch "$run/removed" "$data/removed"
+                        fi
+                        sleep 1
+                        now=$(ask)
+                        wanted=${now:-$wanted}
+                    done
+                    [ -z "$has_begun" ] || ctl node remove --local --cancel
+                    ctl node drain --local
           livenessProbe:
             httpGet: {path: /livez, port: 8470}
             failureThreshold: 6
+            terminationGracePeriodSeconds: 160
           readinessProbe:
             httpGet: {path: /readyz, port: 8470}
           startupProbe:

@@ -398,7 +398,8 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
 int remove_node(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
-        "adminctl node remove NODE [--yes NODE] [--accept-loss] [--timeout TIME] [--cancel]",
+        "adminctl node remove NODE|--local [--yes NODE] [--accept-loss] [--timeout TIME] "
+        "[--cancel]",
         "Remove a node from the cluster, by its number. Its key is refused from now on. To come "
         "back it joins with a new folder, as a new node. --yes refuses another number than NODE.\n"
         "If the node runs, it is drained, and its replicas move to other nodes first; the command "
@@ -407,6 +408,7 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     const char *confirm = NULL;
     bool accepts_loss = false;
     bool cancels = false;
+    bool is_local = false;
     uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
     const struct option_spec specs[] = {
         {"yes", 'y', OPTION_TEXT, &confirm, "NODE", "repeat the number, to avoid a mistake"},
@@ -414,12 +416,16 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
          "at once, also if streams lose their records or their majority"},
         {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
          "how long to wait for replicas (default 10m)"},
+        {"local", 0, OPTION_FLAG, &is_local, NULL, "the node to which this command connects"},
         {"cancel", 0, OPTION_FLAG, &cancels, NULL, "keep a node that is being emptied"},
     };
     struct options_result args;
     uint64_t node = 0;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
+    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
         return args.exit_code;
+    }
+    if (is_local == (args.count == 1) || (is_local && confirm != NULL)) {
+        return ctl_usage("node remove: give the number of a node, or only --local");
     }
     if (confirm != NULL && strcmp(confirm, args.arguments[0]) != 0) {
         return ctl_usage("node remove: --yes is not the same number as %s", args.arguments[0]);
@@ -427,7 +433,7 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     if (cancels && accepts_loss) {
         return ctl_usage("node remove: give --cancel or --accept-loss, not both");
     }
-    int result = node_parse(args.arguments[0], &node);
+    int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
     if (result == 0 && cancels) {
         return let_lead(ctl, RAILGUN__CLUSTER__OP__KEEP_NODE, node, "keep", "kept");
     }

@@ -3,6 +3,11 @@
 
 # Number of nodes. With three or more, any one may fail.
 replicas: 3
+# How long a pod that is scaled away may take to move its replicas to the others.
+scaleDownSeconds: 3600
+# Let the pods read the zone of their machine from the API of Kubernetes. That needs a ClusterRole,
+# and is only needed before Kubernetes 1.35.
+readMachines: false
 # The images are IMAGES/raftd:TAG, IMAGES/logd:TAG and so on. Write a tag like "1.10" in quotes.
 images: railgun
 tag: latest

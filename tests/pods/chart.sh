@@ -1,6 +1,7 @@
 #!/bin/bash
 # chart: gives docker/chart to a real API server of Kubernetes, which checks every field, and lets
-# its controllers make the pods. Then installs and upgrades it in several ways. No container runs.
+# its controllers make the pods. Then installs and upgrades it in several ways, and runs the scripts
+# of its pods with stand-ins for adminctl and raftd. No container runs.
 # Ends with "N passed, N failed". Skipped where the programs are missing.
 # Everything runs in namespaces of its own and ends with this script.
 set -uo pipefail
@@ -60,11 +61,13 @@ contexts: [{name: test, context: {cluster: test, user: admin}}]
 current-context: test
 EOF
 export KUBECONFIG=$TEST_DIR/config
+minor=$(kube-apiserver --version | cut -d . -f 2) gates=()
+[ "$minor" -lt 33 ] || [ "$minor" -gt 34 ] || gates=(--feature-gates=PodTopologyLabelsAdmission=true)
 etcd --data-dir "$TEST_DIR/etcd" > "$TEST_DIR/etcd.log" 2>&1 &
 kube-apiserver --etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --cert-dir="$TEST_DIR/certs" \
     --service-account-key-file="$TEST_DIR/key" --service-account-signing-key-file="$TEST_DIR/key" --service-account-issuer=https://test \
-    --service-cluster-ip-range=10.0.0.0/24 --authorization-mode=AlwaysAllow --token-auth-file="$TEST_DIR/tokens" \
-    --endpoint-reconciler-type=none --disable-admission-plugins=ServiceAccount > "$TEST_DIR/api.log" 2>&1 &
+    --service-cluster-ip-range=10.0.0.0/24 --authorization-mode=RBAC --token-auth-file="$TEST_DIR/tokens" \
+    --endpoint-reconciler-type=none --disable-admission-plugins=ServiceAccount "${gates[@]}" > "$TEST_DIR/api.log" 2>&1 &
 wait_for kubectl get --raw /readyz || { tail -n 3 "$TEST_DIR/api.log"; skip "the API server does not start here"; }
 wait_for kubectl get namespace default
 kube-controller-manager --controllers=statefulset-controller,disruption-controller --leader-elect=false --kubeconfig="$KUBECONFIG" \
@@ -97,6 +100,71 @@ step 'none false' upgrade fresh $new --reuse-values --set replicas=5
 step 'none false' upgrade fresh $new --set tag=b
 step 'read true' upgrade fresh $new --reuse-values --set access=read
 step 'read true' upgrade fresh $new --set tag=c
+
+# --- the scripts of the pods, with the rights of their service account ---
+pod=$TEST_DIR/pod
+mkdir -p "$pod/bin" "$pod/data" "$pod/run"
+# shellcheck disable=SC2016 # the stand-ins expand these
+{
+    printf '#!/bin/sh\nshift 2\necho "$*" >> "$POD_RUN/said"\n[ ! -e "$POD_RUN/slow" ] || [ "$4" != --timeout ] || { sh "$POD_RUN/slow"; exit 5; }\n' > "$pod/bin/adminctl"
+    printf '#!/bin/sh\necho "zone=${RAILGUN_RAFTD_CLUSTER_ZONE:-} $*"\n' > "$pod/bin/raftd"
+}
+chmod +x "$pod"/bin/*
+helm install grown $new --set replicas=5,readMachines=true > /dev/null
+kubectl create token grown > "$pod/token"
+cp "$TEST_DIR/certs/apiserver.crt" "$pod/ca.crt"
+in_pod() { # in_pod NAME SCRIPT ARGUMENTS
+    PATH=$pod/bin:$PATH POD_NAME=$1 POD_NAMESPACE=default POD_DATA=$pod/data POD_RUN=$pod/run POD_ACCOUNT=$pod \
+        POD_API=${api:-https://127.0.0.1:6443} sh "docker/chart/files/$2.sh" "${@:3}" 2> /dev/null
+}
+stops() { # stops POD 'WHAT ADMINCTL IS TOLD' TEXT
+    rm -f "$pod/run/said"
+    in_pod "$1" stop
+    [ "$(paste -s -d ';' "$pod/run/said")" = "$2" ]
+    report $? "$3: $(cat "$pod/run/said")"
+}
+drain='node drain --local' remove='node remove --local --timeout 20s'
+stops grown-4 "$drain" "a pod that is restarted or evicted is only drained"
+template() { kubectl get statefulset grown -o jsonpath='{.spec.template}'; }
+before=$(template)
+helm upgrade grown $new --reuse-values --set replicas=3 > /dev/null
+[ "$(template)" = "$before" ]
+report $? "scaling restarts no pod"
+stops grown-2 "$drain" "a pod that stays is only drained"
+api=https://127.0.0.1:1 stops grown-4 "$drain" "without an answer of Kubernetes, a pod is only drained"
+stops fresh-4 "$drain" "a pod may not ask about another StatefulSet"
+echo 'kubectl scale statefulset grown --replicas=4 > /dev/null' > "$pod/run/slow"
+stops grown-3 "$remove;-o json cluster status;node remove --local --cancel;$drain" "scaling up again cancels a removal"
+rm "$pod/run/slow"
+for count in 0 2; do
+    kubectl scale statefulset grown --replicas=$count > /dev/null
+    stops grown-2 "$drain" "scaling down to $count removes no node"
+done
+mkdir "$pod/data/logd"
+in_pod grown-3 start > /dev/null && [ -d "$pod/data/logd" ]
+report $? "a node that was not removed keeps its data"
+kubectl scale statefulset grown --replicas=3 > /dev/null
+stops grown-3 "$remove" "a pod that is scaled away removes its node"
+in_pod grown-3 start > /dev/null && [ -d "$pod/data/logd" ]
+report $? "the pod that has removed its node does not join again"
+rm "$pod/run/removed"
+in_pod grown-3 start > /dev/null && [ -z "$(ls "$pod/data")" ]
+report $? "the next pod of that name begins as a new node"
+
+echo '{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "m1", "labels": {"topology.kubernetes.io/zone": "west-1"}}}' |
+    kubectl create -f - > /dev/null
+[ "$(POD_MACHINE=m1 in_pod grown-0 start --set=a=b)" = "zone=west-1 --set=a=b" ]
+report $? "with readMachines, raftd gets the zone of its machine"
+if [ "$minor" -ge 33 ]; then
+    echo '{"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "railgun-0"}, "target": {"kind": "Node", "name": "m1"}}' |
+        kubectl create --raw /api/v1/namespaces/default/pods/railgun-0/binding -f - > /dev/null
+    kubectl get pod railgun-0 -o json | jq -e '.metadata.labels["topology.kubernetes.io/zone"] == "west-1"' > /dev/null
+    report $? "a pod gets the zone of its machine"
+else
+    echo "skipped: the zone as a label of the pod, which needs Kubernetes 1.33"
+fi
+helm uninstall grown > /dev/null
+stops grown-4 "$drain" "uninstalling removes no node"
 
 old=$TEST_DIR/docker/chart
 if git archive c2207646 docker/chart 2> /dev/null | tar -x -C "$TEST_DIR" 2> /dev/null; then

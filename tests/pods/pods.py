@@ -39,7 +39,7 @@ for number in range(stateful_set["spec"]["replicas"]):
         "searches": ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"],
         "options": [{"name": "ndots", "value": "5"}],
     }
-    del spec["topologySpreadConstraints"], spec["enableServiceLinks"]
+    del spec["topologySpreadConstraints"], spec["enableServiceLinks"], spec["serviceAccountName"]
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
     with open(f"{folder}/{name}.yaml", "w", encoding="utf-8") as file:
         yaml.safe_dump(pod, file)

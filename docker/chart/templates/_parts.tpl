@@ -3,6 +3,7 @@
 livenessProbe:
   httpGet: {path: /livez, port: {{ . }}}
   failureThreshold: 6
+  terminationGracePeriodSeconds: 160
 readinessProbe:
   httpGet: {path: /readyz, port: {{ . }}}
 startupProbe:
@@ -50,6 +51,15 @@ lacked are missing. */}}
     {{- end }}
   {{- end }}
 {{- end }}
+{{- /* It counts only for the first start. If it changed, scaling would restart all pods. */}}
+{{- $expect := min .Values.replicas 15 }}
+{{- range dig "spec" "template" "spec" "initContainers" list $installed }}
+  {{- range .env }}
+    {{- if eq .name "RAILGUN_RAFTD_CLUSTER_EXPECT" }}
+      {{- $expect = .value }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- $access = .Values.access | default $access }}
 {{- if kindIs "bool" .Values.plaintext }}
   {{- $plaintext = .Values.plaintext }}
@@ -66,6 +76,7 @@ lacked are missing. */}}
   {{- end }}
 {{- end }}
 access: {{ $access | quote }}
+expect: {{ $expect | quote }}
 plaintext: {{ or $plaintext (ne $access "none") }}
 tag: {{ $tag | quote }}
 {{- end }}

@@ -26,6 +26,48 @@ spec:
   ports:
     - {name: clients, port: 7470}
 ---
+# A pod that stops asks whether the StatefulSet was scaled down.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  labels: {app: {{ $name }}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  labels: {app: {{ $name }}}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  labels: {app: {{ $name }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}}
+---
+{{- if $v.readMachines }}
+{{- $role := printf "railgun:%s:%s" .Release.Namespace $name | quote }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $role }}
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $role }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+---
+{{- end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -53,8 +95,10 @@ spec:
       labels: {app: {{ $name }}}
     spec:
       # Other nodes take over first (60 s at most). Then frontd finishes its open work, and after it
-      # the others: each for at most 30 s.
-      terminationGracePeriodSeconds: 160
+      # the others: each for at most 30 s. Only a pod that is scaled away needs longer: it moves its
+      # replicas first.
+      terminationGracePeriodSeconds: {{ $v.scaleDownSeconds | default 3600 | int }}
+      serviceAccountName: {{ $name }}
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -65,6 +109,11 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: {{ $name }}}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: {{ $name }}}
@@ -93,14 +142,27 @@ spec:
           restartPolicy: Always
           args: ["--set=http.address=::"]
           {{- if eq $daemon "raftd" }}
+          command:
+            - sh
+            - -c
+            - |
+              {{- $.Files.Get "files/start.sh" | trim | nindent 14 }}
+            - raftd
           env:
             {{- include "railgun.address" . | nindent 12 }}
+            # Kubernetes 1.35 and newer copy this label from the machine to the pod.
+            - name: RAILGUN_RAFTD_CLUSTER_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- if $v.readMachines }}
+            - name: POD_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- end }}
             - name: RAILGUN_RAFTD_CLUSTER_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
             - name: RAILGUN_RAFTD_CLUSTER_SEEDS
               value: srv:_railgun._tcp.{{ $name }}-nodes
             - name: RAILGUN_RAFTD_CLUSTER_EXPECT
-              value: {{ $v.replicas | quote }}
+              value: {{ $chosen.expect | quote }}
             - name: RAILGUN_RAFTD_CLUSTER_SECRET_FILE
               value: /etc/railgun/secret
             {{- with $v.storeMaxLag }}
@@ -143,7 +205,12 @@ spec:
             - containerPort: 7470
           lifecycle:
             preStop:
-              exec: {command: [adminctl, --server, "unix:/run/railgun/clients-0.sock", node, drain, --local]}
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    {{- .Files.Get "files/stop.sh" | trim | nindent 20 }}
           {{- include "railgun.probes" 8470 | nindent 10 }}
           resources:
             limits: {memory: {{ $v.memory.frontd }}}
