@@ -31,6 +31,14 @@ groups:
         annotations:
           summary: "The cluster is not healthy: see adminctl cluster status"
 
+      # Balancing that is stuck is no reason for `degraded`, but a disk may fill up.
+      - alert: RailgunMovesStuck
+        expr: max without (instance) (railgun_plan_waiting{reason=~"disk_full|no_target|stalled"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replicas should move, but no node can take them: see adminctl cluster plan"
+
       # The cluster renews its own certificates long before this, if tls.lifetime is at least a week.
       - alert: RailgunCertificateExpires
         expr: >

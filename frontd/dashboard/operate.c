@@ -94,6 +94,13 @@ static void get_cluster(struct web_call *call)
     ask(call, BODY(CLUSTER), &body);
 }
 
+static void get_plan(struct web_call *call)
+{
+    struct buf body = {0};
+    pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__PLAN);
+    ask(call, BODY(CLUSTER), &body);
+}
+
 static void describe(struct web_call *call, Railgun__Kind kind, const char *parameter)
 {
     struct buf body = {0};
@@ -293,6 +300,7 @@ static void get_events(struct web_call *call)
 
 static const struct web_route routes[] = {
     {"GET", "/v1/cluster", get_cluster, NULL, 0},
+    {"GET", "/v1/cluster/plan", get_plan, NULL, 0},
     {"GET", "/v1/daemons", get_daemons, NULL, 0},
     {"GET", "/v1/connections", get_connections, "search", 0},
     {"GET", "/v1/topics", get_topics, "exchange", 0},

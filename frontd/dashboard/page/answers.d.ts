@@ -19,8 +19,10 @@ interface Reason {
 }
 interface ClusterNode {
   node: number; name?: string; state: string; host?: string; client?: string; version?: string;
-  votes?: boolean; leads_catalog?: boolean; drained?: boolean;
+  votes?: boolean; leads_catalog?: boolean; drained?: boolean; removing?: boolean; zone?: string;
 }
+interface PlanWait { kind: string; text: string; streams: string[]; stream_count?: number }
+interface Plan { plan: { nodes: { node: number; load?: number }[]; waits: PlanWait[] } }
 interface Cluster { health?: { state: string; reasons: Reason[] }; nodes: ClusterNode[] }
 interface Histogram { name: string; limits_us: number[]; counts: number[] }
 interface Daemon {

@@ -1,9 +1,11 @@
-// The nodes of the cluster, their daemons, cut links, and moves of streams.
+// The nodes of the cluster, their daemons, cut links, moves of streams, and why others wait.
 import { link } from "./address.js";
+import { get } from "./api.js";
 import { numbers, status, total } from "./cluster.js";
 import { badge, card, columns, h, heading } from "./dom.js";
 import * as format from "./format.js";
 import { health } from "./overview.js";
+import { live } from "./poll.js";
 import { Table } from "./table.js";
 
 /** @param {ClusterNode} node @param {string} kind @param {string} name */
@@ -24,8 +26,8 @@ function disk(node) {
     `${format.bytes(free)} free of ${format.bytes(size)}`);
 }
 
-/** @returns {Table<ClusterNode>} */
-function nodeTable() {
+/** @param {Map<number, Maybe>} loads by node @returns {Table<ClusterNode>} */
+function nodeTable(loads) {
   /** @param {string} title @param {string} kind @param {string} name */
   const number = (title, kind, name) => ({
     title, format: format.count, value: (/** @type {ClusterNode} */ row) =>
@@ -35,7 +37,9 @@ function nodeTable() {
     { title: "Node", value: (row) => row.node,
       cell: (row) => h("span", {}, h("strong", {}, String(row.node)), ` ${row.name ?? ""}`) },
     { title: "State", value: (row) => row.state,
-      cell: (row) => h("span", {}, badge(row.state), row.drained && badge("drained")) },
+      cell: (row) => h("span", {}, badge(row.state),
+        row.drained && badge(row.removing ? "removing" : "drained")) },
+    { title: "Zone", value: (row) => row.zone ?? "", minor: true },
     { title: "Address", cell: (row) => row.client ?? row.host ?? format.UNKNOWN, minor: true },
     { title: "Version", cell: (row) => row.version ?? format.UNKNOWN, minor: true },
     { title: "Catalogue", minor: true, cell: ({ votes, leads_catalog }) =>
@@ -43,13 +47,30 @@ function nodeTable() {
     number("Replicas", "logd", "replicas"),
     number("Leads", "logd", "leaders"),
     { ...number("Connections", "frontd", "connections"), minor: true },
+    { title: "Load", minor: true,
+      cell: ({ node }) => loads.get(node) === undefined ? "" : `${loads.get(node)} %` },
     { title: "Disk", cell: disk },
   ]);
 }
 
 /** @param {Route} route */
 export function nodes({ signal }) {
-  const all = nodeTable();
+  /** @type {Map<number, Maybe>} */
+  const loads = new Map();
+  const all = nodeTable(loads);
+  /** @type {Table<PlanWait>} */
+  const waits = new Table("Nothing waits.", [
+    { title: "Streams", cell: ({ streams, stream_count = 0 }) =>
+      streams.join(", ") + (stream_count > streams.length ? `, … (${stream_count})` : "") },
+    { title: "Reason", cell: (row) => row.text },
+  ]);
+  const loadPlan = async () => {
+    /** @type {Plan} */
+    const { plan } = await get(["cluster", "plan"]);
+    for (const { node, load } of plan.nodes) loads.set(node, load);
+    waits.show(plan.waits);
+    all.show();
+  };
   /** @type {Table<Reason>} */
   const links = new Table("No link is known to be cut.", [
     { title: "Link", cell: (row) => row.text },
@@ -89,6 +110,7 @@ export function nodes({ signal }) {
     health(signal, card("All nodes", all.element),
       columns(card("Cut links", links.element),
         card("Moves under way", numbers.frame(signal, () => {}, moves.element, unlisted)))),
+    card("Moves that wait", live(signal, loadPlan, waits.element)),
     card("Daemons", numbers.frame(signal, showNumbers, daemons.element, h("p", { class: "note" },
       "Of other nodes, only logd and frontd are listed."))),
   ];

@@ -339,6 +339,23 @@ tests:
       - eval_time: 26m
         alertname: RailgunDegraded
 
+  - name: replicas without a target are reported after half an hour, those in a queue are not
+    interval: 1m
+    input_series:
+      - series: 'railgun_plan_waiting{job="railgun",instance="a:8473",reason="no_target"}'
+        values: '0 3x40'
+      - series: 'railgun_plan_waiting{job="railgun",instance="a:8473",reason="queued"}'
+        values: '50x41'
+    alert_rule_test:
+      - eval_time: 29m
+        alertname: RailgunMovesStuck
+      - eval_time: 33m
+        alertname: RailgunMovesStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: railgun, reason: no_target}
+            exp_annotations:
+              summary: "Replicas should move, but no node can take them: see adminctl cluster plan"
+
   - name: a certificate that cannot be used is reported, but not while its files are replaced
     interval: 1m
     input_series:

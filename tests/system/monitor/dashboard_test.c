@@ -90,11 +90,17 @@ static void expect(struct cluster *c, const char *user, const char *method, cons
 TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
 {
     static const char *const denied[][2] = {
-        {"GET", "cluster"},         {"GET", "daemons"},
-        {"GET", "connections"},     {"GET", "users"},
-        {"GET", SHOP "pending"},    {"GET", SHOP "dead-letters"},
-        {"POST", SHOP "pause"},     {"POST", SHOP "resume"},
-        {"POST", SHOP "seek?to=1"}, {"POST", SHOP "dead-letters/replay?offsets=all"},
+        {"GET", "cluster"},
+        {"GET", "cluster/plan"},
+        {"GET", "daemons"},
+        {"GET", "connections"},
+        {"GET", "users"},
+        {"GET", SHOP "pending"},
+        {"GET", SHOP "dead-letters"},
+        {"POST", SHOP "pause"},
+        {"POST", SHOP "resume"},
+        {"POST", SHOP "seek?to=1"},
+        {"POST", SHOP "dead-letters/replay?offsets=all"},
     };
     struct cluster c CLOSED_BY(cluster_close);
     cluster_open_healthy(&c, 1);
