@@ -1,5 +1,5 @@
 # How the tests are built and run. HACKING.md says when to use which target.
-.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mesh mutants \
+.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mesh plan mutants \
         kills partitions planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
@@ -8,7 +8,7 @@ SYSTEM_BIN := $(B)/tests/system/system
 FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
 FUZZ_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/fuzz/%)
 REPLAY_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/tests/fuzz/%)
-SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life $(B)/tests/sim/mesh/mesh
+SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life $(B)/tests/sim/mesh/mesh $(B)/tests/sim/plan/plan
 test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins
 replay-bins: $(REPLAY_BINS)
 sim-bins: $(SIM_BINS)
@@ -73,6 +73,11 @@ $(B)/tests/sim/mesh/mesh: $(call objects,tests/sim/mesh) $(B)/tests/unit/common/
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lpthread -lm
 
+# A large cluster that raftd/leader heals and balances (tests/sim/plan/main.c).
+$(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $(call archive,common/wire) $(call archive,common/base)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lprotobuf-c -lpthread -lm
+
 # Fuzz targets are linked with all of common, but with no daemon, except for those that test a module
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
@@ -128,6 +133,9 @@ life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROK
 mesh: ## simulate the mesh: NODES (1000) nodes for SECONDS (10), of which two begin to hang each second; SEED=n
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/mesh/mesh
 	@build/release/tests/sim/mesh/mesh $(or $(NODES),1000) $(or $(SECONDS),10) $(or $(SEED),1)
+plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail, flap, fill and join for HOURS (168); SEED=n
+	@$(BUILD_NOW) BUILD=release build/release/tests/sim/plan/plan
+	@build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(or $(SEED),1)
 mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
 	@$(BUILD_NOW) $(B)/tests/sim/sim
 	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)

@@ -116,6 +116,7 @@ def simulations(build: Path) -> list[Job]:
         *keys,
         Job("sim/seeds", [sim, "--file", "tests/sim/seeds.txt", "--seeds", seeds], 40),
         Job("sim/life", life, 20),
+        Job("sim/plan", [f"{build}/tests/sim/plan/plan", "30", "3000", "48"], 3),
         Job("sim/mesh", [f"{build}/tests/sim/mesh/mesh", "150", "6", "1"], 2),
     ]
 
