@@ -82,16 +82,17 @@ $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
+$(B)/tests/fuzz/txn_fuzz $(B)/fuzz/txn_fuzz: $(call archive,logd)
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)
 $(foreach t,body http receipts websocket,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,frontd)
 $(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/logd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
 $(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_fuzz) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_fuzz) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/logd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
 
 # --- targets for people ---
 RUN    := python3 -B tests/lib/runner.py $(B)

@@ -297,7 +297,7 @@ static uint64_t log_answers(struct groups *groups, uint64_t now_ms, bool is_urge
 uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
 {
     struct stream *stream = groups->stream;
-    bool is_urgent = now_ms == UINT64_MAX || groups->is_settling;
+    bool is_urgent = now_ms > groups_now_ms(groups) || groups->is_settling;
     uint64_t again = UINT64_MAX;
     if (groups->txns.holds_groups || stream->outbox.bytes >= GROUP_BYTES_MAX) {
         groups->txns.holds_groups = false;

@@ -131,12 +131,19 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
     """Run system tests with the program that the bug is in. Returns the first that fails, if any."""
     program = bug.changes[0].file.split("/")[0]
     libraries = [build_dir / "lib" / f"{name}.a" for name in (program, "client")]
-    build(bug, [build_dir / program / f"{program}.o", *libraries], folder / "bin" / program)
+    tests = folder / "tests/system/system"
+    if program == "client":  # the library is in the tests themselves
+        sources = [*Path("tests/system").glob("*/*.c"), *Path("tests/lib").glob("*.c")]
+        objects = [build_dir / source.with_suffix(".o") for source in sources]
+        build(bug, [*filter(Path.exists, objects), *libraries], tests)
+        (folder / "bin").mkdir()
+    else:
+        build(bug, [build_dir / program / f"{program}.o", *libraries], folder / "bin" / program)
+        tests.parent.mkdir(parents=True)
+        shutil.copy(build_dir / "tests/system/system", tests)
     for other in (build_dir / "bin").iterdir():
         if other.name != program:
             shutil.copy(other, folder / "bin")  # no link: adminctl starts the daemons beside it
-    (folder / "tests/system").mkdir(parents=True)
-    tests = shutil.copy(build_dir / "tests/system/system", folder / "tests/system")
     failed = re.search(r":[FE]:(\w+)", run(folder, tests, names)[1])
     return failed[1] if failed else ""
 

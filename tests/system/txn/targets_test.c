@@ -96,10 +96,11 @@ TEST_WITH(stuck, outputs_wait_for_a_target_that_is_full_fenced_or_deleted)
     ck_assert(WAIT_FOR(!info_has(stuck, "outbox") && stuck->said.exit == 0, STAGE_WAIT_S));
     stage_expect(client, "out", 2, 1, true);
     node_stop_all(stuck->node);
-    ck_assert_int_eq(node_shell(stuck->node, &stuck->said,
-                                "$A fsck && $A inspect $D/data/logd/journal/*1.jnl | "
-                                "grep -w -o -e txn -e forwarded | sort -u | wc -l | grep -x 2"),
-                     0);
+    ck_assert_int_eq(
+        node_shell(stuck->node, &stuck->said,
+                   "$A fsck $D && for f in $D/data/logd/journal/0*.jnl; do $A inspect $f; done | "
+                   "grep -w -o -e txn -e forwarded | sort -u | wc -l | grep -x 2"),
+        0);
     node_start_all(stuck->node);
 }
 

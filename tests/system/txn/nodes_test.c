@@ -1,0 +1,134 @@
+/* Transactions across nodes and namespaces, and after a restore from the object store. */
+#include "tests/system/lib/cluster.h"
+#include "tests/system/lib/ctl.h"
+#include "tests/system/txn/stage.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define RUN(cluster, index, ...)                                                                   \
+    ck_assert_msg(cluster_shell((cluster), (index), __VA_ARGS__) == 0, "%s %s",                    \
+                  buf_text(&(cluster)->said.out), buf_text(&(cluster)->said.err))
+
+/* The index of the node that leads the stream; -1: none does. */
+static int find_leader(struct cluster *cluster, const char *stream)
+{
+    int code = cluster_shell(
+        cluster, 0, "$A -o json stream info %s | grep -o '\"node\": [0-9]*, \"role\": \"le'",
+        stream);
+    return code == 0 ? (int) json_number(buf_text(&cluster->said.out), NULL, "node") - 1 : -1;
+}
+
+static void kill_leader(struct cluster *cluster, const char *stream)
+{
+    int leader = -1;
+    ck_assert(WAIT_FOR((leader = find_leader(cluster, stream)) >= 0, STAGE_WAIT_S));
+    cluster_kill(cluster, leader, "logd-0");
+}
+
+TEST_WITHIN(outputs_arrive_once_and_in_order_while_sources_and_targets_fail_and_move, 240)
+{
+    enum { RECORDS = 4000 };
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_healthy(&cluster, 3);
+    RUN(&cluster, 0,
+        "$A stream ensure out && $A stream ensure lone --replicas 1 && $A stream move lone --to 3");
+    ck_assert(WAIT_FOR(find_leader(&cluster, "lone") == 2, STAGE_WAIT_S));
+    struct rg_client *client CLOSED_BY(rg_close) = stage_client(cluster.addresses[0], 0);
+    stage_fill(client, 1, RECORDS);
+    struct rg_consumer *strict CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "strict", RG_MODE_EXCLUSIVE);
+    struct rg_consumer *shared CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "shared", RG_MODE_SHARED);
+    for (unsigned round = 0; round < 2; round++) {
+        stage_run(shared, "lone", 800);
+        stage_run(strict, "out", 800);
+        kill_leader(&cluster, round == 0 ? "in" : "out");
+    }
+
+    /* A target that is down stops only its own outputs. */
+    cluster_wait_ok(&cluster, 0);
+    cluster_down(&cluster, 2);
+    stage_run(shared, "lone", 800);
+    RUN(&cluster, 0,
+        "until $A stream info in | grep 'no node leads the target'; do sleep 0.1; done");
+    stage_run(strict, "out", 800);
+    ck_assert(WAIT_FOR(stage_records(client, "out") > 1600, STAGE_WAIT_S));
+    ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
+    RUN(&cluster, 0, "until $A stream move lone --to 2; do sleep 0.1; done");
+
+    stage_finish(client, shared, "shared", "lone", RECORDS);
+    stage_finish(client, strict, "strict", "out", RECORDS);
+    stage_expect(client, "lone", RECORDS, 1, false);
+    stage_expect(client, "out", RECORDS, 1, true);
+    RUN(&cluster, 0, "$A stream verify in && $A stream verify out");
+}
+
+TEST_WITHIN(outputs_stay_in_their_namespace_and_need_its_rights_and_quota, 120)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    char path[4096];
+    char server[4200];
+    node_expect(node,
+                "$A stream ensure out && for s in in out secret; do $A -N shop stream ensure $s; "
+                "done && seq 3 | $A -N shop pub in && $A -N shop user add till "
+                "--rule 'allow consume stream:in' --rule 'allow pub stream:out' > $D/till",
+                OK);
+    (void) snprintf(server, sizeof(server), "file:%s", node_path(node, "till", path));
+    struct rg_client *client CLOSED_BY(rg_close) = stage_client(server, 0);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "stage", RG_MODE_SHARED);
+    struct rg_record record = stage_next(consumer, 1);
+    EXPECT_OK(stage_copy(consumer, &record, "out"));
+    record = stage_next(consumer, 2);
+    EXPECT(stage_copy(consumer, &record, "secret"), RG_ERR_DENIED);
+    node_expect(node,
+                "test \"$($A -N shop read out)\" = 1 && test -z \"$($A read out)\" && "
+                "grep audit=1 $D/log/* | grep till | grep secret && $A quota set shop --bytes 1 && "
+                "while $A -N shop pub secret x > /dev/null; do sleep 0.1; done",
+                OK);
+    record = stage_next(consumer, 3);
+    EXPECT(stage_copy(consumer, &record, "out"), RG_ERR_QUOTA);
+}
+
+/* The source is uploaded after the transactions, and the target before the last ones. */
+TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
+{
+    struct cluster old CLOSED_BY(cluster_close);
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_started(&old, 1);
+    cluster_open_started(&cluster, 1);
+    RUN(&old, 0,
+        "mkdir $D/store && $A store set dir:$D/store && $A store key > $D/key && "
+        "$A stream ensure out && $A stream ensure done");
+    struct rg_client *client = stage_client(old.addresses[0], 0);
+    stage_fill(client, 1, 4);
+    struct rg_consumer *late = stage_join(client, "late", RG_MODE_SHARED);
+    struct rg_consumer *early = stage_join(client, "early", RG_MODE_SHARED);
+    stage_finish(client, early, "early", "done", 4);
+    for (uint64_t offset = 1; offset <= 4; offset++) {
+        struct rg_record record = stage_next(late, offset);
+        EXPECT_OK(stage_copy(late, &record, "out"));
+        if (offset == 2) {
+            RUN(&old, 0, "$A store ship --wait");
+        }
+    }
+    rg_consumer_close(&late);
+    rg_consumer_close(&early);
+    rg_close(&client);
+    RUN(&old, 0, "$A store ship in --wait");
+    cluster_crash(&old, 0);
+
+    RUN(&cluster, 0, "$A restore --from dir:%s/store --key %s/key", old.homes[0].dir,
+        old.homes[0].dir);
+    ck_assert(!cluster_said(&cluster, "group 'early'"));
+    client = stage_client(cluster.addresses[0], 0);
+    /* store.max_lag may have uploaded the rest, if the machine is very slow */
+    ck_assert(cluster_said(&cluster, "group 'late' gets the messages 3 to 4 again") ||
+              stage_records(client, "out") > 2);
+    late = stage_join(client, "late", RG_MODE_SHARED);
+    stage_finish(client, late, "late", "out", 4);
+    RUN(&cluster, 0, "cmp <($A read out | sort -u) <(seq 4)");
+    rg_consumer_close(&late);
+    rg_close(&client);
+}
