@@ -1,10 +1,14 @@
 /* Transactions across nodes and namespaces, and after a restore from the object store. */
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/ctl.h"
+#include "tests/system/lib/raw.h"
 #include "tests/system/txn/stage.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "common/wire/scan.h"
 
 #define RUN(cluster, index, ...)                                                                   \
     ck_assert_msg(cluster_shell((cluster), (index), __VA_ARGS__) == 0, "%s %s",                    \
@@ -92,6 +96,28 @@ TEST_WITHIN(outputs_stay_in_their_namespace_and_need_its_rights_and_quota, 120)
 }
 
 /* The source is uploaded after the transactions, and the target before the last ones. */
+/* Upload only the stream `in`, and wait until that is done. */
+static void upload_input(const struct node *node)
+{
+    struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
+    struct raw_frame frame;
+    char name[] = "in";
+    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
+    request.has_kind = true;
+    request.kind = RAILGUN__KIND__KIND_STREAM;
+    request.name = name;
+    request.has_ship = true;
+    request.ship = true;
+    ck_assert(raw_send(raw, 0, 1, RAW_DESCRIBE, &request.base));
+    raw_expect(raw, RAW_DESCRIBE_OK, &frame);
+    for (bool is_uploading = true; is_uploading;) {
+        (void) poll(NULL, 0, 10); /* a shorter pause does no harm */
+        Railgun__DescribeOk *answer = raw_describe(raw, name, NULL);
+        is_uploading = answer->stream->shipping;
+        SCAN_FREE(&answer);
+    }
+}
+
 TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
 {
     struct cluster old CLOSED_BY(cluster_close);
@@ -116,7 +142,7 @@ TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
     rg_consumer_close(&late);
     rg_consumer_close(&early);
     rg_close(&client);
-    RUN(&old, 0, "$A store ship in --wait");
+    upload_input(cluster_node(&old, 0));
     cluster_crash(&old, 0);
 
     RUN(&cluster, 0, "$A restore --from dir:%s/store --key %s/key", old.homes[0].dir,
