@@ -35,6 +35,7 @@ static const struct manual_command commands[] = {
     {"read", cmd_read, "print the records of a stream in order, without a group"},
     {"get", cmd_get, "print the newest record of a key"},
     {"consume", cmd_consume, "consume messages as a member of a group"},
+    {"pipe", cmd_pipe, "consume from one stream and publish to another, exactly once"},
     {"group", cmd_group, "create, list and control consumer groups"},
     {"push", cmd_push, "post the records of a stream to a URL"},
     {"dlq", cmd_dlq, "list, show, replay and drop the dead letters of a group"},

@@ -1,0 +1,275 @@
+/* pipe: one stage of a pipeline. Acknowledges each message of a group together with the outputs
+ * that it gives, so that they are stored exactly once. Never repeats a commit. */
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/clock.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/scan.h"
+
+#include "adminctl/base/progress.h"
+#include "adminctl/base/request.h"
+#include "adminctl/messages/member.h"
+#include "adminctl/records/message.h"
+
+enum { OUTPUT_BYTES_MAX = 4 << 20, WAIT_MS = 100, NOTE_PAUSE_MS = 10000 };
+
+struct stage {
+    struct member member;
+    const char *source;
+    const char *target;
+    bool by_lines;
+    struct buf printed;  /* what the command has printed */
+    struct buf headers;  /* struct rg_header */
+    struct buf messages; /* struct rg_message */
+    uint64_t begun;      /* commits */
+    uint64_t failed_commands;
+    /* set by the library's thread */
+    _Atomic uint64_t committed;
+    _Atomic uint64_t refused;
+    _Atomic uint64_t unknown;
+    _Atomic uint64_t next_note_ms;
+    _Atomic int error; /* that ends the stage */
+    char detail[512];  /* of that error; read it only when no commit is open */
+};
+
+static uint64_t open_commits(const struct stage *self)
+{
+    return self->begun - self->committed - self->refused - self->unknown;
+}
+
+/* Would every message fail like this? Going on would only make dead letters of them all. */
+static bool ends_the_stage(int error)
+{
+    switch (error) {
+    case RG_ERR_AUTH_FAILED:
+    case RG_ERR_BAD_CONFIG:
+    case RG_ERR_BAD_REQUEST:
+    case RG_ERR_DENIED:
+    case RG_ERR_ENSURE_FIRST:
+    case RG_ERR_NOT_FOUND:
+    case RG_ERR_STREAM_CHANGED:
+    case RG_ERR_STREAM_DELETED:
+    case RG_ERR_UNSUPPORTED:
+    case RG_ERR_USAGE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* Runs on the library's thread, or on ours if a commit was refused at once. */
+static void on_committed(void *ud, int result)
+{
+    struct stage *self = ud;
+    if (result == 0) {
+        self->committed++;
+        return;
+    }
+    const char *detail = rg_last_error(self->member.ctl->client);
+    uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+    int none = 0;
+    if (ends_the_stage(result)) {
+        if (atomic_compare_exchange_strong(&self->error, &none, result)) {
+            (void) snprintf(self->detail, sizeof(self->detail), "%s", detail);
+        }
+    } else if (now_ms >= self->next_note_ms) {
+        self->next_note_ms = now_ms + NOTE_PAUSE_MS;
+        if (result == RG_ERR_TIMEOUT) {
+            ctl_note("a commit has no answer: it is stored, or its messages come again. See "
+                     "`adminctl stream info %s`",
+                     self->source);
+        } else {
+            ctl_note("a commit was refused, and its messages come again: %s: %s",
+                     rg_error_name(result), detail);
+        }
+    }
+    atomic_fetch_add(result == RG_ERR_TIMEOUT ? &self->unknown : &self->refused, 1);
+}
+
+static void add_output(struct stage *self, struct rg_message message, const void *data, size_t size)
+{
+    message.payload = (struct rg_bytes){data, size};
+    buf_append(&self->messages, (struct span){(const uint8_t *) &message, sizeof(message)});
+}
+
+static struct rg_output outputs_of(struct stage *self, const struct rg_record *record)
+{
+    struct rg_header header;
+    buf_reset(&self->headers);
+    for (size_t cursor = 0; rg_record_header(record, &cursor, &header);) {
+        buf_append(&self->headers, (struct span){(const uint8_t *) &header, sizeof(header)});
+    }
+    const struct rg_message model = {.key = record->key,
+                                     .headers = (const void *) self->headers.data,
+                                     .header_count = self->headers.size / sizeof(header)};
+    buf_reset(&self->messages);
+    if (self->member.command == NULL) {
+        add_output(self, model, record->payload.data, record->payload.size);
+    }
+    for (size_t at = 0; at < self->printed.size;) {
+        const uint8_t *begin = self->printed.data + at;
+        size_t size = self->printed.size - at;
+        const uint8_t *end = self->by_lines ? memchr(begin, '\n', size) : NULL;
+        size = end != NULL ? (size_t) (end - begin) : size;
+        add_output(self, model, begin, size);
+        at += size + 1;
+    }
+    return (struct rg_output){self->target, (const void *) self->messages.data,
+                              self->messages.size / sizeof(model)};
+}
+
+static int give_back(struct stage *self, const struct rg_record *record)
+{
+    bool is_too_long = self->printed.size > OUTPUT_BYTES_MAX;
+    struct rg_nack nack = {.uncounted = true}; /* Ctrl-C ends the command, too */
+    if (!message_is_stopped()) {
+        nack = (struct rg_nack){.delay_ms = member_retry_ms(&self->member, record),
+                                .reason = is_too_long ? "the command printed more than 4 MiB"
+                                                      : "the command failed"};
+        self->failed_commands++;
+        if (record->attempt <= 1 || self->failed_commands == 1) {
+            ctl_note("offset %llu: %s; the message comes again%s",
+                     (unsigned long long) record->offset, nack.reason,
+                     self->member.is_ordered ? ", and later ones wait for it" : "");
+        }
+    }
+    return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
+}
+
+static int process(struct stage *self, const struct rg_record *record)
+{
+    bool has_command = self->member.command != NULL;
+    buf_reset(&self->printed);
+    if (has_command && !member_exec(&self->member, record, &self->printed, OUTPUT_BYTES_MAX)) {
+        return give_back(self, record);
+    }
+    const struct rg_output output = outputs_of(self, record);
+    const struct rg_txn txn = {&record->offset, 1, &output, output.count > 0 ? 1 : 0};
+    self->begun++;
+    int result = rg_commit_async(self->member.consumer, &txn, on_committed, self);
+    if (result != 0) {
+        on_committed(self, result);
+    }
+    return 0;
+}
+
+static int process_all(struct stage *self)
+{
+    struct member *member = &self->member;
+    struct pace pace;
+    uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t busy_ms = now_ms;
+    int result = 0;
+    pace_start(&pace, "processed", 0, member->rate);
+    while (result == 0 && self->error == 0 && !message_is_stopped() &&
+           self->committed < member->count) {
+        struct rg_record record;
+        result = RG_ERR_AGAIN;
+        if (member->count == UINT64_MAX ||
+            self->begun - self->refused - self->unknown < member->count) {
+            result = rg_consumer_next(member->consumer, WAIT_MS, &record);
+        } else {
+            (void) poll(NULL, 0, 1); /* the open commits may be enough */
+        }
+        bool has_record = result == 0;
+        if (has_record) {
+            result = process(self, &record);
+            pace_step(&pace, 1);
+        }
+        now_ms = timesource_monotonic_ms(timesource_system());
+        result = result == RG_ERR_AGAIN ? 0 : result;
+        if (has_record || open_commits(self) > 0) {
+            busy_ms = now_ms;
+        } else if (member->idle_ms > 0 && now_ms - busy_ms >= member->idle_ms) {
+            break;
+        }
+    }
+    (void) pace_stop(&pace);
+    return result;
+}
+
+/* Without this check, a mistyped target would count as a failure of the first messages. A user who
+ * may only publish to it cannot describe it. */
+static int check_target(struct stage *self)
+{
+    struct ctl *ctl = self->member.ctl;
+    Railgun__DescribeOk *answer = NULL;
+    int result = ask_describe(ctl, self->target, NULL, NULL, &answer);
+    SCAN_FREE(&answer);
+    if (result == RG_ERR_NOT_FOUND || result == RG_ERR_STREAM_DELETED) {
+        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot publish to stream '%s'",
+                        self->target);
+    }
+    return 0;
+}
+
+/* Returns an exit code. */
+static int run(struct stage *self)
+{
+    struct member *member = &self->member;
+    struct ctl *ctl = member->ctl;
+    int result = ctl_connect(ctl);
+    result = result != 0 ? result : check_target(self);
+    result = result != 0 ? result : member_join(member, self->source, RG_CONSUME_TRANSACTIONAL);
+    if (result != 0) {
+        return result;
+    }
+    if (member->command != NULL) {
+        member_describe(member, self->source);
+    }
+    result = process_all(self);
+    while (open_commits(self) > 0) { /* each has a deadline */
+        (void) poll(NULL, 0, 1);
+    }
+    member_leave(member, result);
+    ctl_note("committed %llu, refused %llu, unknown %llu, failed commands %llu",
+             (unsigned long long) self->committed, (unsigned long long) self->refused,
+             (unsigned long long) self->unknown, (unsigned long long) self->failed_commands);
+    return self->error != 0 ? ctl_fail(ctl, self->error, self->detail, "the stage cannot commit")
+                            : member_report(member, result);
+}
+
+static const struct command_help pipe_help = {
+    "adminctl pipe SOURCE -g GROUP --to TARGET [--exec CMD [--lines]] [options]",
+    "Copy the messages of a group to another stream, or what a command prints for each of them. "
+    "A message is acknowledged together with its outputs, so they are stored exactly once, even if "
+    "this program or a server is killed. Outputs have the key and the headers of their message. "
+    "Runs until Ctrl-C.\nThe command may run more than once for a message. If it fails, the "
+    "message is delivered again later."};
+
+int cmd_pipe(struct ctl *ctl, int argc, char **argv)
+{
+    struct stage self = {.member = {.ctl = ctl, .verb = "pipe", .count = UINT64_MAX}};
+    const struct option_spec specs[] = {
+        {"to", 0, OPTION_TEXT, &self.target, "TARGET", "the stream for the outputs; it must exist"},
+        {"exec", 'e', OPTION_TEXT, &self.member.command, "CMD",
+         "run CMD for each message (payload on its input); what it prints becomes one record, and "
+         "no output only acknowledges the message"},
+        {"lines", 0, OPTION_FLAG, &self.by_lines, NULL,
+         "with --exec: each printed line becomes a record, without its line end"},
+        MEMBER_OPTIONS(&self.member),
+    };
+    struct options_result args;
+
+    if (!options_read(&pipe_help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
+        return args.exit_code;
+    }
+    self.source = args.arguments[0];
+    if (self.member.group == NULL || self.target == NULL) {
+        return ctl_usage("pipe: %s is missing", self.target == NULL ? "--to TARGET" : "-g GROUP");
+    }
+    if (strcmp(self.source, self.target) == 0) {
+        return ctl_usage("pipe: the target must not be the source");
+    }
+    if (self.by_lines && self.member.command == NULL) {
+        return ctl_usage("pipe: --lines needs --exec");
+    }
+    int code = member_check(&self.member) != 0 ? CTL_USAGE : run(&self);
+    buf_release(&self.printed);
+    buf_release(&self.headers);
+    buf_release(&self.messages);
+    return code;
+}

@@ -1,0 +1,90 @@
+/* member: what `consume` and `pipe` share. Their options for a group, joining and leaving it, and
+ * running the user's command for a message. */
+#ifndef ADMINCTL_MESSAGES_MEMBER_H
+#define ADMINCTL_MESSAGES_MEMBER_H
+
+#include <stdatomic.h>
+
+#include "common/base/buf.h"
+
+#include "adminctl/base/ctl.h"
+#include "adminctl/base/options.h"
+
+struct member {
+    struct ctl *ctl;
+    const char *verb; /* the command's name, for messages */
+
+    /* set by MEMBER_OPTIONS */
+    const char *group;
+    const char *from;
+    const char *mode;
+    const char *order;
+    const char *filter;
+    unsigned on_gap; /* enum rg_on_gap */
+    uint64_t count;  /* UINT64_MAX: no limit */
+    uint64_t idle_ms;
+    uint64_t rate;
+    uint64_t prefetch;
+    uint64_t priority;
+    struct rg_consume_options options;
+    const char *command; /* NULL: none */
+
+    /* set by member_join */
+    struct rg_consumer *consumer;
+    _Atomic int closed_code; /* why the server ended the consumer; set by the library's thread */
+
+    /* set by member_describe */
+    bool is_ordered; /* the group has strict order, so a message that fails holds up the others */
+    bool has_backoff;
+    bool lacks_dead_letters;
+};
+
+/* Entries for a table of options. */
+/* clang-format off */
+#define MEMBER_OPTIONS(self)                                                                       \
+    {"group", 'g', OPTION_TEXT, &(self)->group, "GROUP",                                           \
+     "the group to join; it is created if it does not exist"},                                     \
+    {"name", 0, OPTION_TEXT, &(self)->options.consumer, "TEXT",                                    \
+     "name of this consumer, shown by `group info`"},                                              \
+    {"from", 0, OPTION_TEXT, &(self)->from, "WHERE",                                               \
+     "where a new group starts (default: first): " CTL_START_FORMS},                               \
+    {"on-gap", 0, OPTION_CHOICE, &(self)->on_gap, "error|first|latest",                            \
+     "what to do if that offset was removed (default: error)"},                                    \
+    {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N processed messages"},          \
+    {"idle", 0, OPTION_DURATION, &(self)->idle_ms, "TIME", "end after TIME without a message"},    \
+    {"rate", 'r', OPTION_NUMBER, &(self)->rate, "N", "at most N messages a second"},               \
+    {"prefetch", 0, OPTION_NUMBER, &(self)->prefetch, "N",                                         \
+     "messages to fetch ahead (default 4096; 1 with --exec)"},                                     \
+    {"mode", 0, OPTION_TEXT, &(self)->mode, "MODE",                                                \
+     "mode of a new group: shared (default), exclusive or keyed"},                                 \
+    {"order", 0, OPTION_TEXT, &(self)->order, "ORDER",                                             \
+     "order of a new exclusive group: strict (default) or relaxed"},                               \
+    {"filter", 0, OPTION_TEXT, &(self)->filter, "MATCHERS",                                        \
+     "only records whose keys match, such as 'eu.*.paid,us.#'; a group that exists must have "     \
+     "this filter"},                                                                               \
+    {"strict", 0, OPTION_FLAG, &(self)->options.strict, NULL,                                      \
+     "with --mode: fail (DIFFERS) if the group exists with another mode"},                         \
+    {"priority", 0, OPTION_NUMBER, &(self)->priority, "N",                                         \
+     "exclusive groups: the waiting consumer with the highest priority is next (default 0)"}
+/* clang-format on */
+
+/* Check the options. Returns 0, or another exit code after printing the error. */
+int member_check(struct member *self);
+/* Join the group; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
+ * another exit code after printing the error. */
+int member_join(struct member *self, const char *stream, unsigned flags);
+/* Read the group's configuration. Errors are ignored. */
+void member_describe(struct member *self, const char *stream);
+/* Run the user's command for a message, as exec_run does. */
+bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
+                 size_t output_max);
+/* When to deliver a message again after its command has failed, unless the user says so: the
+ * group's back-off, or else a delay that doubles with each attempt. */
+uint64_t member_retry_ms(const struct member *self, const struct rg_record *record);
+/* Leave the group. If `result` is 0, first give back all messages that were not taken, and wait
+ * until the acknowledgements are durable. */
+void member_leave(struct member *self, int result);
+/* Print why the consumer ended, if `result` is an error. Returns an exit code. */
+int member_report(struct member *self, int result);
+
+#endif
