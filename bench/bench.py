@@ -21,6 +21,7 @@ import pages
 import pushes
 import single_records
 import topics
+import transactions
 from processes import exit_on_signals
 from report import Section
 from settings import Settings
@@ -33,6 +34,7 @@ ONE_NODE: Plan = {
     "batches": ("Batches", batches.on_one_node),
     "keys": ("Reads by key", by_key.on_one_node),
     "keyed": ("Keyed groups and filters", keyed_groups.on_one_node),
+    "transactions": ("Transactions", transactions.on_one_node),
     "topics": ("Topics", topics.messages),
     "requests": ("Requests", topics.requests),
     "tls": ("Encrypted connections", batches.encrypted),

@@ -56,6 +56,9 @@ int bench_filtered(struct ctl *ctl, const struct bench_options *options,
                    struct bench_result *ret_result);
 int bench_read(struct ctl *ctl, const struct bench_options *options,
                struct bench_result *ret_result);
+/* Copies the stream to "<stream>.copy" with transactions. */
+int bench_commit(struct ctl *ctl, const struct bench_options *options,
+                 struct bench_result *ret_result);
 
 int bench_ephemeral(struct ctl *ctl, const struct bench_options *options,
                     struct bench_result *ret_result);

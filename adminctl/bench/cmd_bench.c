@@ -66,7 +66,7 @@ static const struct work {
     {"publish", bench_publish, 65536},   {"consume", bench_consume, 65536},
     {"read", bench_read, 65536},         {"ephemeral", bench_ephemeral, 8192},
     {"request", bench_request, 1},       {"keyed", bench_keyed, 65536},
-    {"filtered", bench_filtered, 65536},
+    {"filtered", bench_filtered, 65536}, {"commit", bench_commit, 65536},
 };
 
 static const struct work *work_find(const char *name)
@@ -177,11 +177,14 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
         {"json", 0, OPTION_FLAG, &json, NULL, "print the result as one JSON object (as -o json)"},
     };
     const struct command_help help = {
-        "adminctl bench publish|consume|keyed|filtered|read|ephemeral|request STREAM [options]",
+        "adminctl bench publish|consume|keyed|filtered|commit|read|ephemeral|request STREAM "
+        "[options]",
         "Measure speed, and check the count, order and payload of all records. publish creates its "
-        "streams. consume and read expect new streams, filled by a publish with the same --count, "
+        "streams. consume, commit and read expect new streams, filled by a publish with the same "
+        "--count, "
         "--size, --batch and --streams; keyed and filtered also need the same --keys and "
-        "--blocked. ephemeral and request use STREAM as the topic."};
+        "--blocked. commit copies STREAM to STREAM.copy with transactions. ephemeral and request "
+        "use STREAM as the topic."};
     struct options_result args;
     struct bench_result result = {0};
 
@@ -190,9 +193,9 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
     }
     const struct work *work = work_find(args.arguments[0]);
     if (work == NULL) {
-        return ctl_usage(
-            "bench: choose publish, consume, keyed, filtered, read, ephemeral or request, not '%s'",
-            args.arguments[0]);
+        return ctl_usage("bench: choose publish, consume, keyed, filtered, commit, read, ephemeral "
+                         "or request, not '%s'",
+                         args.arguments[0]);
     }
     bench.stream = args.arguments[1];
     if (work->run == bench_filtered && bench.filter[0] == '\0') {
@@ -213,6 +216,9 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
     problem = problem != NULL ? problem : check_keys(work, &bench);
     if (problem == NULL && may_shrink && bench.batch > bench.inflight) {
         bench.batch = bench.inflight;
+    }
+    if (work->run == bench_commit && bench.streams > 1) {
+        problem = "commit needs a single stream";
     }
     if (problem != NULL) {
         return ctl_usage("bench: %s", problem);
