@@ -1,11 +1,13 @@
 /* Programs use two replicated streams through three nodes. Links fail, daemons and nodes hang and
  * die, disks are full, slow, empty or old, and clocks are wrong. Meanwhile an operator changes the
  * catalogue, and drains and removes nodes. Nothing acknowledged is lost, repeated or reordered, no
- * node says `ok` during an outage, and all replicas are equal in the end.
+ * node says `ok` during an outage, and all replicas are equal in the end. A pipeline of
+ * transactions, whose workers are killed, stores each output once.
  *
  * `make partitions` repeats these tests with more faults and other seeds. */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster_storm.h"
+#include "tests/system/lib/pipeline.h"
 
 #include <poll.h>
 #include <stdlib.h>
@@ -58,6 +60,7 @@ static void last_long(struct storm *storm, enum fault fault, enum change change)
     fault_wait_noticed(storm, fault, node);
     storm_tell("all nodes have noticed it");
     storm_wait_for_progress(storm);
+    pipeline_wait_for_progress(storm->pipeline, fault_spared_node(node));
     fault_check_operator(storm, fault, node);
     fault_check_health(storm, fault, node);
     fault_end(storm, fault, node);

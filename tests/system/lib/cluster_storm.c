@@ -10,9 +10,10 @@
 #include "tests/system/lib/links.h"
 #include "tests/system/lib/load.h"
 #include "tests/system/lib/machine.h"
+#include "tests/system/lib/pipeline.h"
 #include "tests/system/lib/sync_consumer.h"
 
-enum { LONG = 60, PROGRESS = 100 };
+enum { LONG = 60, PROGRESS = 100, PIPELINE_PAUSE_MS = 100 };
 
 /* Each node has a producer and a consumer of each stream. */
 static const struct load_options usual[STORM_LOADS] = {
@@ -118,6 +119,7 @@ bool storm_begin(struct storm *self, uint64_t seed, unsigned pause_us)
     for (int i = 0; i < STORM_NODES; i++) {
         self->consumers[i] = sync_consumer_start(&self->cluster, i, usual[1].stream);
     }
+    self->pipeline = pipeline_start(&self->cluster, seed, PIPELINE_PAUSE_MS);
     storm_wait_for_progress(self);
     return true;
 }
@@ -135,6 +137,7 @@ void storm_end(struct storm *self)
         ck_assert_uint_gt(load_finish(&self->loads[i], LONG), 0);
         history_destroy(&self->histories[i]);
     }
+    pipeline_finish(&self->pipeline);
     STORM_MUST(self, 0, "$A stream verify --all");
     for (int i = 0; i < STORM_NODES; i++) {
         node_destroy(&self->nodes[i]);

@@ -46,6 +46,7 @@ struct storm {
     struct history *histories[STORM_LOADS];
     struct load *loads[STORM_LOADS];
     struct sync_consumer *consumers[STORM_NODES];
+    struct pipeline *pipeline;
     unsigned probes; /* how many streams were made for changes of the catalogue */
 };
 

@@ -8,6 +8,7 @@
 #include "tests/lib/test.h"
 #include "tests/system/lib/links.h"
 #include "tests/system/lib/machine.h"
+#include "tests/system/lib/pipeline.h"
 
 enum { LONG = 60, SLOW_SYNC_MS = 700 };
 
@@ -168,6 +169,7 @@ void fault_begin(struct storm *self, enum fault fault, int node)
         make_old_copy(self, node);
     }
     storm_tell("node %u %s: begins", self->numbers[node], kinds[fault].name);
+    pipeline_kill_worker(self->pipeline, fault_spared_node(node));
     change_machine(self, fault, node, true);
     if (fault == DRAINED) {
         STORM_MUST(self, node, "$A node drain %u && $A down", self->numbers[node]);
