@@ -2,8 +2,9 @@
 # demo: starts a node and publishes every line of a book. A group of two members consumes them while
 # logd is killed twice with -9, and the output is compared with the book. Then it sends the same
 # lines as ephemeral messages while routerd is killed, and a request that a command answers. A push
-# posts the book to a program. Then it starts three nodes, and kills one of them. At last a node keeps
-# ten times as much in an object store as on its disk, is lost, and a new one goes on.
+# posts the book to a program, and a pipeline counts its words while its stages are killed. Then it
+# starts three nodes, and kills one of them. At last a node keeps ten times as much in an object store
+# as on its disk, is lost, and a new one goes on.
 # Usage: demo.sh BIN_DIR DIR
 set -eu
 bin=$(cd "$1" && pwd)
@@ -154,9 +155,38 @@ for (line,) in sqlite3.connect(sys.argv[1]).execute("SELECT payload FROM records
 echo "  its SQLite database has all $lines lines, once and in order"
 kill "$members"
 members=
+
+say "9. A pipeline counts the book's words exactly, while its stages and logd are killed with -9"
+for stream in pages words counts; do ctl stream ensure $stream > /dev/null; done
+awk '{ printf "%s%s", $0, NR % 50 ? " " : "\n" } END { print "" }' "$book" | ctl pub pages > /dev/null
+split="tr -cs A-Za-z '\n' | grep . | tr A-Z a-z | xargs; sleep 0.01"
+stages() {
+    "$bin/adminctl" --dir "$dir" pipe pages -g split --to words --idle 3s --exec "$split" 2>> "$dir/pipe.err" &
+    members=$!
+    "$bin/adminctl" --dir "$dir" pipe words -g count --to counts --idle 3s --exec 'wc -w' --lines 2>> "$dir/pipe.err" &
+    members="$members $!"
+}
+printf '%s\n' "\$ adminctl pipe pages -g split --to words --exec \"${split%;*}\"" \
+    "\$ adminctl pipe words -g count --to counts --exec 'wc -w' --lines"
+for victim in stages logd stages; do
+    [ -n "$members" ] || stages
+    sleep 0.5
+    if [ $victim = logd ]; then kill -9 "$(pid_of logd-0)"; else
+        for pid in $members; do kill -9 "$pid"; wait "$pid" 2> /dev/null || true; done
+        members=
+    fi
+    echo "killed $victim; $(ctl read counts | wc -l) pages are counted"
+done
+stages
+for pid in $members; do wait "$pid"; done
+members=
+counted=$(ctl read counts | awk '{ sum += $1 } END { print sum }')
+echo "  the pipeline counted $counted words on $(ctl read counts | wc -l) pages"
+[ "$counted" -eq "$(tr -cs A-Za-z '\n' < "$book" | grep -c .)" ]
+echo "  the book has exactly as many"
 show down
 
-say "9. Three nodes: the publisher knows only node 1, which is killed"
+say "10. Three nodes: the publisher knows only node 1, which is killed"
 on 1 up --port 0 --cluster-port 18100 --detach > /dev/null
 token=$(on 1 cluster token)
 for node in 2 3; do
@@ -178,7 +208,7 @@ cmp "$book" "$dir/cluster"
 echo "  the consumer on node 3 got all $lines lines, once and in order"
 for node in 2 3; do on $node down > /dev/null; done
 
-say "10. A stream ten times as large as what its node may keep; then the node is lost"
+say "11. A stream ten times as large as what its node may keep; then the node is lost"
 mkdir "$dir/store"
 mkdir -p "$dir/node-4/etc"
 cat > "$dir/node-4/etc/logd.conf" << 'END'
