@@ -82,7 +82,7 @@ def build(bug: Bug, objects: list[Path], program: Path) -> None:
     flags = shlex.split(os.environ["CFLAGS"])
     program.parent.mkdir(parents=True)
     for file, text in plant(bug).items():
-        copy = program.parent / Path(file).name
+        copy = program.parent / file.replace("/", "_")  # two files can have the same name
         copy.write_text(text)
         objects = [copy.with_suffix(".o"), *objects]
         subprocess.run([*compiler, *flags, "-w", "-c", copy, "-o", objects[0]], check=True)
