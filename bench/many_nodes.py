@@ -19,6 +19,7 @@ from processes import Server, exit_on_signals, output_of
 SMALL_JOURNAL = "journal = { file_size = \"16M\"; reserve = \"4M\"; };\n"
 WAIT_SECONDS = 120
 KILL_SECONDS = 5
+SETTLE_SECONDS = 25  # until the sessions that the commands have opened are closed
 
 
 def wait_for(what: str, is_true: Callable[[], bool]) -> None:
@@ -134,7 +135,7 @@ def idle(cluster: Nodes) -> None:
     """Node 1 gets the commands, and so connects to all."""
     voters = cluster.voters()
     ordinary = [node for node in cluster.daemons if node not in voters]
-    time.sleep(cluster.options.seconds)  # until the sessions of the joins have ended
+    time.sleep(SETTLE_SECONDS)
     before = {node: cluster.seconds_of(node) for node in cluster.daemons}
     time.sleep(cluster.options.seconds)
     used = {node: cluster.seconds_of(node) - before[node] for node in before}

@@ -18,8 +18,8 @@ enum {
     CONNECT_MS = 1500, /* so long a frame waits for a new session */
     RETRY_MS = 20,
     CHANGE_MS = 200, /* changes of the catalogue that follow one another are handled together */
-    LOOK_MS = 10000,
-    ALL_MS = 60000,
+    LOOK_MS = 5000,
+    ALL_MS = 15000,
 };
 
 struct use {

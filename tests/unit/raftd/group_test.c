@@ -165,7 +165,8 @@ static struct node *leader(void)
 static void take_copy(struct node *self)
 {
     struct replica *replica = catalog_log_replica(self->parts.log);
-    const struct node *from = &nodes[replica_leader(replica).node];
+    uint32_t known = replica_leader(replica).node; /* a node outside the group knows none */
+    const struct node *from = &nodes[known != 0 ? known : CLUSTER_FOUNDER];
     struct buf copy CLOSED_BY(buf_release) = {0};
     struct replica_hard base;
     struct span log;
@@ -468,5 +469,29 @@ TEST_WITHIN(a_large_cluster_takes_back_nodes_that_all_restart_at_once, 60)
     ck_assert_int_eq(catalog_log_grow(nodes[1].parts.log, 1), 0);
     set_learners(RAFT_MEMBERS_MAX - 2, 1);
     set_learners(RAFT_MEMBERS_MAX - 2, 2);
+    end();
+}
+
+TEST_WITHIN(a_log_outside_the_group_is_kept_but_gets_a_new_incarnation_at_each_start, 60)
+{
+    struct prng prng;
+    struct node *ordinary = &nodes[2];
+    prng_init(&prng, 1);
+    begin();
+    ck_assert_int_eq(catalog_log_grow(nodes[1].parts.log, 1), 0);
+    change(&prng);
+    ordinary->is_behind = true; /* it gets a copy */
+    for (int i = 0; i < STEPS && catalog_log_last_term(ordinary->parts.log) == 0; i++) {
+        step();
+    }
+    uint64_t term = catalog_log_last_term(ordinary->parts.log);
+    uint64_t index = catalog_log_last_index(ordinary->parts.log);
+    struct raft_id before = catalog_log_id(ordinary->parts.log);
+    ck_assert_uint_ne(term, 0);
+    node_stop(ordinary);
+    node_open(ordinary);
+    ck_assert_uint_ne(catalog_log_id(ordinary->parts.log).incarnation, before.incarnation);
+    ck_assert_uint_eq(catalog_log_last_term(ordinary->parts.log), term);
+    ck_assert_uint_eq(catalog_log_last_index(ordinary->parts.log), index);
     end();
 }
