@@ -536,6 +536,13 @@ static void check_all(struct decision *self)
         reasons_add(self->reasons, about(REASON_ON_HOLD, 0),
                     "the cluster is on hold after a recovery: it takes only local clients");
     }
+    if (self->reports->has_only_voters) {
+        const struct report *own = reports_find(self->reports, self->reports->own);
+        if (own != NULL) {
+            check_node(self, own);
+        }
+        return;
+    }
     for (size_t i = 0; i < self->reports->count; i++) {
         const struct report *report = &self->reports->nodes[i];
         check_node(self, report);

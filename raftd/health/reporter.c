@@ -145,14 +145,17 @@ static void ask_optional(struct collection *self, struct span ask, bool needs_ti
 }
 
 /* A session outlives a cut link by some seconds, so ask over each one. */
-static void ask_other_nodes(struct collection *self, const struct cluster_table *table)
+static void ask_other_nodes(struct collection *self, const struct raftd *raftd)
 {
+    const struct catalog *catalog = raftd_catalog(raftd);
+    const struct cluster_table *table = catalog_nodes(catalog);
     for (size_t i = 0; table != NULL && i < table->node_count; i++) {
-        /* an ordinary node asks its supernodes, so they need not ask it */
-        bool is_dialled = bus_peer_find(self->bus, table->nodes[i].node, "raftd-0") != NULL;
-        struct bus_link *link = is_dialled ? leader_link_to(self->bus, table->nodes[i].node) : NULL;
+        uint32_t node = table->nodes[i].node;
+        bool is_needed =
+            !cluster_is_large(catalog_mode(catalog), table->node_count) || raftd_votes(raftd, node);
+        struct bus_link *link = is_needed ? leader_link_to(self->bus, node) : NULL;
         if (link != NULL) {
-            ask_link(self, link, table->nodes[i].node, "raftd-0", (struct span){0});
+            ask_link(self, link, node, "raftd-0", (struct span){0});
         }
     }
 }
@@ -171,7 +174,7 @@ void reporter_collect(struct raftd *raftd, struct daemon_context *context, struc
     ask_daemon(self, "frontd-0", ask);
     ask_daemon(self, "routerd-0", ask);
     ask_optional(self, ask, object_store_is_set(claim_store(raftd_claim(raftd))));
-    ask_other_nodes(self, catalog_nodes(raftd_catalog(raftd)));
+    ask_other_nodes(self, raftd);
     collection_step(self);
 }
 

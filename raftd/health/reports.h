@@ -41,9 +41,10 @@ struct daemon_report {
 struct reports {
     struct report *nodes; /* one for each node of the catalogue, in the order of their numbers */
     size_t count;
-    bool is_large;   /* see cluster_is_large */
-    uint32_t own;    /* the node that has asked */
-    uint32_t leader; /* of the catalogue; 0: none is known */
+    bool has_only_voters; /* the other nodes were not asked */
+    bool is_large;        /* see cluster_is_large */
+    uint32_t own;         /* the node that has asked */
+    uint32_t leader;      /* of the catalogue; 0: none is known */
     /* The catalogue's voters. Only its leader knows which are caught up; others assume that all
      * are. */
     struct replica_voters voters;

@@ -241,7 +241,9 @@ static void question_ask(struct question *self, struct span ask)
     }
     if (is_own) {
         reporter_collect(survey->raftd, survey->context, ask, on_report, self);
-    } else if (bus_request(link, &out, SURVEY_ROUND_MS_MAX, on_answer, self, NULL) != 0) {
+    } else if ((self->round->reports->has_only_voters &&
+                !raftd_votes(survey->raftd, self->report->node)) ||
+               bus_request(link, &out, SURVEY_ROUND_MS_MAX, on_answer, self, NULL) != 0) {
         question_end(self);
     }
 }
@@ -270,6 +272,13 @@ static struct reports *reports_for(const struct survey *self)
     return reports;
 }
 
+static bool is_large(const struct survey *self)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    const struct cluster_table *table = catalog_nodes(catalog);
+    return table != NULL && cluster_is_large(catalog_mode(catalog), table->node_count);
+}
+
 static void round_begin(struct survey *self)
 {
     struct round *round = MEM_NEW(struct round);
@@ -277,6 +286,9 @@ static void round_begin(struct survey *self)
     round->survey = self;
     round->number = ++self->begun;
     round->reports = reports_for(self);
+    /* If all nodes asked each other, an overload that has cost the leader would never end. */
+    round->reports->has_only_voters =
+        is_large(self) && !raftd_leads(self->raftd) && list_is_empty(&self->waiters);
     round->open = round->reports->count;
     round->questions = MEM_NEW_ARRAY(round->open, struct question);
     list_push_back(&self->rounds, &round->link);
@@ -374,7 +386,7 @@ static bool is_told(const struct survey *self)
 static void on_next(struct wheel_timer *timer, void *ud)
 {
     struct survey *self = ud;
-    bool begins = !is_told(self) && self->round_count < ROUNDS_MAX / 2 &&
+    bool begins = !is_told(self) && self->round_count < (is_large(self) ? 1 : ROUNDS_MAX / 2) &&
                   quorum_reaches_out(raftd_quorum(self->raftd)) &&
                   catalog_revision(raftd_catalog(self->raftd)) != 0;
     if (begins) {
@@ -401,7 +413,8 @@ void survey_look(struct survey *self)
     if (is_told(self)) {
         /* if this fails, the leader's next round shows the change */
         (void) bus_event(leader_link(raftd_leader(self->raftd)), &out);
-    } else if (self->next.due_ms > loop_now_ms(self->loop) + SOON_MS) {
+    } else if (!is_large(self) && self->next.due_ms > loop_now_ms(self->loop) + SOON_MS) {
+        /* in a large cluster, some session begins or ends all the time */
         loop_timer_start(self->loop, &self->next, SOON_MS);
     }
 }
