@@ -19,7 +19,7 @@ from processes import Server, exit_on_signals, output_of
 SMALL_JOURNAL = "journal = { file_size = \"16M\"; reserve = \"4M\"; };\n"
 WAIT_SECONDS = 120
 KILL_SECONDS = 5
-SETTLE_SECONDS = 25  # until the sessions that the commands have opened are closed
+SETTLE_SECONDS = 10  # until the sessions that only the joins needed are closed
 
 
 def wait_for(what: str, is_true: Callable[[], bool]) -> None:
@@ -132,7 +132,6 @@ class Subscriber(threading.Thread):
 
 
 def idle(cluster: Nodes) -> None:
-    """Node 1 gets the commands, and so connects to all."""
     voters = cluster.voters()
     ordinary = [node for node in cluster.daemons if node not in voters]
     time.sleep(SETTLE_SECONDS)

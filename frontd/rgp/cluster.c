@@ -25,7 +25,7 @@
 
 enum { PROBE_MS = 2000 }; /* a raftd that does not answer in this time counts as hung */
 
-/* Append how many streams each node leads, as fields of a ClusterOk. Only frontds know it. */
+/* Append how many streams each node leads, as fields of a ClusterOk. */
 static void put_leads(struct frontd *frontd, struct buf *out)
 {
     struct {
@@ -124,7 +124,9 @@ static void status_done(struct request *request, enum bus_outcome outcome,
     } else {
         put_without_raftd(request->frontd, &meta);
     }
-    put_leads(request->frontd, &meta);
+    if (!reach_is_partial(to_logd_reach(request->frontd->logd))) { /* otherwise raftd has */
+        put_leads(request->frontd, &meta);
+    }
     struct bus_message whole = {.meta = buf_span(&meta)};
     session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
     buf_release(&meta);
@@ -240,9 +242,6 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     }
     if (op != RAILGUN__CLUSTER__OP__STATUS && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
-    }
-    if (op == RAILGUN__CLUSTER__OP__STATUS && !reach_all(to_logd_reach(self->frontd->logd))) {
-        return ERR_AGAIN; /* only the logds know which streams they lead */
     }
     int result = session_query(self, view, done_of(op), &request);
     if (result != 0) {

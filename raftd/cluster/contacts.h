@@ -16,12 +16,11 @@
 
 struct raftd;
 
-enum { CONTACTS_LEADERLESS_MS = 2500 }; /* then more nodes are tried */
-
 /* Initialise it with zeros. */
 struct contacts {
     bool has_leader;
     uint64_t since_ms; /* when that has changed */
+    bool searches;     /* it connects to more and more nodes */
 };
 
 /* Connect and disconnect. Call it about four times a second. */

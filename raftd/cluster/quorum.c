@@ -253,9 +253,7 @@ bool quorum_reaches_out(const struct quorum *self)
     const struct catalog *catalog = raftd_catalog(self->raftd);
     const struct cluster_table *nodes = catalog_nodes(catalog);
     return nodes == NULL || !cluster_is_large(catalog_mode(catalog), nodes->node_count) ||
-           raftd_leads(self->raftd) ||
-           (!self->contacts.has_leader &&
-            loop_now_ms(self->loop) >= self->contacts.since_ms + CONTACTS_LEADERLESS_MS);
+           raftd_leads(self->raftd) || self->contacts.searches;
 }
 
 void quorum_feed(struct quorum *self, const struct bus_link *link,

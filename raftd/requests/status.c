@@ -3,6 +3,7 @@
  * there is none, or it does not answer, or its release knows no health, this node does. */
 #include "raftd/requests/handle.h"
 
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -80,6 +81,26 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
     pb_end(out, info);
 }
 
+/* In a large cluster, frontd does not know how many replicated streams each node leads. */
+static void put_leads(const struct reports *reports, struct buf *out)
+{
+    uint64_t *counts = MEM_NEW_ARRAY(reports->count, uint64_t);
+    const struct stream_state *state;
+    for (size_t at = 0; (state = hash64_next(reports->streams, &at)) != NULL;) {
+        const struct report *leader = reports_find(reports, state->leader);
+        if (leader != NULL && state->voters.count > 1) {
+            counts[leader - reports->nodes]++;
+        }
+    }
+    for (size_t i = 0; i < reports->count; i++) {
+        size_t item = pb_begin(out, CLUSTER_OK__LEADS);
+        pb_append_varint(out, CLUSTER_LEADS__NODE, reports->nodes[i].node);
+        pb_append_varint(out, CLUSTER_LEADS__STREAMS, counts[i]);
+        pb_end(out, item);
+    }
+    mem_free(counts);
+}
+
 static void on_reports(void *ud, const struct reports *reports)
 {
     struct asker *self = ud;
@@ -87,6 +108,9 @@ static void on_reports(void *ud, const struct reports *reports)
     if (reports != NULL) {
         for (size_t i = 0; i < reports->count; i++) {
             put_node(self->raftd, reports, &reports->nodes[i], &meta);
+        }
+        if (reports->is_large) {
+            put_leads(reports, &meta);
         }
         if (!health_has_catalog_leader(reports)) {
             pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);

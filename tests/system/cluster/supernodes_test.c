@@ -97,6 +97,7 @@ TEST_WITHIN(daemons_of_a_large_cluster_connect_only_while_they_need_each_other, 
     wait_for_session(self, "frontd-0", 3, "logd-0", false);
     SHELL(self, 6, "seq 3 | $A pub far && test $($A read far | wc -l) = 3");
     wait_for_session(self, "frontd-0", 3, "logd-0", false);
+    SOON(self, 6, "$A stream ensure three && $A -o json node ls | grep '\"leads\": 1'");
     SHELL(self, 6, "$A -o json stream ls | grep '\"records\": 3'");
 
     /* The near nodes know whether the logd runs. */
