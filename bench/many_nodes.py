@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Measures a large cluster on this machine. Exits with 1 if it breaks a promise."""
 import argparse
+import contextlib
 import json
 import os
 import signal
@@ -58,6 +59,7 @@ class Nodes(Server):
     def start(self) -> None:
         join: list[str] = []
         for node in range(1, self.options.nodes + 1):
+            self.daemons[node] = []
             self.cleanup.callback(self.kill, node)
             os.makedirs(self.path(node, "etc"))
             with open(self.path(node, "etc", "logd.conf"), "w", encoding="ascii") as conf:
@@ -75,15 +77,16 @@ class Nodes(Server):
 
     def kill(self, node: int) -> None:
         """Ends `up` and its daemons at once, as if the machine had stopped."""
-        pids = self.daemons.pop(node, [])
-        if not pids:
-            self.tries(node, "down")  # it may not have become ready
+        if self.daemons.pop(node, None) is None:
             return
-        with open(self.path(node, "lock"), encoding="ascii") as lock:
-            parent = int(lock.read())
-        with open(f"/proc/{parent}/task/{parent}/children", encoding="ascii") as children:
-            for pid in [parent, *map(int, children.read().split())]:
-                os.kill(pid, signal.SIGKILL)
+        # It may have ended, or not begun. Waiting for `down` would take long on a busy machine.
+        with contextlib.suppress(OSError, ValueError):
+            with open(self.path(node, "lock"), encoding="ascii") as lock:
+                parent = int(lock.read())
+            os.kill(parent, signal.SIGSTOP)  # so that it starts no daemon again
+            with open(f"/proc/{parent}/task/{parent}/children", encoding="ascii") as children:
+                for pid in [*map(int, children.read().split()), parent]:
+                    os.kill(pid, signal.SIGKILL)
 
     def voters(self) -> list[int]:
         """The leader comes first."""
