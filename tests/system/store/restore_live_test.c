@@ -70,6 +70,16 @@ TEST_WITHIN(a_drill_does_not_change_what_is_restored_and_shredding_removes_its_o
              "is '' find $S -type f -path \"*/$family*\"");
 }
 
+/* The restored records are only in the store, so the keys are read from there. */
+TEST_WITHIN(a_restored_keyed_group_gets_the_messages_that_it_had_passed_over, 300)
+{
+    play("", "$A stream ensure s; seq 5 | $A pub s --key a; $A pub s --key x 6; "
+             "$A pub s --key b 7; "
+             "$A group ensure s g --group-mode keyed --max-waiting 2 --filter a,b; "
+             "$A consume s -g g -n 1 --exec 'grep -q 7' --nack-delay 1h; "
+             "ship; lose; restore; is '1 2 3 4 5 7' eval '$A consume s -g g -n 6 | sort'");
+}
+
 TEST_WITHIN(a_mistyped_namespace_restores_nothing_and_a_slash_is_no_other_store, 300)
 {
     play("", "$A stream ensure s; $A pub s 1; ship; lose; "
