@@ -38,14 +38,8 @@ class Railgun(Server):
             return int(file.read())
 
     def start(self) -> None:
-        join: list[str] = []
         for node in range(self.nodes):
-            self.cleanup.callback(self.stop, node)
-            cluster_port = FIRST_CLUSTER_PORT + node * PORTS_OF_NODE
-            output_of([*self.ctl(node), "up", "--detach", "--port", "0",
-                       "--cluster-port", str(cluster_port), *join])
-            if node == 0 and self.nodes > 1:
-                join = ["--join", output_of([*self.ctl(), "cluster", "token"]).strip()]
+            self.start_node(node)
         if self.logd_conf:
             with open(self.path("etc", "logd.conf"), "a", encoding="utf-8") as conf:
                 conf.write(self.logd_conf + "\n")
@@ -54,6 +48,13 @@ class Railgun(Server):
             self.env["RAILGUN_SERVER"] = output_of(
                 [*self.ctl(), "user", "add", "bench", "--role", "write,consume,admin"]).strip()
         self.find_daemons()
+
+    def start_node(self, node: int) -> None:
+        """All nodes but the first join it."""
+        join = ["--join", output_of([*self.ctl(), "cluster", "token"]).strip()] if node else []
+        self.cleanup.callback(self.stop, node)
+        output_of([*self.ctl(node), "up", "--detach", "--port", "0", "--cluster-port",
+                   str(FIRST_CLUSTER_PORT + node * PORTS_OF_NODE), *join])
 
     def stop(self, node: int) -> None:
         """It is no error if the node has not started."""

@@ -1,5 +1,5 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-cluster bench-nodes bench-raft bench-tools
+.PHONY: bench bench-cluster bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
@@ -17,6 +17,10 @@ bench-cluster: ## measure three nodes beside three NATS servers, all on this mac
 bench-nodes: ## measure 48 nodes on this machine, also while some fail; BENCH_ARGS=--help
 	@$(BUILD_NOW) BUILD=release all
 	@python3 -B bench/many_nodes.py $(BENCH_ARGS)
+
+bench-moves: ## measure how fast a dead node is replaced, and publishers while three nodes become six
+	@$(BUILD_NOW) BUILD=release all build/release/bench/load_railgun
+	@python3 -B bench/moving_replicas.py $(BENCH_ARGS)
 
 bench-raft: ## measure the consensus core, in memory, beside Debian's libraft
 	@sh tests/lib/deps.sh bench

@@ -1,12 +1,15 @@
 /* load: starts a thread for each client, lets them warm up, measures for a fixed time, and prints
  * one line of JSON with the fields of `adminctl bench`. See load.h.
  *
- *     PROGRAM WORK ADDRESS STREAM CLIENTS SECONDS [AMOUNT [AHEAD]] */
+ *     PROGRAM WORK ADDRESS STREAM CLIENTS SECONDS [AMOUNT [AHEAD]]
+ *
+ * SIGUSR1 ends the measurement early. */
 #include "bench/load/load.h"
 
 #include <inttypes.h>
 #include <math.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -69,6 +72,12 @@ static void end(void)
     if (atomic_exchange(&phase, ENDED) != ENDED) {
         ended_ns = load_now_ns();
     }
+}
+
+static void on_signal(int number)
+{
+    (void) number;
+    end();
 }
 
 void load_check_taken(struct load_client *client, uint64_t number)
@@ -208,6 +217,7 @@ int main(int argc, char **argv)
         load_fail("start", "no memory");
     }
     allow_many_files();
+    (void) sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_signal}, NULL); /* it is valid */
     for (unsigned i = 0; i < options.clients; i++) {
         clients[i].options = &options;
         clients[i].number = i;

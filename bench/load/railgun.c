@@ -4,10 +4,13 @@
  *   workers    each client takes one of AMOUNT stored records, calls rg_ack_sync, takes the next
  *   tail       client 0 publishes AMOUNT records a second, client 1 consumes them. The latency
  *              counts from when a record was due, so a stall counts for all records that it delays
+ *   paced      each client publishes AMOUNT records a second, in turn to the streams STREAM-0 to
+ *              STREAM-(AHEAD-1). The latency counts from when a record was due until it is stored
  */
 #include <railgun.h>
 
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -172,9 +175,48 @@ static void run_tail(struct load_client *self)
     self->lost = tail_missing;
 }
 
+struct paced {
+    struct load_client *client;
+    uint64_t due_ns;
+};
+
+static void on_paced(void *ud, int result, uint64_t offset)
+{
+    struct paced *paced = ud;
+    (void) offset;
+    must(result, "publish");
+    load_count_due(paced->client, paced->due_ns);
+    free(paced);
+}
+
+static void run_paced(struct load_client *self)
+{
+    struct state *state = self->state;
+    struct rg_message message = {.payload = {state->payload, sizeof(state->payload)}};
+    unsigned turn = 0;
+    if (self->options->amount == 0 || self->options->ahead == 0) {
+        load_fail("usage", "paced needs records a second as AMOUNT, and streams as AHEAD");
+    }
+    for (uint64_t due_ns = load_now_ns(); load_is_before_end(due_ns);
+         due_ns += 1000000000 / self->options->amount) {
+        char stream[300];
+        struct paced *paced = malloc(sizeof(*paced));
+        if (paced == NULL) {
+            load_fail("publish", "no memory");
+        }
+        *paced = (struct paced){self, due_ns};
+        (void) snprintf(stream, sizeof(stream), "%s-%u", self->options->stream,
+                        turn++ % self->options->ahead);
+        sleep_until(due_ns);
+        must(rg_publish_async(state->client, stream, &message, on_paced, paced), "publish");
+    }
+    must(rg_flush(state->client, WAIT_MS), "flush");
+}
+
 const struct load_work load_works[] = {
     {"writers", open_client, run_writer, close_client},
     {"workers", open_worker, run_worker, close_client},
     {"tail", open_tail, run_tail, close_client},
+    {"paced", open_client, run_paced, close_client},
     {0},
 };
