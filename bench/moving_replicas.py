@@ -57,7 +57,7 @@ def heal(settings: Settings) -> bool:
         status = json.loads(output_of([*cluster.ctl(3), "status", "-o", "json"]))
         os.killpg(os.getpgid(status["daemons"][0]["pid"]), signal.SIGKILL)
         began = time.monotonic() + REPAIR_AFTER_SECONDS
-        wait_for(cluster, lambda plan: plan["nodes"][3]["replicas"] == 0 and not plan["moves"])
+        wait_for(cluster, lambda plan: plan["nodes"][3]["replicas"] == 0 and not plan["moving"])
         seconds = time.monotonic() - began
     print(f"heal: {replicas} streams of 250 kB are whole {seconds:.1f} s after repair_after "
           f"(at most {HEAL_SECONDS_MAX})")
@@ -88,7 +88,7 @@ def spread(plan: Plan) -> int:
 
 
 def is_even(plan: Plan) -> bool:
-    return not plan["moves"] and spread(plan) <= LOAD_PERCENT_MAX
+    return not plan["moving"] and spread(plan) <= LOAD_PERCENT_MAX
 
 
 def grow(settings: Settings) -> bool:
@@ -99,7 +99,7 @@ def grow(settings: Settings) -> bool:
         for node in range(3, 6):
             cluster.start_node(node)
         # Only the time in which replicas move counts for the latency.
-        publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, lambda plan: plan["moves"]))
+        publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, lambda plan: plan["moving"]))
         during = publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, is_even))
         seconds = time.monotonic() - began
         percent = spread(read_plan(cluster))

@@ -212,3 +212,27 @@ TEST_WITHIN(a_move_waits_for_a_full_target_and_for_a_cut_link, 400)
     move(&cluster, "1,2,3");
     check_end(&cluster, 0);
 }
+
+TEST_WITHIN(streams_move_with_one_replica_grow_to_five_and_shrink_to_three, 400)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    open_small(&cluster, 5);
+    start_filled(&cluster);
+    move(&cluster, "1,2,3,4,5");
+    cluster_hang(&cluster, 1, "logd-0");
+    cluster_hang(&cluster, 2, "logd-0");
+    SHELL(&cluster, S "pub s more");
+    cluster_resume(&cluster, 1, "logd-0");
+    cluster_resume(&cluster, 2, "logd-0");
+    move(&cluster, "3,4,5");
+    SHELL(&cluster, S "stream ensure one --replicas 1");
+    const char *const steps[] = {"4", "2", "4", "1,2,3,4,5"};
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        SHELL(&cluster, S "pub one x --expect-offset %zu", i + 1);
+        begin_move(&cluster, "shop", "one", steps[i]);
+        ck_assert_msg(WAIT_FOR(is_on(&cluster, "shop", "one", steps[i]), LONG), "%s",
+                      buf_text(&cluster.said.out));
+    }
+    SHELL(&cluster, S "stream verify one");
+    check_end(&cluster, 0);
+}
