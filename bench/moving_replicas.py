@@ -4,6 +4,7 @@
   grow   three loaded nodes become six: when are the loads even, and what do publishers notice?
 """
 import argparse
+import contextlib
 import json
 import os
 import signal
@@ -48,16 +49,27 @@ def fill(cluster: Railgun, streams: int, kilobytes: int) -> None:
     output_of([*cluster.ctl(), "cluster", "status", "--wait"])
 
 
+def crash(cluster: Railgun, node: int) -> None:
+    """Kills the node's supervisor, then its daemons."""
+    status = json.loads(output_of([*cluster.ctl(node), "status", "-o", "json"]))
+    pids = [daemon["pid"] for daemon in status["daemons"]]
+    with open(f"/proc/{pids[0]}/stat", encoding="ascii") as file:
+        supervisor = int(file.read().rpartition(")")[2].split()[1])
+    for pid in (supervisor, *pids):
+        with contextlib.suppress(ProcessLookupError):  # it has ended with its supervisor
+            os.kill(pid, signal.SIGKILL)
+
+
 def heal(settings: Settings) -> bool:
     with Railgun(settings, settings.programs, nodes=4) as cluster:
         output_of([*cluster.ctl(), "cluster", "set", f"repair_after={REPAIR_AFTER_SECONDS}s"])
+        targets_at = time.monotonic() + 35  # a node gets replicas when it has been up for 30 s
         fill(cluster, HEAL_STREAMS, 250)
-        time.sleep(30)  # only then a node can be a target
+        time.sleep(max(0, targets_at - time.monotonic()))
         replicas = read_plan(cluster)["nodes"][3]["replicas"]
-        status = json.loads(output_of([*cluster.ctl(3), "status", "-o", "json"]))
-        os.killpg(os.getpgid(status["daemons"][0]["pid"]), signal.SIGKILL)
+        crash(cluster, 3)
         began = time.monotonic() + REPAIR_AFTER_SECONDS
-        wait_for(cluster, lambda plan: plan["nodes"][3]["replicas"] == 0 and not plan["moving"])
+        wait_for(cluster, lambda plan: plan["nodes"][3]["replicas"] == 0 and not is_moving(plan))
         seconds = time.monotonic() - began
     print(f"heal: {replicas} streams of 250 kB are whole {seconds:.1f} s after repair_after "
           f"(at most {HEAL_SECONDS_MAX})")
@@ -87,8 +99,12 @@ def spread(plan: Plan) -> int:
     return max(abs(int(node["load"]) - 100) for node in plan["nodes"])
 
 
+def is_moving(plan: Plan) -> bool:
+    return bool(plan["moving"])
+
+
 def is_even(plan: Plan) -> bool:
-    return not plan["moving"] and spread(plan) <= LOAD_PERCENT_MAX
+    return not is_moving(plan) and spread(plan) <= LOAD_PERCENT_MAX
 
 
 def grow(settings: Settings) -> bool:
@@ -99,16 +115,17 @@ def grow(settings: Settings) -> bool:
         for node in range(3, 6):
             cluster.start_node(node)
         # Only the time in which replicas move counts for the latency.
-        publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, lambda plan: plan["moving"]))
+        publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, is_moving))
         during = publish(cluster, PATIENCE_SECONDS, lambda: wait_for(cluster, is_even))
         seconds = time.monotonic() - began
         percent = spread(read_plan(cluster))
+    factor: float = during["p99_us"] / before["p99_us"]
     print(f"grow: {GROW_STREAMS} streams of 2 MB, {RECORDS_PER_SECOND} records/s; loads within "
           f"{percent} % after {seconds:.0f} s (at most {GROW_SECONDS_MAX})")
     print(f"grow: publishers' p99 {before['p99_us'] / 1000:.1f} ms before, "
           f"{during['p99_us'] / 1000:.1f} ms in the {during['seconds']:.0f} s of moves "
           f"(at most {P99_FACTOR_MAX} times as much)")
-    return seconds <= GROW_SECONDS_MAX and during["p99_us"] <= P99_FACTOR_MAX * before["p99_us"]
+    return seconds <= GROW_SECONDS_MAX and factor <= P99_FACTOR_MAX
 
 
 def main() -> int:

@@ -13,7 +13,7 @@
 
 struct logd;
 
-enum { ELSEWHERE_NODES_MAX = 12 }; /* its first, present and next replicas */
+enum { ELSEWHERE_NODES_MAX = 18 }; /* its first, present and next replicas */
 
 struct elsewhere {
     uint64_t log_group;

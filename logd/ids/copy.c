@@ -185,7 +185,8 @@ int ids_copy_write(struct ids_pool *pool, uint64_t log_group, struct span rows)
 
 int ids_copy_save(struct ids_pool *pool)
 {
-    return check(pool, bdb_checkpoint(pool->bdb));
+    bool has_changed = !list_is_empty(&pool->copied) || !list_is_empty(&pool->drops);
+    return has_changed ? check(pool, bdb_checkpoint(pool->bdb)) : 0;
 }
 
 static int head_write(struct ids_pool *pool, struct bdb_txn *txn, uint64_t log_group,

@@ -42,7 +42,7 @@ static void publish(struct moving *self)
 {
     struct buf batch CLOSED_BY(buf_release) = {0};
     struct buf meta CLOSED_BY(buf_release) = {0};
-    struct answer answer CLOSED_BY(answer_clear);
+    struct answer answer CLOSED_BY(answer_clear) = {0};
     for (unsigned i = 0; i < BATCH; i++) {
         char text[200];
         int size = snprintf(text, sizeof(text), "%0190u", (unsigned) self->count + i);
@@ -54,8 +54,11 @@ static void publish(struct moving *self)
     pb_append_varint(&meta, LOG_PUBLISH__OLDEST, 1);
     struct payload *payload = payload_copy(buf_span(&batch));
     struct slice body = {payload, payload_span(payload)};
-    node_ask(&self->trio.nodes[trio_leader(&self->trio)].node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH,
-             TRIO_STREAM, buf_span(&meta), &body, &answer);
+    do { /* its number makes it safe to send it again */
+        answer_clear(&answer);
+        node_ask(&self->trio.nodes[trio_leader(&self->trio)].node,
+                 RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, TRIO_STREAM, buf_span(&meta), &body, &answer);
+    } while (answer.status == ERR_NOT_LEADER);
     slice_release(&body);
     ck_assert_int_eq(answer.status, 0);
     self->count += BATCH;
