@@ -187,6 +187,15 @@ static void recovery_note_holes(struct stream *stream, uint64_t next_offset, boo
     }
 }
 
+static void recovery_take_time(struct stream *stream)
+{
+    if (stream->extents.count != 0) {
+        const struct extent *last = &stream->extents.items[stream->extents.count - 1];
+        stream->ts_us = max_u64(stream->ts_us, last->last_ts_us);
+        stream->last_ts_us = stream->ts_us;
+    }
+}
+
 /* Find the last index that was assigned, as far as it is known, and set next_offset. */
 static uint64_t recovery_find_end(struct recovery *self, struct stream *stream)
 {
@@ -195,11 +204,7 @@ static uint64_t recovery_find_end(struct recovery *self, struct stream *stream)
     if (founds_has(self->founds, stream)) {
         last_index = founds_committed(self->founds, stream);
     }
-    if (stream->extents.count != 0) {
-        const struct extent *last = &stream->extents.items[stream->extents.count - 1];
-        stream->ts_us = max_u64(stream->ts_us, last->last_ts_us);
-        stream->last_ts_us = stream->ts_us;
-    }
+    recovery_take_time(stream);
     stream->next_offset = next_offset;
     stream->next_proposed = next_offset;
     return last_index;
@@ -400,6 +405,7 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     } else if (found && stream->ids != NULL) {
         error = ids_copy_take(stream->ids);
     }
+    recovery_take_time(stream); /* a snapshot has an earlier one */
     bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
     error = error == 0 ? recovery_replay(stream, is_member, &is_damaged) : error;
@@ -496,9 +502,6 @@ void recovery_load_copy(struct stream *stream, uint64_t snapshot_at)
     int error = recovery_unload(stream, copy);
     error = error == 0 ? recovery_apply(stream, true, snapshot_at, last_index, &applied) : error;
     if (error == 0 && !stream->deleted) {
-        const struct extent *last = &stream->extents.items[stream->extents.count - 1];
-        stream->last_ts_us = max_u64(stream->last_ts_us, last->last_ts_us);
-        stream->ts_us = max_u64(stream->ts_us, stream->last_ts_us);
         recovery_note_holes(stream, stream->next_offset, true);
     }
     stream->replica = replica;
