@@ -310,11 +310,12 @@ TEST_WITHIN(the_journal_keeps_a_copy_that_is_not_loaded_yet, 120)
     go_on_without_third(&moving);
     place_third(&moving, true);
     trio_run_until(&moving.trio, has_gap, &moving);
+    bool is_renewed = false; /* as the search for unused files does */
     while (has_gap(&moving)) {
         struct replica *replica = third(&moving)->replica;
         const struct replica_found *copy = &replica->core->after_gap;
         ck_assert(copy->count == 0 || replica_needs(replica) <= copy->extents[0].position);
-        (void) replica_renew(replica); /* refused at the end of the copy */
+        is_renewed = is_renewed || (copy->count != 0 && replica_renew(replica) == 0);
         trio_turn(&moving.trio);
     }
     trio_settle(&moving.trio);
