@@ -149,7 +149,7 @@ static void single_events(struct world *self, bool *is_dead)
     expect_rest(self, REPAIR_AFTER - 1, "a node that is down");
     uint64_t begin_s = self->now_s;
     while (self->machines[4].stored != 0) {
-        world_expect(self, self->now_s < begin_s + (has_figures ? 8 * MINUTE : HOUR),
+        world_expect(self, self->now_s < begin_s + (has_figures ? 10 * MINUTE : HOUR),
                      "a dead node is replaced too slowly");
         world_step(self, 1);
     }

@@ -9,7 +9,7 @@
 enum { LONG = 90, USAGE = 2 };
 
 #define MUST(c, condition)                                                                         \
-    ck_assert_msg(condition, "%s: %.3000s%.600s", #condition, buf_text(&(c)->said.out),            \
+    ck_assert_msg(condition, "%s: %.1500s%.400s", #condition, buf_text(&(c)->said.out),            \
                   buf_text(&(c)->said.err))
 
 /* A number in the node's row of the plan that was printed last. */
