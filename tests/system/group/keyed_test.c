@@ -322,11 +322,13 @@ TEST_WITHIN(each_key_stays_in_order_while_the_leader_moves_and_dies, 180)
                          ? record.offset
                          : acked[key];
         if (taken % 45 == 0 && taken < 100) {
+            rg_consumer_close(&shop.consumer); /* a drain would wait for its acknowledgements */
             ck_assert_int_eq(
                 cluster_shell(&cluster, 0,
                               "n=$($A stream info orders | awk '$2 == \"leader\" {print $1}'); "
                               "$A node drain $n && $A node undrain $n"),
                 0);
+            join(&shop);
         }
         for (int node = 0; record.offset == 40 && record.attempt == 1 && node < 3; node++) {
             cluster_kill(&cluster, node, "logd-0");
