@@ -156,19 +156,7 @@ int bus_know_node(struct bus *self, const struct bus_node *node)
         nodes_end_sessions(self, node->node);
     }
     nodes_wake_peers(self, node->node, 0);
-    if (self->connects_all[0] != '\0') {
-        (void) bus_connect_node(self, node->node, self->connects_all); /* the bus owns the peer */
-    }
     return 0;
-}
-
-void bus_connect_all(struct bus *self, const char *daemon)
-{
-    int error = str_copy(self->connects_all, sizeof(self->connects_all), span_of(daemon));
-    INVARIANT(error == 0);
-    for (uint32_t node = 0; (node = bus_next_node(self, node)) != 0;) {
-        (void) bus_connect_node(self, node, daemon); /* the bus owns the peer */
-    }
 }
 
 void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint16_t cluster_port,

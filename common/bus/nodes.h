@@ -73,8 +73,6 @@ struct bus_peer *bus_peer_find(const struct bus *self, uint32_t node, const char
 /* End the session with this daemon of another node, and do not connect until bus_connect_node is
  * called for it again. The peer stays valid. Accepts NULL. */
 void bus_peer_rest(struct bus_peer *peer);
-/* Keep a session to this daemon on every node, also on those that become known later. */
-void bus_connect_all(struct bus *self, const char *daemon);
 /* The session that this daemon of another node has opened to us; NULL: there is none. */
 struct bus_link *bus_accepted_link(const struct bus *self, uint32_t node, const char *daemon);
 /* While `daemon` is not NULL, all other daemons of other nodes are told to try again in a moment.

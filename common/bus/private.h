@@ -242,7 +242,6 @@ struct bus {
     struct bus_identity identity;
     struct list nodes;
     uint32_t next_node;
-    char connects_all[BUS_NAME_MAX + 1]; /* see bus_connect_all; "": no daemon */
     const char *admits_only;
     struct mesh_member *members;
     size_t member_count;

@@ -411,15 +411,19 @@ TEST_WITH(world, a_node_with_a_slow_disk_takes_no_replicas)
 }
 
 /* In a large cluster, most nodes never try to reach it. */
-TEST_WITH(world, a_silent_logd_that_two_nodes_miss_is_down)
+TEST_WITH(world, a_silent_logd_that_its_near_nodes_miss_is_down)
 {
     world->nodes[3].is_down = true;
     daemon_report_unreachable(&world->nodes[1].more[FRONTD], 3, "logd-0");
-    collect(world);
-    ck_assert(reports_logd_is_up(world->reports, 3));
     daemon_report_unreachable(&world->nodes[2].more[FRONTD], 3, "logd-0");
     collect(world);
-    ck_assert(!reports_logd_is_up(world->reports, 3));
+    world->reports->is_large = true;
+    for (size_t i = 0; i < world->reports->count; i++) {
+        world->reports->nodes[i].index = i < 3 ? i : 100; /* only the first three are near */
+    }
+    ck_assert(!reports_reach(world->reports, 3, span_of("logd-0")));
+    world->reports->nodes[3].index = 3;
+    ck_assert(reports_reach(world->reports, 3, span_of("logd-0")));
 }
 
 TEST_WITH(world, a_damaged_report_still_gives_a_verdict_that_clients_can_read)

@@ -348,7 +348,7 @@ TEST(a_node_is_found_at_a_suggested_address_among_wrong_ones)
     ck_assert_int_eq(node_know(&two.server, &two.client, "127.0.0.1"), 0);
     ck_assert_int_eq(node_know(&other, &two.client, "127.0.0.1"), 0);
     ck_assert_int_eq(node_know(&two.client, &before, "127.0.0.1"), 0);
-    bus_connect_all(two.client.side.bus, "raftd-0");
+    (void) bus_connect_node(two.client.side.bus, 1, "raftd-0");
     bus_suggest_address(two.client.side.bus, 1, "127.0.0.2", 0, true);
     bus_suggest_address(two.client.side.bus, 1, "127.0.0.3", two.server.cluster_port, false);
     run_until(two.loop, two_are_up, &two);
