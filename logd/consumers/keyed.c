@@ -9,6 +9,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/private.h"
 #include "logd/group/keys.h"
+#include "logd/stream/body.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/pick.h"
 
@@ -18,7 +19,8 @@ static void scan_page(struct groups *self, struct group *group, struct group_sca
                       const struct stream_page *read)
 {
     const struct key_filter *filter = group_replicated(group)->filter;
-    uint64_t seed = bytes_get_u64(stream_id(self->stream)->bytes + 8);
+    /* The log has hashes of keys, so this is the first ID, which no repair changes. */
+    uint64_t seed = bytes_get_u64(self->stream->id.bytes + 8);
     struct page_walk walk = page_walk_begin(read);
     bool wants_more = true;
     while (wants_more && page_walk_next(&walk)) {
@@ -56,6 +58,7 @@ static bool scan_read(struct groups *self, struct hosted *hosted, struct group_s
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable)
 {
     struct group_scan scan;
+    group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
     bool is_wanted = group_scan_begin(hosted->group, stream_next_offset(self->stream), &scan);
     if (is_wanted) {
         *ret_is_readable = scan_read(self, hosted, &scan);

@@ -12,7 +12,6 @@
 #include "logd/group/private.h"
 
 enum { CONSUMER_MAX = 128 };
-enum { KEYED_TEXTS_MAX = 1 << 20 }; /* a keyed group's changes must fit into one entry */
 
 void deaths_start(struct group *self)
 {
@@ -73,7 +72,8 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
         .error = text_cut(error, sizeof error, deaths->error),
         .consumer = text_cut(consumer, sizeof consumer, deaths->consumer),
     };
-    if (self->keys != NULL && deaths->news.size > KEYED_TEXTS_MAX) {
+    /* a keyed group's changes must fit into one entry */
+    if (self->keys != NULL && deaths->news.size > 16 * keys_changes_max(self)) {
         letters.error = NULL;
         letters.consumer = NULL;
     }

@@ -7,7 +7,11 @@
 #include "common/base/search.h"
 #include "logd/group/private.h"
 
-enum { BLOCKED_MS = 1000, CHANGES_MAX = 65536, DEATHS_BYTES_MAX = 256 << 10 };
+enum {
+    BLOCKED_MS = 1000,
+    CHANGES_MAX = 65536,
+    CHANGE_ROOM_BYTES = 128, /* leaves room in the entry for one more step, and for late acks */
+};
 
 /* --- the table --- */
 
@@ -315,9 +319,20 @@ bool keys_is_blocked(const struct group *self, const struct key *key)
                                ranges_find(self->delayed, key->first, &range));
 }
 
+void group_limit_entries(struct group *self, uint64_t bytes_max)
+{
+    self->changes_max = min_u64(bytes_max / CHANGE_ROOM_BYTES, CHANGES_MAX);
+}
+
+uint64_t keys_changes_max(const struct group *self)
+{
+    return self->changes_max != 0 ? self->changes_max : CHANGES_MAX;
+}
+
 bool keys_are_backed_up(const struct group *self)
 {
-    return group_changes_count(self) >= CHANGES_MAX || self->deaths.news.size >= DEATHS_BYTES_MAX;
+    uint64_t max = keys_changes_max(self);
+    return group_changes_count(self) >= max || self->deaths.news.size >= 4 * max;
 }
 
 bool keys_are_worth_keeping(const struct group *self)

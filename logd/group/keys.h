@@ -34,6 +34,10 @@ struct group_scan {
     uint64_t room;
 };
 
+/* The group's changes are never split. Keep them so few that they fit into an entry of this size;
+ * 0: any size. Call it before group_scan_begin. */
+void group_limit_entries(struct group *self, uint64_t bytes_max);
+
 /* Call this if group_next finds nothing. Returns true if records must be scanned now: read some
  * from scan->at on, pass their keys to group_scan_add until it returns false, and call
  * group_scan_end. `end`: the stream's next offset. It may pass messages over in any case. */

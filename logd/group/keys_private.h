@@ -75,6 +75,8 @@ void keys_go_on(struct group *self, uint64_t first, uint64_t last);
 /* The records up to `last` are gone. Call it before they are settled. */
 void keys_trim(struct group *self, uint64_t last);
 bool keys_is_blocked(const struct group *self, const struct key *key);
+/* How many changed ranges may wait for the next entry. One step of a scan adds half as many. */
+uint64_t keys_changes_max(const struct group *self);
 /* Is so much to be proposed that no more should be added? The changes must fit into one entry. */
 bool keys_are_backed_up(const struct group *self);
 /* Would it take long to build the table again, or does it show why the group is stuck? */

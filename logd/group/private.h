@@ -32,6 +32,7 @@ struct group {
     struct group_dues ready_dues;
     struct group_dues delayed_dues;
     struct group_keys *keys; /* NULL: it is not a keyed group */
+    uint64_t changes_max;    /* see group_limit_entries; 0: the default */
     uint64_t held;           /* messages held by all members */
     /* counters of messages below this offset are proposed or applied */
     uint64_t delivered_proposed;

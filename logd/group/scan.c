@@ -7,10 +7,9 @@
 enum {
     BUSY_KEYS_MAX = 8,
     PASS_AGAIN_MS = 100,
-    PASS_MAX = 32768,   /* messages at a time */
-    SERVED_MAX = 32768, /* keys in a page of the second scan, and one more */
     PAGE_RECORDS = 4096,
     BACKED_UP_MS = 5,
+    LOOK_RECORDS = 1024, /* a scan checks this often whether its changes still fit */
 };
 
 enum fate { FATE_WAITS, FATE_READY, FATE_DONE };
@@ -55,21 +54,22 @@ static uint64_t make_room(struct group *self)
 {
     struct group_keys *keys = self->keys;
     uint64_t window = self->state.limits.waiting_max;
+    uint64_t most = keys_changes_max(self) / 2;
     uint64_t passed = 0;
-    for (struct key *key = keys_next(keys, NULL); key != NULL && passed < PASS_MAX;
+    for (struct key *key = keys_next(keys, NULL); key != NULL && passed < most;
          key = keys_next(keys, key)) {
         uint64_t waiting = key->end - key->at;
         if (waiting > 0 && keys_is_blocked(self, key)) {
-            passed += pass_key(self, key, PASS_MAX - passed);
+            passed += pass_key(self, key, most - passed);
         } else if (waiting > 1 && waiting >= window / 4 &&
                    (key->is_busy || keys->busy < BUSY_KEYS_MAX)) {
-            passed += pass_key(self, key, min_u64(waiting / 2, PASS_MAX - passed));
+            passed += pass_key(self, key, min_u64(waiting / 2, most - passed));
             keys->busy += !key->is_busy && key->behind != 0 ? 1 : 0;
             key->is_busy = key->behind != 0;
         }
     }
     /* Looking at all keys takes time: do it again at once only if it was worth it. */
-    keys->pass_at_ms = passed > min_u64(window, PASS_MAX) / 8 ? 0 : self->now_ms + PASS_AGAIN_MS;
+    keys->pass_at_ms = passed > min_u64(window, most) / 8 ? 0 : self->now_ms + PASS_AGAIN_MS;
     return passed;
 }
 
@@ -108,7 +108,7 @@ static void page_begin(struct group *self)
     LIST_FOREACH (&keys->behind, node) {
         struct key *key = LIST_ENTRY(node, struct key, of_behind);
         key->is_served = key->behind >= keys->page_at && key->behind <= keys->page_last &&
-                         (keys->served < SERVED_MAX || key == lowest);
+                         (keys->served < keys_changes_max(self) / 2 || key == lowest);
         keys->served += key->is_served ? 1 : 0;
     }
     if (keys->page_at >= self->cursor) {
@@ -273,7 +273,8 @@ bool group_scan_add(struct group *self, struct group_scan *scan, uint64_t key)
         wants_more = self->keys->served > 0;
         break;
     }
-    return ++scan->at <= scan->last && wants_more;
+    return ++scan->at <= scan->last && wants_more &&
+           (scan->at % LOOK_RECORDS != 0 || !keys_are_backed_up(self));
 }
 
 void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last)

@@ -9,7 +9,7 @@ const char *group_txn_check(const struct group *self, const struct group_member 
 {
     struct range held;
     for (uint64_t at = first; at <= last; at = held.last + 1) {
-        if (member->is_stale || !ranges_find(member->held, at, &held)) {
+        if (!ranges_find(member->held, at, &held)) {
             return "the consumer does not hold all of these messages";
         }
     }

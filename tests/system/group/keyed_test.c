@@ -338,6 +338,67 @@ TEST_WITHIN(each_key_stays_in_order_while_the_leader_moves_and_dies, 180)
     rg_close(&shop.client);
 }
 
+TEST_WITHIN(a_key_that_is_behind_gets_its_messages_after_a_repair, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct shop shop = {0};
+    const struct rg_options options = {.connect_timeout_ms = 30000, .request_timeout_ms = 60000};
+    cluster_open_healthy(&cluster, 3);
+    ck_assert_int_eq(cluster_shell(&cluster, 0,
+                                   "$A stream ensure orders && $A group ensure orders workers "
+                                   "--group-mode keyed --max-waiting 4"),
+                     0);
+    ck_assert_int_eq(rg_connect(cluster.addresses[0], &options, &shop.client), RG_OK);
+    publish(shop.client, "aaaaaaaab");
+    join(&shop);
+    (void) expect_offset(shop.consumer, 1);
+    delay(&shop, 1);
+    process(&shop, 9);
+    rg_consumer_close(&shop.consumer);
+    rg_close(&shop.client);
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream verify --all"), 0);
+    for (int i = 1; i < 3; i++) {
+        cluster_down(&cluster, i);
+    }
+    for (int i = 1; i < 3; i++) {
+        cluster_wipe_disk(&cluster, i, "data/logd");
+        ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
+    }
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream repair --all --accept-loss"), 0);
+    ck_assert_int_eq(rg_connect(cluster.addresses[0], &options, &shop.client), RG_OK);
+    join(&shop);
+    release(&shop);
+    for (uint64_t offset = 1; offset <= 8; offset++) {
+        process(&shop, offset);
+    }
+    rg_consumer_close(&shop.consumer);
+    rg_close(&shop.client);
+}
+
+/* Each second record is left out, and is a range of its own in the group's log entries. */
+TEST_WITHIN(the_changes_of_a_keyed_group_fit_into_the_smallest_journal_file, 120)
+{
+    struct shop shop = {.node =
+                            NODE_UP("logd journal.file_size=1M", "logd limits.batch_size=256K")};
+    char keys[RECORDS_MAX + 1] = "";
+    shop.client = node_client(shop.node);
+    node_expect(shop.node,
+                "$A stream ensure orders && "
+                "$A group ensure orders workers --group-mode keyed --filter a,b",
+                OK);
+    for (size_t i = 0; i < RECORDS_MAX; i++) {
+        keys[i] = i % 2 == 0 ? 'a' : 'x';
+    }
+    for (unsigned i = 0; i < 320; i++) {
+        publish(shop.client, keys);
+    }
+    publish(shop.client, "b");
+    join(&shop);
+    (void) expect_offset(shop.consumer, 1);
+    process(&shop, 320 * RECORDS_MAX + 1);
+    shop_end(&shop);
+}
+
 /* --- filters --- */
 
 TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_also_applies_to_pending_messages)

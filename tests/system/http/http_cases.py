@@ -215,6 +215,11 @@ def processing() -> None:
         json.dumps(body).encode()).problem(403, "DENIED")
     assert commit([held[3]]).json() == {"done": 1, "records": 0}
     assert ask("GET", group).json()["lag"] == 0
+    ask("POST", RECORDS, LINES, keyed_lines("eu.a", "eu.b")).json()
+    held = fetch()
+    ctl("group", "release", "orders", "g", "--range", "5-5")
+    commit([held[5]], "out").problem(409, "STALE_DELIVERY")
+    assert commit([held[6]], "out").json()["done"] == 1  # the lease still has this one
 
 
 def crowd() -> None:
