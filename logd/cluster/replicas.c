@@ -316,6 +316,7 @@ static void remove_replica(struct stream *stream)
     extents_release(&stream->extents);
     trim_chunks(stream);
     ranges_destroy(&stream->corrupt);
+    outbox_clear(&stream->outbox); /* it counts against the limits of this node */
     if (stream->groups != NULL) {
         groups_unload(stream->groups);
     }

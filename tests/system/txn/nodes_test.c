@@ -68,6 +68,38 @@ TEST_WITHIN(outputs_arrive_once_and_in_order_while_sources_and_targets_fail_and_
     RUN(&cluster, 0, "$A stream verify in && $A stream verify out");
 }
 
+static bool outboxes_are_empty(struct cluster *cluster, int index)
+{
+    return cluster_shell(cluster, index,
+                         "curl -s http://$(cat $D/run/logd-0.http)/metrics | "
+                         "grep -x 'railgun_outbox_bytes 0'") == 0;
+}
+
+TEST_WITHIN(outputs_that_wait_move_with_their_source_and_leave_nothing_behind, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_healthy(&cluster, 3);
+    RUN(&cluster, 0, "$A stream ensure in --replicas 1 && $A stream move in --to 2");
+    ck_assert(WAIT_FOR(find_leader(&cluster, "in") == 1, STAGE_WAIT_S));
+    struct rg_client *client CLOSED_BY(rg_close) = stage_client(cluster.addresses[0], 0);
+    stage_ensure_narrow(client, "out");
+    stage_fill(client, 1, 2);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "stage", RG_MODE_SHARED);
+    struct rg_record record = stage_next(consumer, 1);
+    EXPECT_OK(stage_copy(consumer, &record, "out"));
+    record = stage_next(consumer, 2);
+    struct rg_message message = {.payload = record.payload, .id = record.payload};
+    struct rg_txn txn = {&record.offset, 1, &(struct rg_output){"out", &message, 1}, 1};
+    EXPECT_OK(rg_commit_async(consumer, &txn, NULL, NULL));
+    RUN(&cluster, 0, "until $A stream info in | grep DEDUP_FULL; do sleep 0.1; done");
+    RUN(&cluster, 0, "$A stream move in --to 3");
+    ck_assert(WAIT_FOR(outboxes_are_empty(&cluster, 1), STAGE_WAIT_S));
+    stage_widen(client, "out");
+    ck_assert(WAIT_FOR(stage_records(client, "out") == 2, STAGE_WAIT_S));
+    stage_expect(client, "out", 2, 1, true);
+}
+
 TEST_WITHIN(outputs_stay_in_their_namespace_and_need_its_rights_and_quota, 120)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
