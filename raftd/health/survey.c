@@ -25,6 +25,7 @@ enum {
     EVERY_MS = 1000,
     EVERY_MS_MAX = 5000,
     STREAMS_PER_MS = 2, /* each stream makes the pause between two rounds longer */
+    MS_PER_NODE = 100,  /* so does each node of a large cluster */
     SOON_MS = 100,
     ROUNDS_MAX = 8,
 };
@@ -83,9 +84,17 @@ static bool is_ok(struct span verdict)
     return span_is(pb_find_bytes(pb_find_bytes(verdict, VERDICT__HEALTH), HEALTH__STATE), "ok");
 }
 
+static bool is_large(const struct survey *self)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    const struct cluster_table *table = catalog_nodes(catalog);
+    return table != NULL && cluster_is_large(catalog_mode(catalog), table->node_count);
+}
+
 static uint64_t pause_ms(const struct survey *self)
 {
     uint64_t ms = catalog_stream_count(raftd_catalog(self->raftd)) / STREAMS_PER_MS;
+    ms += is_large(self) ? MS_PER_NODE * catalog_nodes(raftd_catalog(self->raftd))->node_count : 0;
     return ms < EVERY_MS ? EVERY_MS : ms > EVERY_MS_MAX ? EVERY_MS_MAX : ms;
 }
 
@@ -272,13 +281,6 @@ static struct reports *reports_for(const struct survey *self)
     return reports;
 }
 
-static bool is_large(const struct survey *self)
-{
-    const struct catalog *catalog = raftd_catalog(self->raftd);
-    const struct cluster_table *table = catalog_nodes(catalog);
-    return table != NULL && cluster_is_large(catalog_mode(catalog), table->node_count);
-}
-
 static void round_begin(struct survey *self)
 {
     struct round *round = MEM_NEW(struct round);
@@ -393,7 +395,8 @@ static void on_next(struct wheel_timer *timer, void *ud)
         round_begin(self);
     }
     loop_timer_start(self->loop, timer,
-                     begins && is_ok(buf_span(&self->verdict)) ? pause_ms(self) : EVERY_MS);
+                     begins && (is_large(self) || is_ok(buf_span(&self->verdict))) ? pause_ms(self)
+                                                                                   : EVERY_MS);
 }
 
 void survey_ask(struct survey *self, survey_fn *done, void *ud)

@@ -1,7 +1,7 @@
 /* survey: collects the reports of all nodes, and keeps the verdict on the cluster's health.
  *
  * In a *round*, a raftd asks every node for its report and calls health_decide. The leader of the
- * catalogue begins a round every second, less often if there are thousands of streams, and soon
+ * catalogue begins a round every second, less often with many streams or nodes, and soon
  * after a session of any raftd has begun or ended. It sends the verdict to all nodes. A node that
  * gets none, because there is no leader or its release is older, makes its own rounds.
  * @thread loop */
