@@ -27,6 +27,7 @@ struct extent extent_of(const struct journal_entry *entry, uint64_t position, ui
         .records = entry->count,
         .first_ts_us = entry->ts_us,
         .last_ts_us = entry->ts_us,
+        .control_bytes = entry->count == 0 ? frame_bytes : 0,
         .has_control = is_control(entry),
     };
 }
@@ -68,6 +69,8 @@ bool extent_add(struct extent *self, const struct journal_entry *entry, uint64_t
             self->base = entry->base;
         }
         self->records += entry->count;
+    } else {
+        self->control_bytes += frame_bytes;
     }
     INVARIANT(self->own_bytes <= self->bytes);
     return true;

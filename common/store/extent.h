@@ -21,6 +21,9 @@ struct extent {
     uint64_t records;    /* how many offsets it covers, consecutive from base */
     uint64_t first_ts_us;
     uint64_t last_ts_us;
+    /* The part of own_bytes in entries without records, such as acknowledgements and transactions.
+     * 0 if version 0.1.0 wrote the .idx file. */
+    uint32_t control_bytes;
     bool has_control; /* contains control entries (count 0) */
     /* The extent also has entries after last_index, which are void (common/replica/found.h). So
      * sizes, records and the last time are too large. */
@@ -28,6 +31,12 @@ struct extent {
     /* Recovery found a damaged payload. The extent has only this entry, and its header is intact. */
     bool is_damaged;
 };
+
+/* What counts towards the size of a stream. */
+static inline uint32_t extent_record_bytes(const struct extent *self)
+{
+    return self->own_bytes - self->control_bytes;
+}
 
 struct journal_entry;
 

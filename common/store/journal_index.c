@@ -186,7 +186,8 @@ static void extent_put(const struct extent *extent, uint8_t *at)
     bytes_put_u32(at + 8, position_byte(extent->position));
     bytes_put_u32(at + 12, extent->bytes);
     bytes_put_u32(at + 16, extent->own_bytes);
-    bytes_put_u32(at + 20, extent->has_control ? INDEX_FLAG_CONTROL : 0);
+    bytes_put_u32(at + 20,
+                  extent->control_bytes << 1 | (extent->has_control ? INDEX_FLAG_CONTROL : 0));
     bytes_put_u64(at + 24, extent->first_index);
     bytes_put_u64(at + 32, extent->last_index);
     bytes_put_u64(at + 40, extent->term);
@@ -203,6 +204,7 @@ static void extent_get(struct extent *extent, uint64_t seq, const uint8_t *at)
         .position = journal_position(seq, bytes_get_u32(at + 8)),
         .bytes = bytes_get_u32(at + 12),
         .own_bytes = bytes_get_u32(at + 16),
+        .control_bytes = bytes_get_u32(at + 20) >> 1,
         .has_control = (bytes_get_u32(at + 20) & INDEX_FLAG_CONTROL) != 0,
         .first_index = bytes_get_u64(at + 24),
         .last_index = bytes_get_u64(at + 32),
@@ -297,7 +299,8 @@ static bool decode_extents(struct journal_index *self, uint64_t seq, uint32_t en
         uint32_t byte = position_byte(extent->position);
         if (extent->position <= before || byte < JOURNAL_FILE_HEADER_BYTES || byte > end ||
             extent->bytes > end - byte || extent->own_bytes > extent->bytes ||
-            extent->first_index > extent->last_index || extent->group == 0) {
+            extent->control_bytes > extent->own_bytes || extent->first_index > extent->last_index ||
+            extent->group == 0) {
             return false;
         }
         before = extent->position;

@@ -72,10 +72,10 @@ static void extents_append(struct extents *self, const struct extent *extent)
         /* entries of Raft itself have no time: keep the times in order, too */
         item->last_ts_us = item[-1].last_ts_us;
     }
-    self->bytes += item->own_bytes;
+    self->bytes += extent_record_bytes(item);
     if (self->live + 1 == self->count && !extent_is_live(self, item)) {
         self->live++; /* no records yet: skip this extent */
-        self->bytes -= item->own_bytes;
+        self->bytes -= extent_record_bytes(item);
     }
 }
 
@@ -105,10 +105,10 @@ void extents_add(struct extents *self, const struct journal_entry *entry, uint64
         struct extent *last = &self->items[self->count - 1];
         if (extent_add(last, entry, position, frame_bytes)) {
             if (self->live < self->count) {
-                self->bytes += frame_bytes;
+                self->bytes += entry->count != 0 ? frame_bytes : 0;
             } else if (extent_is_live(self, last)) {
                 self->live--;
-                self->bytes += last->own_bytes;
+                self->bytes += extent_record_bytes(last);
             }
             return;
         }
@@ -127,7 +127,7 @@ void extents_trim(struct extents *self, uint64_t first_offset, uint64_t last_ind
         self->first_offset = first_offset;
     }
     while (self->live < self->count && !extent_is_live(self, &self->items[self->live])) {
-        self->bytes -= self->items[self->live++].own_bytes;
+        self->bytes -= extent_record_bytes(&self->items[self->live++]);
     }
     size_t kept = 0;
     for (size_t i = 0; i < self->live; i++) {
@@ -177,8 +177,8 @@ static uint64_t extent_share(const struct extent *extent, uint64_t offset)
     }
     uint64_t before = offset - extent->base;
     return before >= extent->records
-               ? extent->own_bytes
-               : (uint64_t) ((extents_wide) extent->own_bytes * before / extent->records);
+               ? extent_record_bytes(extent)
+               : (uint64_t) ((extents_wide) extent_record_bytes(extent) * before / extent->records);
 }
 
 uint64_t extents_live_bytes(const struct extents *self)
@@ -197,12 +197,13 @@ uint64_t extents_offset_after(const struct extents *self, uint64_t bytes)
     }
     for (; i < self->count; i++) {
         const struct extent *item = &self->items[i];
-        if (item->own_bytes > bytes) {
+        uint64_t size = extent_record_bytes(item);
+        if (size > bytes) {
             extents_wide records = (extents_wide) item->records * bytes;
-            uint64_t whole = (uint64_t) ((records + item->own_bytes - 1) / item->own_bytes);
+            uint64_t whole = (uint64_t) ((records + size - 1) / size);
             return item->base + whole;
         }
-        bytes -= item->own_bytes;
+        bytes -= size;
     }
     return extents_end_offset(self);
 }

@@ -31,6 +31,7 @@ static void assert_same_reports(const struct seen *a, const struct seen *b)
         ck_assert_uint_eq(x->position, y->position);
         ck_assert_uint_eq(x->bytes, y->bytes);
         ck_assert_uint_eq(x->own_bytes, y->own_bytes);
+        ck_assert_uint_eq(x->control_bytes, y->control_bytes);
         ck_assert_uint_eq(x->first_index, y->first_index);
         ck_assert_uint_eq(x->last_index, y->last_index);
         ck_assert_uint_eq(x->term, y->term);

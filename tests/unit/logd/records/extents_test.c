@@ -31,6 +31,27 @@ TEST(consecutive_entries_share_an_extent)
     ck_assert_uint_eq(extents.bytes, 200 * 1000);
 }
 
+/* Otherwise the outputs of transactions would make max_bytes remove their source's records. */
+TEST(entries_without_records_do_not_count_as_bytes)
+{
+    struct extents extents CLOSED_BY(extents_release) = {0};
+    uint64_t position = (uint64_t) 1 << 32 | 4096;
+    for (uint64_t i = 0; i < 100; i++) {
+        struct journal_entry records = entry_of(2 * i + 1, 1 + i, 1, i);
+        struct journal_entry txn = entry_of(2 * i + 2, 0, 0, i);
+        uint32_t txn_bytes = i % 10 == 0 ? 1 << 20 : 30000; /* its own extent, or a shared one */
+        extents_add(&extents, &records, position, 200);
+        extents_add(&extents, &txn, position + 200, txn_bytes);
+        position += 200 + txn_bytes;
+    }
+    ck_assert_uint_eq(extents_live_bytes(&extents), 100 * 200);
+    ck_assert_uint_eq(extents_offset_after(&extents, (uint64_t) 35 * 200), 36);
+    extents_trim(&extents, 36, 200);
+    ck_assert_uint_eq(extents_live_bytes(&extents), 65 * 200);
+    extents_trim(&extents, 101, 200);
+    ck_assert_uint_eq(extents_live_bytes(&extents), 0);
+}
+
 /* Entries of Raft itself have no time. They can be the last entries of an extent, or of the log. */
 TEST(records_are_found_by_their_time_although_other_entries_have_none)
 {
