@@ -146,7 +146,10 @@ static void send_batch(const struct logd *logd, struct bus_link *link, struct bu
     const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
     struct payload *copy = old_copy != NULL ? payload_copy(buf_span(messages)) : NULL;
     if (copy != NULL) {
+        static const uint8_t level[] = {1 << 3, CLUSTER_LEVEL_NEWEST}; /* field 1 */
+        size_t level_size = journal_is_version_2(logd->journal) ? sizeof(level) : 0;
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
+                                   .meta = span_make(level, level_size),
                                    .subject = witness_position(old_copy_witness(old_copy)),
                                    .body = {copy, payload_span(copy)}};
         (void) bus_event(link, &out); /* if this fails, the message is lost */
@@ -222,6 +225,19 @@ static bool receive(struct neighbours *self, struct span rest)
     return rest.size == 0;
 }
 
+/* A peer may know the new level before this node's raftd does. Its entries must not get into a
+ * journal that an older release would open. Returns false if logd ends. */
+static bool follow_level(struct logd *logd, struct span meta)
+{
+    if (meta.size == 0 || journal_is_version_2(logd->journal) ||
+        journal_use_version_2(logd->journal) == 0) {
+        return true;
+    }
+    logd_fail(logd, "the journal failed",
+              "its version cannot be raised; repair the disk, then start again");
+    return false;
+}
+
 static bool is_logd(const struct bus_link *link)
 {
     return strcmp(bus_link_name(link), "logd-0") == 0;
@@ -233,7 +249,7 @@ bool neighbours_receive(struct neighbours *self, struct bus_link *link,
     struct witness *witness = old_copy_witness(self->old_copy);
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_RAFT && !message->is_request) {
         if (witness_admits(witness, link, message->subject) &&
-            !receive(self, message->body.bytes)) {
+            follow_level(self->logd, message->meta) && !receive(self, message->body.bytes)) {
             (*self->logd->count.unknown_events)++;
         }
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_STARTS && !message->is_request) {

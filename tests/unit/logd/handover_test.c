@@ -290,6 +290,28 @@ TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
     ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
 }
 
+static bool has_version_2(void *logd)
+{
+    return journal_is_version_2(((const struct logd *) logd)->journal);
+}
+
+TEST_WITHIN(a_follower_whose_raftd_is_behind_learns_the_level_before_it_stores_entries, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    trio_begin(&trio);
+    unsigned leader = trio_leader(&trio);
+    const struct logd *follower = trio.nodes[(leader + 1) % TRIO].node.logd;
+    ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
+    trio_agree(&trio);
+    ck_assert(!journal_is_version_2(follower->journal));
+    trio.level = CLUSTER_LEVEL_NEWEST;
+    trio_tell(&trio, leader);
+    trio_run_until(&trio, has_version_2, trio.nodes[leader].node.logd);
+    ck_assert_uint_eq(trio_publish(&trio, 2, 1), 2);
+    trio_agree(&trio);
+    ck_assert(journal_is_version_2(follower->journal));
+}
+
 TEST_WITHIN(a_stream_does_not_return_at_once_to_a_node_that_shuts_down, 60)
 {
     enum { RETURN_MS = 700, NEXT = (FIRST + 1) % TRIO, DRAINED = (FIRST + 2) % TRIO };
