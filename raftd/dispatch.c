@@ -121,6 +121,15 @@ void raftd_lead_request(void *ud, struct bus_message *message)
     barrier_enter(self->barrier, catalog_log_replica(self->parts.log), message);
 }
 
+/* A supernode passes on the requests of an ordinary node. Those of a voter are never passed on, so
+ * no request goes round in circles. */
+static bool raftd_passes_for(const struct raftd *self, uint32_t node)
+{
+    const struct catalog *catalog = raftd_catalog(self);
+    return catalog_level(catalog) >= CLUSTER_LEVEL_PLAN && !leader_is_followed(self->leader) &&
+           raftd_votes(self, (uint32_t) catalog_node(catalog)) && !raftd_votes(self, node);
+}
+
 void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct raftd *self = (struct raftd *) ud;
@@ -137,7 +146,7 @@ void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *messa
         return;
     } else if (raftd_leads(self)) {
         raftd_lead_request(self, message);
-    } else if (bus_link_node(link) != 0) {
+    } else if (bus_link_node(link) != 0 && !raftd_passes_for(self, bus_link_node(link))) {
         /* passed on by a node that takes this one for the leader; that node may be gone */
         (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_NOT_LEADER, NULL);
     } else {

@@ -24,6 +24,7 @@ struct leader {
     uint32_t node; /* number of the leader; 0: none is known */
     bool is_here;
     bool is_followed;
+    uint32_t via; /* see leader_follow */
     uint64_t revision;
     struct list waiting; /* requests for a leader */
     struct list sent;
@@ -217,9 +218,10 @@ void leader_set(struct leader *self, uint32_t node, bool is_here)
     }
 }
 
-void leader_follow(struct leader *self, uint32_t node)
+void leader_follow(struct leader *self, uint32_t node, uint32_t via)
 {
     self->is_followed = true;
+    self->via = via;
     leader_change(self, node, false);
 }
 
@@ -240,7 +242,11 @@ uint64_t leader_revision(const struct leader *self)
 
 struct bus_link *leader_link(const struct leader *self)
 {
-    return self->node == 0 || self->is_here ? NULL : leader_link_to(self->bus, self->node);
+    if (self->node == 0 || self->is_here) {
+        return NULL;
+    }
+    struct bus_link *link = leader_link_to(self->bus, self->node);
+    return link != NULL || !self->is_followed ? link : leader_link_to(self->bus, self->via);
 }
 
 void leader_tell(struct leader *self, uint16_t type, struct span meta)

@@ -21,13 +21,15 @@ struct bus_link *leader_link_to(const struct bus *bus, uint32_t node);
 
 /* Set the leader. `is_here`: this node leads. Otherwise `node` leads; 0: no leader is known. */
 void leader_set(struct leader *self, uint32_t node, bool is_here);
-/* Set the leader as a supernode has named it; 0: none. It counts until leader_set names one. */
-void leader_follow(struct leader *self, uint32_t node);
+/* Set the leader as the supernode `via` has named it; 0: none. It counts until leader_set names
+ * one. Requests go through that supernode while there is no session with the leader. */
+void leader_follow(struct leader *self, uint32_t node, uint32_t via);
 bool leader_is_followed(const struct leader *self);
 uint32_t leader_node(const struct leader *self);
 /* The revision that the leader has named last; 0: none. */
 uint64_t leader_revision(const struct leader *self);
-/* Returns NULL if no leader is known or reachable, or this node leads. */
+/* The session for requests. Returns NULL if no leader is known or reachable, or this node
+ * leads. */
 struct bus_link *leader_link(const struct leader *self);
 
 /* Send an event to the raftds of all other nodes: only the leader acts on it. */

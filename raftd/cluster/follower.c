@@ -172,7 +172,7 @@ static void take(struct follower *self, struct span answer, uint32_t leader)
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_COPY};
     if (leader != 0 || !leader_is_followed(raftd_leader(self->raftd))) {
         self->leader_ms = leader != 0 ? now_ms(self) : 0;
-        leader_follow(raftd_leader(self->raftd), leader);
+        leader_follow(raftd_leader(self->raftd), leader, self->source);
     }
     take_voters(self, answer);
     if (revision(self) != self->asked_revision) {
@@ -307,7 +307,7 @@ void follower_look(struct follower *self)
 {
     struct leader *leader = raftd_leader(self->raftd);
     if (leader_is_followed(leader) && now_ms(self) >= self->leader_ms + LEADER_MS) {
-        leader_follow(leader, 0);
+        leader_follow(leader, 0, 0);
     }
     if (now_ms(self) >= self->left_ms + RETURN_MS && leader_is_followed(leader)) {
         self->skipped = 0;

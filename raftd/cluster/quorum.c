@@ -253,7 +253,9 @@ bool quorum_reaches_out(const struct quorum *self)
     const struct catalog *catalog = raftd_catalog(self->raftd);
     const struct cluster_table *nodes = catalog_nodes(catalog);
     return nodes == NULL || !cluster_is_large(catalog_mode(catalog), nodes->node_count) ||
-           raftd_leads(self->raftd) || self->contacts.searches;
+           raftd_leads(self->raftd) || self->contacts.searches ||
+           (self->contacts.has_leader &&
+            leader_link_to(raftd_bus(self->raftd), raftd_leader_node(self->raftd)) == NULL);
 }
 
 void quorum_feed(struct quorum *self, const struct bus_link *link,

@@ -43,7 +43,8 @@ void quorum_receive(struct quorum *self, struct bus_link *link, const struct bus
 void quorum_on_up(struct quorum *self, struct bus_link *link);
 void quorum_on_down(struct quorum *self, const struct bus_link *link);
 
-/* Does this raftd connect to all nodes? Otherwise it knows nothing about the others. */
+/* Should this raftd collect reports itself if it gets no verdict? In a large cluster, not during a
+ * usual change of leader. */
 bool quorum_reaches_out(const struct quorum *self);
 /* Answer BUS_CATALOG_FOLLOW. */
 void quorum_feed(struct quorum *self, const struct bus_link *link,

@@ -153,6 +153,26 @@ TEST_WITHIN(an_ordinary_node_leaves_a_bad_supernode_and_takes_a_voters_place, 24
     SOON(self, 1, "$A es ensure later && $A es info later");
 }
 
+TEST_WITHIN(changes_go_through_a_supernode_while_the_link_to_the_leader_is_cut, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *self = &cluster;
+    cluster_open(self, 4);
+    if (!links_open(self)) {
+        return;
+    }
+    start_large(self);
+    wait_for_voters(self, 0, "1 2 3");
+    SHELL(self, 0,
+          "$A -o json node ls | grep -o '\"leads_catalogue\": [a-z]*' | grep -n true | cut -c1");
+    int leader = buf_text(&self->said.out)[0] - '1';
+    ck_assert(leader >= 0 && leader < 3);
+    links_part(self, 3, leader, true);
+    SOON(self, 3, "$A es ensure topics && $A es info topics");
+    SHELL(self, 3, "$A stream ensure orders && $A group ensure orders work");
+    SHELL(self, 3, "$A user add ann --role consume && $A user delete ann --yes ann");
+}
+
 TEST_WITHIN(the_catalogue_is_recovered_from_ordinary_nodes, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
