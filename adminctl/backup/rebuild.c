@@ -13,11 +13,11 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 
-enum { RETRY_MS = 60000, PAUSE_MS = 50 };
+enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3 };
 
 /* --- the stream --- */
 
-/* Send an Ensure. */
+/* Send an Ensure. If the cluster cannot give a stream these replicas, it gets the usual ones. */
 static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
                   Railgun__EnsureOk **ret_answer)
 {
@@ -27,7 +27,26 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     (void) snprintf(name, sizeof(name), "%s", stream);
     request->name = name;
     request->has_kind = request->has_version = request->has_mode = true;
-    return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
+    if (request->stream == NULL || !request->stream->has_replicas) {
+        return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
+    }
+    Railgun__Error *refusal = NULL;
+    int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
+                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+    if (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED) {
+        return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+    }
+    SCAN_FREE(&refusal);
+    request->stream->has_replicas = false;
+    int result = ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
+    if (result == 0) {
+        const char *other = ctl->namespace_;
+        ctl_note("stream '%s' had five replicas, which need five nodes and level 3. When the "
+                 "cluster has them: adminctl %s%s%sstream set %s --replicas 5",
+                 stream, other != NULL ? "-N " : "", other != NULL ? other : "",
+                 other != NULL ? " " : "", stream);
+    }
+    return result;
 }
 
 /* The lost stream may have used further epochs after its state was saved, and so may another stream
@@ -72,7 +91,8 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
     request.stream->epochs_above = epochs_above(backup);
     request.stream->has_restoring = true;
     request.stream->restoring = true;
-    request.stream->has_replicas = false; /* as many as this cluster gives to new streams */
+    /* Five were chosen. Fewer may only be what the lost cluster gave to new streams. */
+    request.stream->has_replicas = spec.replicas > REPLICAS_USUAL;
     int result = ensure(ctl, stream, &request, &answer);
     if (result != 0) {
         return result;
