@@ -3,7 +3,6 @@
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
@@ -16,6 +15,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
+#include "frontd/catalog/catalog.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/session/audit.h"
@@ -23,7 +23,8 @@
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/to_logd.h"
 
-enum { PROBE_MS = 2000 }; /* a raftd that does not answer in this time counts as hung */
+enum { DETAIL_MAX = 640 }; /* the audit log cuts off the rest */
+enum { PROBE_MS = 2000 };  /* a raftd that does not answer in this time counts as hung */
 
 /* Append how many streams each node leads, as fields of a ClusterOk. */
 static void put_leads(struct frontd *frontd, struct buf *out)
@@ -189,17 +190,54 @@ static bool is_for_operators(uint64_t op)
            op == RAILGUN__CLUSTER__OP__SET || op == RAILGUN__CLUSTER__OP__KEEP_NODE;
 }
 
-/* Append the fields of a ClusterSettings to a text, as far as they fit. */
-static void put_settings(struct span settings, char *text, size_t capacity)
+/* Append the fields of a ClusterSettings to a text. */
+static void put_settings(struct span settings, struct buf *text)
 {
     struct pb_field field;
-    while (pb_next(&settings, &field) == 1) {
+    while (pb_next(&settings, &field) == 1 && text->size < DETAIL_MAX) {
         const ProtobufCFieldDescriptor *known = protobuf_c_message_descriptor_get_field(
             &railgun__cluster_settings__descriptor, field.number);
-        size_t size = strlen(text);
         if (known != NULL) {
-            (void) snprintf(text + size, capacity - size, " %s=%" PRIu64, known->name, field.value);
+            buf_printf(text, " %s=%" PRIu64, known->name, field.value);
         }
+    }
+}
+
+/* Append the name of the stream that is moved or repaired. */
+static void put_stream(const struct catalog *catalog, struct span body, struct buf *text)
+{
+    struct span choice = pb_find_bytes(pb_find_bytes(body, CLUSTER__REPAIR), REPAIR__CHOICE);
+    uint64_t log_group = choice.size != 0 ? pb_find_varint(choice, CATALOG_REPLICAS__LOG_GROUP)
+                                          : pb_find_varint(body, CLUSTER__LOG_GROUP);
+    const struct catalog_stream *stream;
+    for (size_t at = 0; log_group != 0 && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        if (stream->log_group == log_group) {
+            buf_append_text(text, " stream ");
+            buf_append(text, stream->namespace_);
+            buf_append_byte(text, '/');
+            buf_append(text, stream->name);
+            return;
+        }
+    }
+}
+
+/* Append the nodes of a move, and the flags that say what a change may do. */
+static void put_options(struct span body, struct buf *text)
+{
+    struct pb_field field;
+    const char *before = " to ";
+    while (pb_next(&body, &field) == 1 && text->size < DETAIL_MAX) {
+        if (field.type != PB_VARINT || field.value == 0) {
+            continue;
+        }
+        if (field.number == CLUSTER__NODES) {
+            buf_printf(text, "%s%" PRIu64, before, field.value);
+            before = ",";
+        }
+        buf_append_text(text, field.number == CLUSTER__AUTOMATIC     ? " automatic"
+                              : field.number == CLUSTER__ACCEPT_LOSS ? " accept_loss"
+                              : field.number == CLUSTER__FORCE       ? " force"
+                                                                     : "");
     }
 }
 
@@ -213,13 +251,22 @@ static void log_change(const struct session *self, struct request *request, uint
         op != RAILGUN__CLUSTER__OP__STORE_LIST && op != RAILGUN__CLUSTER__OP__STORE_READ &&
         op != RAILGUN__CLUSTER__OP__CHECK_STORE && op != RAILGUN__CLUSTER__OP__PLAN &&
         (op != RAILGUN__CLUSTER__OP__SET || pb_find_bytes(body, CLUSTER__SETTINGS).size != 0)) {
-        char detail[128];
+        struct buf detail = {0};
         uint64_t node = pb_find_varint(body, CLUSTER__NODE);
-        (void) snprintf(detail, sizeof(detail), node != 0 ? "%s node %u" : "%s", value->name,
-                        (unsigned) node);
-        put_settings(pb_find_bytes(body, CLUSTER__SETTINGS), detail, sizeof(detail));
-        audit_change(self, request, "change of the cluster", NULL, detail);
+        buf_printf(&detail, node != 0 ? "%s node %u" : "%s", value->name, (unsigned) node);
+        put_stream(self->frontd->catalog, body, &detail);
+        put_options(body, &detail);
+        put_settings(pb_find_bytes(body, CLUSTER__SETTINGS), &detail);
+        audit_change(self, request, "change of the cluster", NULL, buf_text(&detail));
+        buf_release(&detail);
     }
+}
+
+/* A client that waits for a removal repeats its request, which cannot begin another one. */
+static bool only_waits(uint64_t op, struct span body)
+{
+    return op == RAILGUN__CLUSTER__OP__REMOVE_NODE && pb_find_varint(body, CLUSTER__AGAIN) == 1 &&
+           pb_find_varint(body, CLUSTER__ACCEPT_LOSS) == 0;
 }
 
 int handle_cluster(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -251,7 +298,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
         status_ask(request, view->body);
         return 0;
     }
-    if (!repair_only_asks(view->body)) {
+    if (!repair_only_asks(view->body) && !only_waits(op, view->body)) {
         log_change(self, request, op, view->body);
     }
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, view->body);
