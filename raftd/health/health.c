@@ -372,6 +372,14 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
             "has free space, and has none of the stream; "
             "if there is none, mend one, or add one: adminctl cluster token, with the role root. "
             "adminctl cluster plan says what the streams wait for";
+        if (catalog_stream_replicas_due(stream) > self->reports->count &&
+            self->reports->count >= CATALOG_REPLICAS_USUAL) {
+            reason.remedy = "add nodes: adminctl cluster token, with the role root. If three "
+                            "replicas are enough: adminctl stream set NAME --replicas 3";
+            reasons_add_stream(self->reasons, reason, "with too few nodes for five replicas",
+                               stream->key);
+            return;
+        }
         reasons_add_stream(self->reasons, reason, "with too few replicas", stream->key);
         return;
     }
@@ -414,7 +422,7 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
             lacking++;
         }
     }
-    if (lacking == 0 && reports_will_grow(self->reports, stream)) {
+    if (lacking == 0 && reports_lacks_replicas(self->reports, stream)) {
         add_replica(self, stream, 0);
         lacking++;
     }

@@ -291,11 +291,11 @@ unsigned stream_wanted_nodes(const struct catalog_stream *stream,
     return replicas->count != 0 ? replicas->count : 1;
 }
 
-bool reports_will_grow(const struct reports *self, const struct catalog_stream *stream)
+bool reports_lacks_replicas(const struct reports *self, const struct catalog_stream *stream)
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     unsigned due = catalog_stream_replicas_due(stream);
-    return stream_wanted_nodes(stream, nodes) < due && self->count >= due;
+    return stream_wanted_nodes(stream, nodes) < due && self->count >= CATALOG_REPLICAS_USUAL;
 }
 
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,

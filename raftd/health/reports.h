@@ -91,8 +91,8 @@ bool reports_can_take_replicas(const struct reports *self, uint32_t node);
 /* The nodes that should have the stream's replicas. Returns their number. */
 unsigned stream_wanted_nodes(const struct catalog_stream *stream,
                              uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
-/* Does the stream lack replicas that the reconciler is about to add? */
-bool reports_will_grow(const struct reports *self, const struct catalog_stream *stream);
+/* Does the stream lack replicas? With fewer than three nodes, one is all that it can have. */
+bool reports_lacks_replicas(const struct reports *self, const struct catalog_stream *stream);
 /* A voter counts as caught up only if its logd is up. A leader counts only if most voters' are. */
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,
                     struct stream_state *ret_state);

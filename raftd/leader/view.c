@@ -26,9 +26,10 @@ static const struct {
     [PLAN_WAIT_LEVEL] = {"level", "a node is down; it is replaced only by adminctl node remove, "
                                   "until: adminctl cluster upgrade"},
     [PLAN_WAIT_FEW_NODES] = {"few_nodes", "they get more replicas when more nodes have joined"},
-    [PLAN_WAIT_NO_TARGET] = {"no_target",
-                             "no node can take a replica: it must be up, not drained, in the right "
-                             "zone, and have free space. Mend a node, or add one"},
+    [PLAN_WAIT_NO_TARGET] =
+        {"no_target", "no node can take a replica: it must be up, not drained, in the right "
+                      "zone, and have free space. If one has just come up, wait half a minute. "
+                      "Otherwise mend a node, or add one"},
     [PLAN_WAIT_STALLED] = {"stalled", "a copy makes no progress, and no other node can take it: "
                                       "read the log of logd on its target"},
     [PLAN_WAIT_QUEUED] = {"queued", "they begin when other copies are done"},

@@ -181,7 +181,18 @@ static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *en
     raftd_propose(self, &command, ticket, key);
 }
 
-/* Can a new stream have as many replicas as the request says? */
+static bool has_replicas(const struct catalog *catalog, const struct ensure_request *request,
+                         uint64_t count)
+{
+    struct buf key = {0};
+    catalog_stream_key(&key, request->namespace_, request->name);
+    const struct catalog_stream *stream = catalog_find_stream(catalog, buf_span(&key));
+    buf_release(&key);
+    return stream != NULL && stream->spec.numbers[SPEC_STREAM_REPLICAS] == count;
+}
+
+/* Can the stream have as many replicas as the request says? It may keep its number: a program that
+ * ensures its streams must also start while a removed node is not replaced yet. */
 static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_request *request,
                                         struct buf *problem)
 {
@@ -191,7 +202,8 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     }
     uint64_t wanted = request->wanted.numbers[SPEC_STREAM_REPLICAS];
     size_t count = nodes != NULL ? nodes->node_count : 1;
-    if (wanted % 2 == 1 && wanted <= count) {
+    if (wanted % 2 == 1 &&
+        (wanted <= count || has_replicas(raftd_catalog(self), request, wanted))) {
         return wanted == CATALOG_REPLICAS_MAX ? level_need(self, "replicas: 5", problem) : 0;
     }
     buf_printf(problem, "replicas: %" PRIu64 " given; only 1%s possible", wanted,

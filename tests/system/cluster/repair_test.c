@@ -38,14 +38,19 @@ static void mount(struct cluster *cluster, int index)
 }
 
 /* `stream` may begin with options. */
-static void wait_for_three(struct cluster *cluster, const char *stream)
+static void wait_for_replicas(struct cluster *cluster, const char *stream, int count)
 {
     ck_assert_msg(WAIT_FOR(cluster_shell(cluster, 0,
-                                         "[ $($A stream verify %s | grep -c ' ok ') = 3 ] && "
+                                         "[ $($A stream verify %s | grep -c ' ok ') = %d ] && "
                                          "$A -o json stream info %s | grep -q 'copying\": false'",
-                                         stream, stream) == 0,
+                                         stream, count, stream) == 0,
                            LONG),
-                  "%s", buf_text(&cluster->said.err));
+                  "%s%s", buf_text(&cluster->said.out), buf_text(&cluster->said.err));
+}
+
+static void wait_for_three(struct cluster *cluster, const char *stream)
+{
+    wait_for_replicas(cluster, stream, 3);
 }
 
 static void expect_records(struct cluster *cluster, const char *stream, int count)
@@ -227,6 +232,50 @@ TEST_WITHIN(a_repair_can_be_repeated_after_logd_was_killed, 180)
     ck_assert(
         WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all --accept-loss") == 0, LONG));
     OK(&cluster, 0, "for s in $(seq 8); do $A pub s$s 21; $A read s$s | cmp - <(seq 21); done");
+    cluster_close(&cluster);
+}
+
+/* --- five replicas --- */
+
+TEST_WITHIN(five_replicas_come_back_after_a_restore_and_a_repair, 300)
+{
+    struct cluster cluster;
+    cluster_open_healthy(&cluster, 5);
+    OK(&cluster, 0, "$A stream ensure s --replicas 5; seq 100 | $A pub s");
+    OK(&cluster, 0, "$A stream backup s $D/s.tar; $A -N shop stream restore $D/s.tar");
+    wait_for_replicas(&cluster, "-N shop s", 5);
+    wait_for_replicas(&cluster, "s", 5);
+
+    for (int i = 2; i < 5; i++) {
+        cluster_down(&cluster, i);
+        cluster_wipe_disk(&cluster, i, "data/logd");
+    }
+    for (int i = 2; i < 5; i++) {
+        cluster_begin(&cluster, i, NULL);
+    }
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all") == PLANNED, LONG));
+    ck_assert(
+        WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all --accept-loss") == 0, LONG));
+    wait_for_replicas(&cluster, "s", 5);
+    wait_for_replicas(&cluster, "-N shop s", 5);
+    expect_records(&cluster, "s", 100);
+    OK(&cluster, 0, "grep 'audit=1.*REPAIR_STREAM stream shop/s' $D/log/frontd.log");
+
+    /* With four nodes, a stream keeps its number, but a restored one gets three. */
+    cluster_wait_ok(&cluster, 0);
+    OK(&cluster, 0, "$A node remove 5; $A stream ensure s --replicas 5");
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "cluster", "status") != 0 &&
+                           cluster_said(&cluster, "2 streams with too few nodes for five replicas"),
+                       LONG));
+    OK(&cluster, 0, "$A stream set s --replicas 3; $A -N shop stream set s --replicas 3");
+    wait_for_three(&cluster, "s");
+    cluster_wait_ok(&cluster, 0);
+    OK(&cluster, 0, "$A stream restore $D/s.tar --as t");
+    SAID(&cluster, err, "adminctl stream set t --replicas 5");
+    wait_for_three(&cluster, "t");
+    OK(&cluster, 0,
+       "$A stream move t --to 2,1,4; until grep 'audit=1.*MOVE_STREAM stream default/t to 2,1,4' "
+       "$D/log/frontd.log; do sleep 0.1; done");
     cluster_close(&cluster);
 }
 
