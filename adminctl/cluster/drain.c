@@ -24,6 +24,7 @@ enum {
     QUIET_MS = 1000, /* a shorter wait is not mentioned */
     NOTE_MS = 10000,
     ELECTION_MS = 5000,
+    UNANSWERED_MAX = 2, /* requests in a row that are sent again */
 };
 
 static uint64_t now_ms(void)
@@ -63,12 +64,20 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
                      const char *what, const char *remedy, Railgun__ClusterOk **ret_answer)
 {
     uint64_t note_ms = now_ms() + QUIET_MS;
+    unsigned unanswered = 0;
     int result = ctl_connect(ctl);
     request->has_can_wait = request->can_wait = 1;
     while (result == 0) {
         Railgun__Error *refusal = NULL;
         int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
                                 (ProtobufCMessage **) (void *) ret_answer, &refusal);
+        /* The catalogue's leader may have failed. The next one goes on with the removal. */
+        unanswered = error == ERR_TIMEOUT ? unanswered + 1 : 0;
+        if (request->again && unanswered != 0 && unanswered <= UNANSWERED_MAX &&
+            !message_is_stopped() && now_ms() < until_ms) {
+            SCAN_FREE(&refusal);
+            continue;
+        }
         const char *advice = refusal != NULL && refusal->detail != NULL
                                  ? remedy_for(request, refusal->detail, remedy)
                                  : NULL;
