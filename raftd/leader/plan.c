@@ -258,6 +258,16 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     return PLAN_WAITS;
 }
 
+/* Could another node take a replica, once it is up, undrained, or has space again? */
+static bool has_later_target(const struct plan *self, const struct plan_stream *stream)
+{
+    unsigned used = 0;
+    for (unsigned i = 0; i < stream->count; i++) {
+        used += stream->nodes[i] != PLAN_GONE && plan_stays(&self->nodes[stream->nodes[i]]);
+    }
+    return !self->is_old_level && self->staying > used;
+}
+
 static void job_run(struct plan *self, struct job job)
 {
     struct plan_stream *stream = &self->streams[job.stream];
@@ -266,8 +276,10 @@ static void job_run(struct plan *self, struct job job)
     if (wait != PLAN_WAITS) {
         plan_wait(self, wait, stream);
     }
-    for (unsigned i = 0; (wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED) && i < before.count;
-         i++) {
+    bool is_movable =
+        wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED ||
+        (wait == PLAN_WAIT_NO_TARGET && job.task != TASK_SPREAD && has_later_target(self, stream));
+    for (unsigned i = 0; is_movable && i < before.count; i++) {
         if (before.nodes[i] != PLAN_GONE) {
             self->nodes[before.nodes[i]].movable++;
         }

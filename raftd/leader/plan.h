@@ -45,7 +45,7 @@ struct plan_node {
     uint32_t replicas;
     uint32_t leads;
     uint32_t copies;   /* that it receives */
-    uint32_t movable;  /* of its streams: those that need a change, and have a target */
+    uint32_t movable;  /* of its streams: those that need a change, and have or await a target */
     uint32_t partners; /* nodes that share a stream with it */
     uint64_t bytes;
     uint64_t copy_bytes;

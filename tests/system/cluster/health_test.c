@@ -157,7 +157,9 @@ TEST_WITHIN(a_removal_says_that_streams_are_left_with_too_few_replicas, 180)
                             "until $A -o json stream info orders | grep -q 'copying.: false'; do "
                             "$A cluster status; done >/dev/null") == 0);
     cluster_hang(c, 3, "logd-0"); /* so no node can take a new replica */
-    EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "3") == 0 &&
+    EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "3", "--timeout", "1s") == UNAVAILABLE &&
+                  cluster_said(c, "Run the command again"));
+    EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "3", "--accept-loss") == 0 &&
                   cluster_said(c, "1 stream has too few"));
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "drain", "2") == UNAVAILABLE &&
                   cluster_said(c, "has replaced it"));

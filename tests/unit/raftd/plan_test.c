@@ -182,6 +182,18 @@ TEST_WITH(site, one_replica_of_a_stream_changes_at_a_time)
     ck_assert_str_eq(nodes_of(stream), "043");
 }
 
+TEST_WITH(site, a_removal_waits_for_a_target_that_is_down_until_that_is_dead)
+{
+    begin_quiet(site, 4);
+    add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = true;
+    set_up(site, 3, false);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(site->results[1].movable, 1);
+    ck_assert_uint_eq(pass(site, REPAIR_AFTER), 0);
+    ck_assert_uint_eq(site->results[1].movable, 0);
+}
+
 TEST_WITH(site, a_lost_disk_gets_its_replicas_again_at_once)
 {
     begin_quiet(site, 3);
