@@ -480,7 +480,7 @@ TEST(invalid_and_unsupported_values_are_refused_with_their_path)
     ck_assert_str_eq(problem, "max_in_flight: 0 given; must be 1 to 1000000");
     group.max_in_flight = 1;
     group.has_mode = 1;
-    group.mode = (Railgun__GroupSpec__Mode) 2;
+    group.mode = (Railgun__GroupSpec__Mode) 3;
     ck_assert_int_eq(check_group(&group, problem, sizeof(problem)), ERR_BAD_CONFIG);
     group.mode = RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     ck_assert_int_eq(check_group(&group, problem, sizeof(problem)), 0);

@@ -149,7 +149,7 @@ TEST(defaults_are_complete_valid_and_those_of_the_contract)
         (void) spec_fields(kinds[k], &count);
         spec_init(&spec, kinds[k]);
         spec_fill(&spec);
-        ck_assert_uint_eq(spec.given, (UINT32_C(1) << count) - 1);
+        ck_assert_uint_eq(spec.given, (UINT64_C(1) << count) - 1);
         ck_assert_int_eq(spec_check(&spec, &problem), 0);
         spec_release(&spec);
         buf_release(&problem);
