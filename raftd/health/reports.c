@@ -213,6 +213,7 @@ static uint64_t stream_read(struct span message, uint32_t sender, struct stream_
         } else if (field.number == STREAM_REPORT__CHANGING) {
             voters->is_changing = true;
         } else if (field.number == STREAM_REPORT__BYTES) {
+            ret_state->has_size = true;
             ret_state->bytes = field.value;
         } else if (field.number == STREAM_REPORT__RATE) {
             ret_state->rate = field.value;

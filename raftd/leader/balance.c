@@ -56,7 +56,7 @@ bool balance_may_move(const struct plan *self, const struct plan_stream *stream,
 {
     if (!stream->is_settled || !stream->has_leader || stream->is_manual || stream->is_frozen ||
         stream->count == 1 || stream->count != stream->due || stream->lost != 0 ||
-        (stream->caught_up | 1U << at) != (1U << stream->count) - 1) {
+        stream->is_unsized || (stream->caught_up | 1U << at) != (1U << stream->count) - 1) {
         return false;
     }
     for (unsigned i = 0; i < stream->count; i++) {

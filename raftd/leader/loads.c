@@ -139,7 +139,8 @@ static void streams_count(struct plan *self)
     for (size_t at = 0; at < self->stream_count; at++) {
         struct plan_stream *stream = &self->streams[at];
         unsigned incoming = plan_incoming(self, stream);
-        if (incoming != 0) {
+        bool has_size = stream->has_leader && !stream->is_unsized;
+        if (incoming != 0 && has_size) {
             uint64_t progress = stream->progress; /* another target counts as progress */
             for (unsigned i = 0; i < stream->count; i++) {
                 progress = progress * 65599 + stream->nodes[i];
@@ -151,13 +152,13 @@ static void streams_count(struct plan *self)
         if (stream->source < PLAN_GONE) {
             self->nodes[stream->source].is_named = true;
         }
-        for (unsigned i = 0; !stream->has_leader && !stream->is_new && i < stream->count; i++) {
+        for (unsigned i = 0; !has_size && !stream->is_new && i < stream->count; i++) {
             if (stream->nodes[i] != PLAN_GONE) {
                 self->nodes[stream->nodes[i]].is_unsure = true;
             }
         }
         bytes += stream->bytes;
-        known += stream->has_leader;
+        known += has_size;
     }
     self->base_bytes = max_u64(bytes / max_u64(known, 1), BASE_BYTES_MIN);
 }
@@ -197,7 +198,7 @@ static void nodes_sum(struct plan *self)
     for (size_t i = 0; i < self->node_count; i++) {
         const struct plan_node *node = &self->nodes[i];
         holding += node->replicas != 0;
-        down += node->replicas != 0 && !node->is_up;
+        down += node->replicas != 0 && node->is_known && !node->is_up;
         weight += plan_load(self, node) / node->scale;
         if (!plan_stays(node)) {
             continue;

@@ -67,7 +67,8 @@ struct plan_stream {
     uint8_t voting;
     uint8_t caught_up;
     bool has_leader;
-    bool is_new; /* too young for a report */
+    bool is_unsized; /* its leader has sent no report: bytes, rate and progress are not known */
+    bool is_new;     /* too young for a report */
     bool is_settled;
     bool is_manual;
     bool is_repaired; /* by `stream repair`, which has left it one replica */

@@ -140,6 +140,7 @@ static void read_stream(const struct view *self, const struct catalog_stream *kn
         .count = (uint8_t) stream_wanted_nodes(known, numbers),
         .due = (uint8_t) catalog_stream_replicas_due(known),
         .has_leader = state.leader != 0,
+        .is_unsized = state.leader != 0 && !state.has_size,
         .is_new = state.leader == 0 && self->now_us - known->created_us < NEW_US,
         .is_settled = placement == NULL || placement->is_settled,
         .is_manual = placement != NULL && placement->is_manual,

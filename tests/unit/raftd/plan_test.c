@@ -218,6 +218,24 @@ TEST_WITH(site, no_node_is_replaced_while_many_are_down_unless_it_is_removed)
     ck_assert_uint_eq(pass(site, 2 * MINUTE), 1); /* now only one is down */
 }
 
+/* A new leader places a new stream before it has reports. */
+TEST_WITH(site, nodes_that_were_not_asked_yet_delay_no_replacement)
+{
+    add_nodes(site, 4);
+    add_streams(site, 1, "012", GB);
+    site->nodes[1].saved_down_s = REPAIR_AFTER;
+    for (size_t i = 0; i < 4; i++) {
+        site->nodes[i].is_known = false;
+        set_up(site, i, false);
+    }
+    ck_assert_uint_eq(pass(site, 0), 0);
+    for (size_t i = 0; i < 4; i++) {
+        site->nodes[i].is_known = true;
+        set_up(site, i, i != 1);
+    }
+    ck_assert_uint_eq(pass(site, 0), 1);
+}
+
 TEST_WITH(site, a_node_that_flaps_is_replaced)
 {
     size_t changes = 0;
@@ -525,6 +543,28 @@ TEST_WITH(site, a_node_whose_streams_have_no_leader_does_not_count_as_empty)
     }
     (void) pass(site, MINUTE);
     ck_assert_uint_eq(site->plan.moving, 0);
+}
+
+/* The leader's logd runs, but its raftd does not. */
+TEST_WITH(site, a_stream_whose_leader_sends_no_report_does_not_count_as_empty)
+{
+    add_nodes(site, 6);
+    for (int i = 0; i < 10; i++) {
+        add_streams(site, 1, "012", GB);
+        add_streams(site, 1, "345", 0)->is_unsized = true;
+    }
+    (void) pass(site, MINUTE);
+    ck_assert_uint_eq(site->plan.moving, 0);
+}
+
+TEST_WITH(site, a_copy_goes_on_while_its_leader_sends_no_report)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_eq(pass(site, 0), 1);
+    site->is_stuck = stream->is_unsized = true;
+    ck_assert_uint_eq(pass(site, 10 * MINUTE), 0);
 }
 
 TEST_WITH(site, balancing_waits_only_for_replacements_that_can_proceed)
