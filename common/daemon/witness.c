@@ -476,7 +476,7 @@ bool witness_has_met_all(const struct witness *self)
 {
     const struct bus *bus = self->options.bus;
     for (uint32_t node = 0; bus != NULL && (node = bus_next_node(bus, node)) != 0;) {
-        if (!has_met(self, node)) {
+        if (bus_peer_find(bus, node, self->options.peer) != NULL && !has_met(self, node)) {
             return false;
         }
     }

@@ -73,7 +73,7 @@ uint64_t witness_position(const struct witness *self);
 /* May the daemon at the other end take part? `position`: how far its journal is, as each batch of
  * Raft messages says; 0: not said. */
 bool witness_admits(struct witness *self, const struct bus_link *link, uint64_t position);
-/* Has every other node said what it knows of this directory? */
+/* Has every node to which this daemon connects said what it knows of this directory? */
 bool witness_has_met_all(const struct witness *self);
 
 #endif

@@ -109,12 +109,27 @@ static void count_bytes(struct fetch *self, const struct bus_message *reply)
     }
 }
 
-/* The last node did not send the next entries, and `error` says why. Ask the next node, each node
- * only once. Nodes without the stream refuse. */
+/* If the catalogue here does not know the leader as a member, it is too old to tell. */
+static bool may_have_replica(const struct stream *stream, uint32_t node)
+{
+    bool has_leader = false;
+    bool has_node = false;
+    uint32_t leader = stream->replica != NULL ? replica_leader(stream->replica).node : 0;
+    for (unsigned i = 0; i < STREAM_MEMBERS_MAX && stream->member_nodes[i] != 0; i++) {
+        has_leader = has_leader || leader == 0 || stream->member_nodes[i] == leader;
+        has_node = has_node || stream->member_nodes[i] == node;
+    }
+    return has_node || !has_leader;
+}
+
+/* The last node did not send the next entries, and `error` says why. Ask the next member, each only
+ * once. Other nodes are not asked: there may be hundreds, and some are always down. */
 static void ask_another(struct fetch *self, int error)
 {
     self->is_unsure = self->is_unsure || (error != ERR_CORRUPT && error != ERR_NOT_FOUND);
-    self->other = bus_next_node(self->fetcher->logd->bus, self->other);
+    do {
+        self->other = bus_next_node(self->fetcher->logd->bus, self->other);
+    } while (self->other != 0 && !may_have_replica(self->stream, self->other));
     self->error = self->other == 0 ? ERR_CORRUPT : 0;
 }
 

@@ -20,7 +20,6 @@ enum {
     TELL_MS = 20000,
     PAUSE_MS = 100,
     BLOCKED_MS = 1000, /* see is_blocked */
-    MEMBERS_MAX = 8,   /* that the catalogue lists */
 };
 
 struct change {
@@ -120,7 +119,7 @@ static struct raft_members next_to_add(const struct placed *placed, const struct
 {
     struct raft_members missing = without(&placed->wanted, now);
     struct raft_members unlisted = without(&missing, &placed->members);
-    while (unlisted.count != 0 && placed->members.count + unlisted.count > MEMBERS_MAX) {
+    while (unlisted.count != 0 && placed->members.count + unlisted.count > STREAM_MEMBERS_MAX) {
         raft_members_remove(&missing, unlisted.member[--unlisted.count].id);
     }
     return missing;

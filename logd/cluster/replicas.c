@@ -451,6 +451,9 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
     struct placed placed;
     placed_read(told, node, &logd->disk, &placed);
     stream->is_only_copy = placed.members.count <= 1 && placed.repair.incarnation == 0;
+    for (unsigned i = 0; i < STREAM_MEMBERS_MAX; i++) {
+        stream->member_nodes[i] = i < placed.members.count ? placed.members.member[i].id.node : 0;
+    }
     if (stream->first_node != placed.first_node) {
         stream->first_node = placed.first_node;
         stream->stays_until_ms = 0;

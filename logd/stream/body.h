@@ -50,6 +50,8 @@ struct stream_rate { /* bytes of batches, by the time of their entries: see stre
     uint64_t bytes_before; /* in the period before */
 };
 
+enum { STREAM_MEMBERS_MAX = 8 }; /* that the catalogue lists */
+
 struct stream {
     struct logd *logd;
     uint64_t log_group;
@@ -84,6 +86,8 @@ struct stream {
     uint64_t stays_until_ms;
     uint64_t leads_since_ms; /* loop time when this node became the leader */
     uint32_t first_node;     /* of the stream's placement; 0: not known */
+    /* the nodes of its members, as the catalogue lists them; 0: none */
+    uint32_t member_nodes[STREAM_MEMBERS_MAX];
 
     bool is_lost;         /* the replica on this node cannot be used, or is on another disk */
     bool is_stopped;      /* the replica never votes or leads again: see cluster/stopped.h */

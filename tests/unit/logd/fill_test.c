@@ -165,6 +165,7 @@ TEST_WITHIN(a_new_replica_does_without_records_that_are_lost, 120)
     uint64_t count = publish_and_seal(&trio, 0);
     node_damage_chunks(node_of(&trio, 0));
     cold_drop(node_of(&trio, 0)->logd->cold, TRIO_STREAM);
+    trio_kill(&trio, 2, 0); /* it has no replica, so its answer is not needed */
     trio_place(&trio, (const uint32_t[]){1, 2, 0});
     while (!trio.replicas.is_settled) {
         trio_turn(&trio);
