@@ -236,3 +236,25 @@ TEST_WITHIN(streams_move_with_one_replica_grow_to_five_and_shrink_to_three, 400)
     SHELL(&cluster, S "stream verify one");
     check_end(&cluster, 0);
 }
+
+TEST_WITHIN(a_stream_with_five_replicas_has_five_again_after_a_repair, 400)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    open_small(&cluster, 5);
+    cluster_start(&cluster);
+    cluster_wait_ok(&cluster, 0);
+    SHELL(&cluster, S "stream ensure s --replicas 5 && seq 100 | " S "pub s");
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, S "stream verify s") == 0, LONG));
+    for (int i = 2; i < 5; i++) {
+        cluster_down(&cluster, i);
+        cluster_wipe_disk(&cluster, i, "data/logd");
+    }
+    for (int i = 2; i < 5; i++) {
+        ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
+    }
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, S "stream repair s --accept-loss") == 0, LONG));
+    ck_assert_msg(WAIT_FOR(is_on(&cluster, "shop", "s", "12345"), LONG), "%s",
+                  buf_text(&cluster.said.out));
+    cluster_wait_ok(&cluster, 0);
+    SHELL(&cluster, S "pub s x --expect-offset 101 && " S "stream verify s");
+}
