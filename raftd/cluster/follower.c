@@ -93,13 +93,17 @@ const struct bits *follower_voters(struct follower *self)
 }
 
 /* Node numbers spread the nodes evenly over the supernodes. If none of these is reached, or none
- * knows a leader, any other node may know the present ones. */
+ * knows a leader, any other node may know the present ones. An old copy stays with a node that
+ * names a leader: ordinary nodes name none, so no leader would ever seem to last. */
 static struct bus_link *choose(struct follower *self)
 {
     const struct bus *bus = raftd_bus(self->raftd);
     const struct bits *voters = follower_voters(self);
     struct bus_link *links[RAFT_MEMBERS_MAX];
     unsigned count = 0;
+    if (self->led_from_ms != 0 && leader_link_to(bus, self->source) != NULL) {
+        return leader_link_to(bus, self->source);
+    }
     for (int node = 0; (node = bits_next(voters, (unsigned) node + 1)) >= 0;) {
         struct bus_link *link = leader_link_to(bus, (uint32_t) node);
         if (link != NULL && count < RAFT_MEMBERS_MAX - 1) {
@@ -204,6 +208,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     self->is_asking = false;
     if (pb_find_varint(answer, CATALOG_FOLLOW_OK__IS_MEMBER) != 0 || has_left(self) ||
         replica_is_elected(catalog_log_replica(self->log))) {
+        self->led_from_ms = 0;
         self->skipped++;
     } else if (!is_sound(self)) {
         rejoin(self, leader);

@@ -173,6 +173,26 @@ TEST_WITHIN(changes_go_through_a_supernode_while_the_link_to_the_leader_is_cut, 
     SHELL(self, 3, "$A user add ann --role consume && $A user delete ann --yes ann");
 }
 
+/* Not all nodes that it may ask name a leader: node 1 has become an ordinary node meanwhile. */
+TEST_WITHIN(an_old_copy_of_an_ordinary_node_is_replaced, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *self = &cluster;
+    cluster_open(self, 5);
+    start_large(self);
+    wait_for_voters(self, 0, "1 2 3");
+    SHELL(self, 0, "$A stream ensure s --replicas 5 && seq 10 | $A pub s");
+    cluster_wait_ok(self, 0);
+    cluster_down(self, 4);
+    SHELL(self, 4, "${A%%%% *} node restored $D");
+    SOON(self, 0, "$A node drain 1");
+    wait_for_voters(self, 0, "2 3 4");
+    SHELL(self, 0, "$A node undrain 1");
+    cluster_begin(self, 4, NULL);
+    cluster_wait_ok(self, 0);
+    SOON(self, 4, "test $($A stream verify s | grep -c ' ok ') = 5");
+}
+
 TEST_WITHIN(the_catalogue_is_recovered_from_ordinary_nodes, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
