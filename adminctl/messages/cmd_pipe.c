@@ -9,6 +9,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/access.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/member.h"
@@ -41,9 +42,11 @@ static uint64_t open_commits(const struct stage *self)
 }
 
 /* Would every message fail like this? Going on would only make dead letters of them all. */
-static bool ends_the_stage(int error)
+static bool ends_the_stage(int error, const char *detail)
 {
     switch (error) {
+    case RG_ERR_FENCED: /* the target has a fence; otherwise another member has become active */
+        return strstr(detail, "output to '") != NULL;
     case RG_ERR_AUTH_FAILED:
     case RG_ERR_BAD_CONFIG:
     case RG_ERR_BAD_REQUEST:
@@ -71,7 +74,7 @@ static void on_committed(void *ud, int result)
     const char *detail = rg_last_error(self->member.ctl->client);
     uint64_t now_ms = timesource_monotonic_ms(timesource_system());
     int none = 0;
-    if (ends_the_stage(result)) {
+    if (ends_the_stage(result, detail)) {
         if (atomic_compare_exchange_strong(&self->error, &none, result)) {
             (void) snprintf(self->detail, sizeof(self->detail), "%s", detail);
         }
@@ -191,19 +194,32 @@ static int process_all(struct stage *self)
     return result;
 }
 
-/* Without this check, a mistyped target would count as a failure of the first messages. A user who
- * may only publish to it cannot describe it. */
+/* Without this check, each start with a mistyped or forbidden target would count as a failure of
+ * the first messages. Other errors are ignored: who may only publish to it cannot describe it. */
 static int check_target(struct stage *self)
 {
     struct ctl *ctl = self->member.ctl;
-    Railgun__DescribeOk *answer = NULL;
-    int result = ask_describe(ctl, self->target, NULL, NULL, &answer);
-    SCAN_FREE(&answer);
-    if (result == RG_ERR_NOT_FOUND || result == RG_ERR_STREAM_DELETED) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot publish to stream '%s'",
-                        self->target);
+    struct rg_stream_info info;
+    struct buf resource = {0};
+    Railgun__Access request = RAILGUN__ACCESS__INIT;
+    Railgun__AccessOk *answer = NULL;
+    buf_printf(&resource, "stream:%s", self->target);
+    request.has_op = true;
+    request.op = RAILGUN__ACCESS__OP__CAN;
+    access_set_text(&request.verb, "pub");
+    access_set_text(&request.resource, buf_text(&resource));
+    (void) ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer);
+    bool is_denied = answer != NULL && !answer->allowed;
+    int error = is_denied ? RG_ERR_DENIED : rg_stream_describe(ctl->client, self->target, &info);
+    int code = 0;
+    if (is_denied || error == RG_ERR_NOT_FOUND || error == RG_ERR_STREAM_DELETED ||
+        error == RG_ERR_BAD_REQUEST) {
+        code = ctl_fail(ctl, error, is_denied ? answer->reason : rg_last_error(ctl->client),
+                        "cannot publish to stream '%s'", self->target);
     }
-    return 0;
+    SCAN_FREE(&answer);
+    buf_release(&resource);
+    return code;
 }
 
 /* Returns an exit code. */
@@ -217,7 +233,7 @@ static int run(struct stage *self)
     if (result != 0) {
         return result;
     }
-    if (member->command != NULL) {
+    if (member->command != NULL || member->mode != NULL) {
         member_describe(member, self->source);
     }
     result = process_all(self);

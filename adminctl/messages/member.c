@@ -21,7 +21,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         [RG_EVENT_DOWN] = "connection lost; reconnecting",
         [RG_EVENT_GAP] = "GAP: offsets were removed",
         [RG_EVENT_CORRUPT] = "CORRUPT: offsets are damaged and skipped",
-        [RG_EVENT_FULL] = "FULL: delivery stopped, too many holes between acknowledged messages",
+        [RG_EVENT_FULL] = "FULL: no new messages: the group has reached max_holes or max_waiting",
         [RG_EVENT_ACTIVE] = "ACTIVE: this consumer gets the messages",
         [RG_EVENT_STANDBY] = "STANDBY: another consumer is active",
         [RG_EVENT_LOST] = "LOST: the in-memory group was lost and is created again",
@@ -116,6 +116,12 @@ int member_join(struct member *self, const char *stream, unsigned flags)
     self->options.ud = self;
     int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
                                  &self->consumer);
+    if (result == RG_ERR_DIFFERS && self->group != NULL) {
+        return ctl_fail_with(result, "it exists with another filter or mode",
+                             "compare with `adminctl group info`; leave the option out, or use "
+                             "another group",
+                             "cannot join group '%s' of stream '%s'", self->group, stream);
+    }
     if (result < 0) {
         return ctl_fail(self->ctl, result, rg_last_error(client),
                         "cannot join group '%s' of stream '%s'",
@@ -134,6 +140,13 @@ void member_describe(struct member *self, const char *stream)
     }
     const Railgun__GroupSpec *spec = answer->group->spec;
     if (spec != NULL) {
+        const char *mode = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED  ? "shared"
+                           : spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ? "keyed"
+                                                                                 : "exclusive";
+        if (self->mode != NULL && strcmp(self->mode, mode) != 0) {
+            ctl_note("warning: group '%s' exists and is %s, so --mode %s has no effect",
+                     self->group, mode, self->mode);
+        }
         self->is_ordered = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE &&
                            spec->order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
         self->has_backoff = spec->n_backoff_ms > 0;

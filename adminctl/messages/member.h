@@ -73,7 +73,7 @@ int member_check(struct member *self);
 /* Join the group; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
  * another exit code after printing the error. */
 int member_join(struct member *self, const char *stream, unsigned flags);
-/* Read the group's configuration. Errors are ignored. */
+/* Read the group's configuration, and warn if it has another mode. Errors are ignored. */
 void member_describe(struct member *self, const char *stream);
 /* Run the user's command for a message, as exec_run does. */
 bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,

@@ -43,15 +43,26 @@ TEST_WITHIN(a_pipe_ends_if_it_can_store_nothing_and_acknowledges_nothing, 60)
     node_expect(node, "$A pipe a -g g --to a", USAGE);
     node_expect(node, "$A pipe a -g g --to b --lines", USAGE);
     node_expect(node, "$A pipe a -g g --to missing", NOT_FOUND);
+    node_expect(node, "$A pipe a -g g --to 'no name'", USAGE);
+    HOLDS("$A stream ensure gone; $A stream delete gone --yes gone;"
+          "$A user add reader --role consume > $D/reader");
+    node_expect(node, "$A pipe a -g g --to gone", CONFLICT);
+    HOLDS("! RAILGUN_SERVER=file:$D/reader ${A%% *} pipe a -g g --to ids 2> $D/said;"
+          "grep DENIED $D/said");
+    node_expect(node, "$A group info a g", NOT_FOUND); /* so no message has counted as failed */
+    HOLDS("$A stream ensure fenced; $A stream set fenced fence=5");
+    node_expect(node, "$A pipe a -g g --to fenced", CONFLICT);
     HOLDS("! $A pipe a -g g --to ids 2> $D/said; grep -i \"ids.* ID\" $D/said");
     HOLDS("[ $($A consume a -g g -n 3 | wc -l) = 3 ]");
 }
 
-TEST_WITHIN(a_filter_on_the_command_line_is_never_ignored, 60)
+TEST_WITHIN(a_filter_or_mode_on_the_command_line_is_never_ignored_in_silence, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     HOLDS("$A stream ensure a; $A stream ensure b; $A pub a 1 --key eu.x; $A pub a 2 --key us.x;"
           "$A pipe a -g g --to b --filter 'us.*' -n 1; [ $($A read b) = 2 ]");
     node_expect(node, "$A pipe a -g g --to b --filter 'eu.*' --idle 1s", CONFLICT);
     node_expect(node, "$A consume a -g g --filter 'eu.*' --idle 1s", CONFLICT);
+    HOLDS("for verb in consume 'pipe --to b'; do $A $verb a -g g --mode keyed --idle 1ms 2>&1 |"
+          "grep 'is shared, so --mode keyed has no effect'; done");
 }
