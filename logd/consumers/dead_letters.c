@@ -11,6 +11,8 @@
 #include "common/wire/scan.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/private.h"
+#include "logd/group/keys.h"
+#include "logd/stream/body.h"
 
 enum { LIST_DEFAULT = 1000, LIST_MAX = 4000, RANGES_MAX = 65536 };
 
@@ -161,9 +163,10 @@ static void change_answer(struct groups *self, struct hosted *hosted, const stru
 {
     const struct group_state *state = group_replicated(hosted->group);
     struct buf reply = {0};
+    group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
     if (state->limits.is_keyed && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
         state->dead.reopened.total + change_all(hosted, ask, RAILGUN__DEAD_LETTERS__OP__LIST) >
-            state->limits.waiting_max) {
+            group_window(hosted->group)) {
         groups_refuse(self, message->ticket, ERR_TOO_LARGE,
                       "a keyed group replays at most max_waiting messages at a time");
         return;

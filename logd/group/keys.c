@@ -11,6 +11,7 @@ enum {
     BLOCKED_MS = 1000,
     CHANGES_MAX = 65536,
     CHANGE_ROOM_BYTES = 128, /* leaves room in the entry for one more step, and for late acks */
+    MESSAGE_BYTES = 32,      /* for the changes of one unfinished message */
 };
 
 /* --- the table --- */
@@ -321,12 +322,19 @@ bool keys_is_blocked(const struct group *self, const struct key *key)
 
 void group_limit_entries(struct group *self, uint64_t bytes_max)
 {
-    self->changes_max = min_u64(bytes_max / CHANGE_ROOM_BYTES, CHANGES_MAX);
+    self->entry_bytes_max = bytes_max;
+}
+
+uint64_t group_window(const struct group *self)
+{
+    uint64_t fitting = self->entry_bytes_max / MESSAGE_BYTES;
+    return min_u64(self->state.limits.waiting_max, fitting != 0 ? fitting : UINT64_MAX);
 }
 
 uint64_t keys_changes_max(const struct group *self)
 {
-    return self->changes_max != 0 ? self->changes_max : CHANGES_MAX;
+    uint64_t fitting = self->entry_bytes_max / CHANGE_ROOM_BYTES;
+    return fitting != 0 ? min_u64(fitting, CHANGES_MAX) : CHANGES_MAX;
 }
 
 bool keys_are_backed_up(const struct group *self)

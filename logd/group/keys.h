@@ -37,6 +37,9 @@ struct group_scan {
 /* The group's changes are never split. Keep them so few that they fit into an entry of this size;
  * 0: any size. Call it before group_scan_begin. */
 void group_limit_entries(struct group *self, uint64_t bytes_max);
+/* max_waiting, or less if entries are small: all unfinished messages can change in one step, as
+ * when their member dies. */
+uint64_t group_window(const struct group *self);
 
 /* Call this if group_next finds nothing. Returns true if records must be scanned now: read some
  * from scan->at on, pass their keys to group_scan_add until it returns false, and call

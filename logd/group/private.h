@@ -31,9 +31,9 @@ struct group {
     struct ranges *delayed_new; /* messages delayed or released, not proposed yet */
     struct group_dues ready_dues;
     struct group_dues delayed_dues;
-    struct group_keys *keys; /* NULL: it is not a keyed group */
-    uint64_t changes_max;    /* see group_limit_entries; 0: the default */
-    uint64_t held;           /* messages held by all members */
+    struct group_keys *keys;  /* NULL: it is not a keyed group */
+    uint64_t entry_bytes_max; /* see group_limit_entries */
+    uint64_t held;            /* messages held by all members */
     /* counters of messages below this offset are proposed or applied */
     uint64_t delivered_proposed;
     uint64_t seek_new; /* position of a seek that was not proposed yet, plus 1; 0: none */

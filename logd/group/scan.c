@@ -19,7 +19,7 @@ static uint64_t window_room(const struct group *self)
 {
     uint64_t used = self->held + ranges_total(self->ready) + ranges_total(self->delayed) +
                     self->keys->waiting + self->keys->empty;
-    return self->state.limits.waiting_max - min_u64(used, self->state.limits.waiting_max);
+    return group_window(self) - min_u64(used, group_window(self));
 }
 
 /* --- passing over --- */
@@ -53,7 +53,7 @@ static uint64_t pass_key(struct group *self, struct key *key, uint64_t max)
 static uint64_t make_room(struct group *self)
 {
     struct group_keys *keys = self->keys;
-    uint64_t window = self->state.limits.waiting_max;
+    uint64_t window = group_window(self);
     uint64_t most = keys_changes_max(self) / 2;
     uint64_t passed = 0;
     for (struct key *key = keys_next(keys, NULL); key != NULL && passed < most;
@@ -102,8 +102,8 @@ static void page_begin(struct group *self)
     INVARIANT(lowest != NULL);
     keys->page_at = lowest->behind;
     /* A page looks at each key that is behind, so it is the longer the more there are. */
-    keys->page_last = keys->page_at + min_u64(PAGE_RECORDS, self->state.limits.waiting_max) +
-                      4 * keys->behind_count;
+    keys->page_last =
+        keys->page_at + min_u64(PAGE_RECORDS, group_window(self)) + 4 * keys->behind_count;
     keys->served = 0;
     LIST_FOREACH (&keys->behind, node) {
         struct key *key = LIST_ENTRY(node, struct key, of_behind);
@@ -124,7 +124,7 @@ static void add_behind(struct group *self, uint64_t offset, uint64_t hash)
         !group_is_settled(self, offset)) { /* it was damaged at the first scan */
         return;
     }
-    uint64_t share = self->state.limits.waiting_max / 2 / keys->behind_count;
+    uint64_t share = group_window(self) / 2 / keys->behind_count;
     if (key->first != 0 && (key->end - key->at + 1 >= share || window_room(self) == 0)) {
         key->is_served = false;
         keys->served--;
@@ -212,7 +212,7 @@ static bool new_begin(struct group *self, uint64_t end, struct group_scan *scan)
     if (scan->room == 0 && keys->waiting + keys->empty + self->held == 0 && !self->is_full) {
         self->is_full = true; /* all that is in the window is delayed */
         self->tell_full = true;
-    } else if (scan->room > self->state.limits.waiting_max / 2) {
+    } else if (scan->room > group_window(self) / 2) {
         self->is_full = false;
     }
     return scan->room > 0;

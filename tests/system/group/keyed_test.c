@@ -1,4 +1,5 @@
 /* Keyed groups and the filters of groups, with real daemons. */
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -160,6 +161,33 @@ TEST_WITH(shop, a_blocked_key_stops_no_other_and_retention_and_backup_keep_its_m
     ck_assert_uint_eq(group_number(shop->node, "floor"), 2);
     node_expect(shop->node, "$A group resume orders workers", OK);
     process_blocked_key(shop, 3);
+}
+
+static void count_full(void *ud, struct rg_consumer *consumer, const struct rg_event *event)
+{
+    (void) consumer;
+    atomic_fetch_add((atomic_uint *) ud, event->type == RG_EVENT_FULL);
+}
+
+TEST_WITH(shop, max_waiting_blocked_keys_stop_the_group_and_its_members_are_told)
+{
+    atomic_uint full = 0;
+    const struct rg_consume_options options = {.on_event = count_full, .ud = &full};
+    node_expect(shop->node, "$A group ensure orders workers --group-mode keyed --max-waiting 2",
+                OK);
+    publish(shop->client, "abc");
+    ck_assert_int_eq(rg_consume(shop->client, stream, group, &options, &shop->consumer), RG_OK);
+    expect_offsets(shop->consumer, 1, 2);
+    delay(shop, 1);
+    ck_assert_uint_eq(full, 0);
+    delay(shop, 2);
+    ck_assert(WAIT_FOR(full == 1, LONG));
+    ck_assert_uint_eq(group_number(shop->node, "next_offset"), 3);
+    release(shop);
+    process(shop, 1);
+    (void) expect_offset(shop->consumer, 2);
+    process(shop, 3);
+    rg_consumer_close(&shop->consumer);
 }
 
 TEST_WITH(shop, a_purge_moves_a_key_that_is_behind_and_reports_a_gap)
@@ -396,6 +424,26 @@ TEST_WITHIN(the_changes_of_a_keyed_group_fit_into_the_smallest_journal_file, 120
     join(&shop);
     (void) expect_offset(shop.consumer, 1);
     process(&shop, 320 * RECORDS_MAX + 1);
+    shop_end(&shop);
+}
+
+/* The records of 'x' make each message a range of its own. */
+TEST_WITHIN(all_messages_of_a_keyed_group_can_come_back_in_one_entry, 120)
+{
+    enum { WINDOW = (1 << 20) / 64 };
+    struct shop shop = {.node =
+                            NODE_UP("logd journal.file_size=1M", "logd limits.batch_size=256K")};
+    const struct rg_consume_options options = {.prefetch_messages = 1000000};
+    shop.client = node_client(shop.node);
+    node_expect(shop.node,
+                "$A stream ensure orders && $A group ensure orders workers --group-mode keyed "
+                "--filter 'a.*' --max-in-flight 1000000 --max-waiting 1000000 && "
+                "seq 100000 | sed 's/.*/a.&:1\\nx:2/' | $A pub orders -K :",
+                OK);
+    ck_assert_int_eq(rg_consume(shop.client, stream, group, &options, &shop.consumer), RG_OK);
+    ck_assert(WAIT_FOR(group_number(shop.node, "in_flight") >= WINDOW, LONG));
+    ck_assert_uint_eq(group_number(shop.node, "in_flight"), WINDOW);
+    node_expect(shop.node, "$A group pause orders workers && $A group release orders workers", OK);
     shop_end(&shop);
 }
 
