@@ -54,6 +54,10 @@
 #include "logd/stream/lead.h"
 #include "logd/stream/wants.h"
 
+/* Free disk space that an outbox needs, as a multiple of its size. A save puts the old and the new
+ * value into the database's log, and a purge needs a snapshot in the journal. */
+enum { OUTBOX_DISK_COPIES = 3 };
+
 enum {
     CLUSTER_FILE_MAX = 64,
     TAIL_IDLE_SECONDS = 20, /* after this time without new records, the tail shrinks to an eighth */
@@ -283,7 +287,7 @@ static void logd_turn_end(void *ud)
         release_note(self->release);
     }
     self->turn_now = (struct logd_now){0};
-    journal_keep_free(self->journal, self->outbox_bytes); /* a purge needs their snapshots */
+    journal_keep_free(self->journal, OUTBOX_DISK_COPIES * self->outbox_bytes);
     logd_tell_room(self);
     fitness_turn(self->fitness);
     if (!list_is_empty(&self->dirty) || is_busy) {

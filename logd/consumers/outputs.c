@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -26,6 +27,7 @@ enum {
     GROUP_BYTES_MAX = 8 << 20,
     TARGET_BYTES_MAX = 64 << 20,
     NODE_BYTES_MAX = 256 << 20,
+    FREE_DISK_PARTS = 6,
     STUCK_MS = 30000,
 };
 
@@ -353,13 +355,23 @@ void outputs_hold_group(struct groups *groups, struct hosted *hosted)
     }
 }
 
+/* Outboxes must stop growing before the space that is kept free for them makes the disk full:
+ * targets on this node could then never take them. */
+static bool disk_has_room(const struct logd *logd)
+{
+    uint64_t free_bytes = 0;
+    return logd->outbox_bytes < GROUP_BYTES_MAX || fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
+           logd->outbox_bytes < free_bytes / FREE_DISK_PARTS;
+}
+
 bool outputs_have_room(const struct stream *stream, uint64_t log_group)
 {
     const struct outbox_target *target = outbox_find(&stream->outbox, log_group);
     if (target == NULL || outbox_after(target, target->progress.stored.index) == NULL) {
         return true;
     }
-    return target->bytes < TARGET_BYTES_MAX && stream->logd->outbox_bytes < NODE_BYTES_MAX;
+    return target->bytes < TARGET_BYTES_MAX && stream->logd->outbox_bytes < NODE_BYTES_MAX &&
+           disk_has_room(stream->logd);
 }
 
 /* --- for operators --- */
