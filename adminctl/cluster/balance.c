@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/err.h"
@@ -137,6 +138,13 @@ static void put_wait_lines(struct buf *out, const Railgun__PlanWait *wait)
     buf_append_byte(out, '\n');
 }
 
+static int compare_nodes(const void *a, const void *b)
+{
+    uint32_t left = (*(Railgun__PlanNode *const *) a)->node;
+    uint32_t right = (*(Railgun__PlanNode *const *) b)->node;
+    return (left > right) - (left < right);
+}
+
 static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
 {
     const Railgun__ClusterPlan *plan = answer->plan;
@@ -147,6 +155,7 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
     put_settings(out, ctl, answer->settings);
     output_number(out, "moving", plan->move_count);
     output_list(out, "nodes");
+    qsort((void *) plan->nodes, plan->n_nodes, sizeof(Railgun__PlanNode *), compare_nodes);
     for (size_t i = 0; i < plan->n_nodes; i++) {
         put_node(out, ctl, plan->nodes[i]);
     }
