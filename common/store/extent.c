@@ -13,6 +13,12 @@ static bool is_control(const struct journal_entry *entry)
     return entry->count == 0 || entry->kind == JOURNAL_KIND_MIXED;
 }
 
+uint32_t extent_uncounted(const struct journal_entry *entry, uint32_t frame_bytes)
+{
+    bool has_outputs = entry->kind == JOURNAL_KIND_DATA || frame_bytes > EXTENT_DENSE_ABOVE;
+    return entry->count == 0 && has_outputs ? frame_bytes : 0;
+}
+
 struct extent extent_of(const struct journal_entry *entry, uint64_t position, uint32_t frame_bytes)
 {
     return (struct extent){
@@ -27,7 +33,7 @@ struct extent extent_of(const struct journal_entry *entry, uint64_t position, ui
         .records = entry->count,
         .first_ts_us = entry->ts_us,
         .last_ts_us = entry->ts_us,
-        .control_bytes = entry->count == 0 ? frame_bytes : 0,
+        .control_bytes = extent_uncounted(entry, frame_bytes),
         .has_control = is_control(entry),
     };
 }
@@ -69,9 +75,8 @@ bool extent_add(struct extent *self, const struct journal_entry *entry, uint64_t
             self->base = entry->base;
         }
         self->records += entry->count;
-    } else {
-        self->control_bytes += frame_bytes;
     }
+    self->control_bytes += extent_uncounted(entry, frame_bytes);
     INVARIANT(self->own_bytes <= self->bytes);
     return true;
 }

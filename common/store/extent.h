@@ -21,8 +21,7 @@ struct extent {
     uint64_t records;    /* how many offsets it covers, consecutive from base */
     uint64_t first_ts_us;
     uint64_t last_ts_us;
-    /* The part of own_bytes in entries without records, such as acknowledgements and transactions.
-     * 0 if version 0.1.0 wrote the .idx file. */
+    /* The part of own_bytes that extent_uncounted gives. 0 if version 0.1.0 wrote the .idx file. */
     uint32_t control_bytes;
     bool has_control; /* contains control entries (count 0) */
     /* The extent also has entries after last_index, which are void (common/replica/found.h). So
@@ -39,6 +38,10 @@ static inline uint32_t extent_record_bytes(const struct extent *self)
 }
 
 struct journal_entry;
+
+/* How much of a frame does not count towards the size of its stream: all of a transaction, and of a
+ * large entry without records, such as a snapshot with an outbox. Outputs count in their target. */
+uint32_t extent_uncounted(const struct journal_entry *entry, uint32_t frame_bytes);
 
 /* An extent of one frame. */
 struct extent extent_of(const struct journal_entry *entry, uint64_t position, uint32_t frame_bytes);

@@ -105,7 +105,7 @@ void extents_add(struct extents *self, const struct journal_entry *entry, uint64
         struct extent *last = &self->items[self->count - 1];
         if (extent_add(last, entry, position, frame_bytes)) {
             if (self->live < self->count) {
-                self->bytes += entry->count != 0 ? frame_bytes : 0;
+                self->bytes += frame_bytes - extent_uncounted(entry, frame_bytes);
             } else if (extent_is_live(self, last)) {
                 self->live--;
                 self->bytes += extent_record_bytes(last);

@@ -17,7 +17,7 @@ struct extents {
     /* index of the first extent with records that are kept; the extents before it are only kept for
      * their control entries */
     size_t live;
-    uint64_t bytes;        /* bytes of the frames with records, from extent `live` on */
+    uint64_t bytes;        /* counted bytes of its journal frames, from extent `live` on */
     uint64_t first_offset; /* the offset that was last given to extents_trim */
     uint64_t
         removed_below;   /* the stream's first offset; below first_offset, chunks have the rest */
@@ -43,7 +43,7 @@ void extents_keep(struct extents *self, uint64_t position);
 /* The position of the first extent with control entries after `last_index`, or with records that
  * are kept; UINT64_MAX: none. */
 uint64_t extents_needed(const struct extents *self, uint64_t last_index);
-/* Bytes of the journal frames with records, from the first kept record on. If this record is inside
+/* Counted bytes of journal frames, from the first kept record on. If this record is inside
  * an extent, the part of the extent before it does not count. */
 uint64_t extents_live_bytes(const struct extents *self);
 /* Skip this many bytes of frames, beginning with the first kept record. Returns the offset after

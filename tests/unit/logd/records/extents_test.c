@@ -32,13 +32,14 @@ TEST(consecutive_entries_share_an_extent)
 }
 
 /* Otherwise the outputs of transactions would make max_bytes remove their source's records. */
-TEST(entries_without_records_do_not_count_as_bytes)
+TEST(transactions_and_large_snapshots_do_not_count_as_bytes)
 {
     struct extents extents CLOSED_BY(extents_release) = {0};
     uint64_t position = (uint64_t) 1 << 32 | 4096;
     for (uint64_t i = 0; i < 100; i++) {
         struct journal_entry records = entry_of(2 * i + 1, 1 + i, 1, i);
         struct journal_entry txn = entry_of(2 * i + 2, 0, 0, i);
+        txn.kind = i % 10 == 0 ? 0 : JOURNAL_KIND_DATA;
         uint32_t txn_bytes = i % 10 == 0 ? 1 << 20 : 30000; /* its own extent, or a shared one */
         extents_add(&extents, &records, position, 200);
         extents_add(&extents, &txn, position + 200, txn_bytes);
