@@ -389,7 +389,7 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
         page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 3")
         cluster.ctl("stream", "move", "growing", "--to", "1,2,3")
         page.shows("default/growing", "1, 2, 3", within="[aria-label='Moves under way']")
-        page.shows("default/growing", "--auto", within="[aria-label='Moves that wait']")
+        page.shows("default/growing", "repair_after", within="[aria-label='Moves that wait']")
     with cluster.hung(0, "frontd-0"):
         page.shows("This is the state of", within=".stale")
         page.shows("Cluster: unknown", within=".bar")
