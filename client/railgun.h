@@ -347,7 +347,7 @@ enum rg_event_type {
     RG_EVENT_DOWN,     /* connection or leader is lost; the library attaches again */
     RG_EVENT_GAP,      /* offsets first..last will not come: they were removed */
     RG_EVENT_CORRUPT,  /* offsets first..last are damaged and skipped */
-    RG_EVENT_FULL,     /* delivery stopped: too many holes between acknowledged offsets */
+    RG_EVENT_FULL,     /* delivery stopped: too many holes, or max_waiting keys are blocked */
     RG_EVENT_CLOSED,   /* the server ended the consumer; `code` says why (0: it was drained) */
     RG_EVENT_ACTIVE,   /* exclusive groups: this consumer now gets everything, in `epoch` */
     RG_EVENT_STANDBY,  /* exclusive groups: another member is active, and gets your messages */

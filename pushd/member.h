@@ -42,8 +42,8 @@ void member_set_filter(struct member *self, const struct target *target);
 /* Join, or join again. */
 int member_join(struct member *self, struct clients *clients);
 void member_leave(struct member *self, struct clients *clients);
-/* Are all records from `first` to before `next` dead letters, or left out by the filter? For records
- * that cannot be read, the answer is no. */
+/* Are all records from `first` to before `next` dead letters, or left out by the filter? For
+ * records that cannot be read, the answer is no. */
 int member_are_unwanted(struct member *self, uint64_t first, uint64_t next, bool *ret_are_unwanted);
 /* The offset of the group's next record; 0 if the group is paused, or has unfinished ones. */
 int member_find_end(struct member *self, uint64_t *ret_next);

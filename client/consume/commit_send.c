@@ -76,7 +76,7 @@ static bool call_is_at_fault(const struct commit_frame *frame, uint32_t number, 
     return fault.output == ABSENT;
 }
 
-/* The nack after this error. `is_of_output`: the error is about a target, not about the consumer. */
+/* The nack after this error. `is_of_output`: the error is about a target, not the consumer. */
 static struct nack_item nack_for(int error, bool is_of_output)
 {
     bool is_taken_back = error == ERR_STALE_DELIVERY || error == ERR_NOT_DELIVERED ||

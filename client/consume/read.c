@@ -1,8 +1,8 @@
 /* read: reads a stream page by page, and requests pages ahead. Every Read asks for the same number
  * of records, N. The next Read begins N records later. If an answer has fewer than N records (large
- * or damaged ones), all later Reads are dropped and sent again. A reader that leaves out records has
- * one Read at a time. A reader belongs to its caller; only the pages are added by the I/O thread.
- * Must never keep more pages than its limit. */
+ * or damaged ones), all later Reads are dropped and sent again. A reader that leaves out records
+ * has one Read at a time. A reader belongs to its caller; only the pages are added by the I/O
+ * thread. Must never keep more pages than its limit. */
 #include <string.h>
 
 #include "common/base/err.h"

@@ -6,8 +6,8 @@
 
 struct rg_consumer;
 
-/* `wake` is called whenever rg_consumer_next may have a new message. It runs on any thread, with the
- * client's lock held: it must not call the library. `consumer` may be NULL. */
+/* `wake` is called whenever rg_consumer_next may have a new message. It runs on any thread, with
+ * the client's lock held: it must not call the library. `consumer` may be NULL. */
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud);
 
 /* What has made the group leave out offsets, other than its filter and its dead letters. It is

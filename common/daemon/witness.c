@@ -1,5 +1,6 @@
 /* witness: see the header. Owns the lists, and what was said on each session. Must never name a
- * start or a position that is not on stable storage: a power failure would then make an old copy. */
+ * start or a position that is not on stable storage: a power failure would then make an old
+ * copy. */
 #include "common/daemon/witness.h"
 
 #include <inttypes.h>

@@ -29,7 +29,7 @@ static bool is_full(const struct core *self, uint32_t node)
                                  : hash64_get(set->full_nodes, node) != NULL;
 }
 
-/* Has the majority lacked a node with room for a while? Waiting records are tried again and again. */
+/* Has the majority lacked a node with room for a while? Waiting records are tried repeatedly. */
 static bool has_missed_long(struct core *self)
 {
     raft_time now = self->replica->set->now;

@@ -27,7 +27,7 @@ struct extent {
     /* The extent also has entries after last_index, which are void (common/replica/found.h). So
      * sizes, records and the last time are too large. */
     bool is_cut;
-    /* Recovery found a damaged payload. The extent has only this entry, and its header is intact. */
+    /* Recovery found a damaged payload. The extent has only this entry; its header is intact. */
     bool is_damaged;
 };
 

@@ -150,8 +150,8 @@ void journal_scan_add_bad(struct journal_scan *self, const struct journal_bad *b
 int journal_scan_file(struct journal_scan *self, const struct fs_ops *ops, int fd,
                       const struct journal_file_header *header);
 /* Find the salt of a file without an intact header: the salt that most of its frames have. Returns
- * 0; ERR_NOT_FOUND if there is no frame; ERR_CORRUPT if there may be some that the disk cannot read;
- * or an error of reading. */
+ * 0; ERR_NOT_FOUND if there is no frame; ERR_CORRUPT if there may be some that the disk cannot
+ * read; or an error of reading. */
 int journal_scan_salt(const struct fs_ops *ops, int fd, const struct journal_file_header *header,
                       uint64_t *ret_salt);
 
@@ -327,8 +327,8 @@ int journal_prepare_look(struct journal *self);
 /* Is disk_free_min still free after taking `bytes` more? */
 bool journal_prepare_has_room(struct journal *self, uint64_t bytes);
 
-/* In journal_version.c: give the file that is being written the journal's version, if it was prepared
- * with an older one. *ret_seq is its number. Returns 0 or an error of the file system. */
+/* In journal_version.c: give the file that is being written the journal's version, if it was
+ * prepared with an older one. *ret_seq is its number. Returns 0 or an error of the file system. */
 int journal_raise_last(struct journal *self, uint64_t *ret_seq);
 
 /* journal_read.c */

@@ -1,5 +1,5 @@
-/* journal_version: raises the version in the header of the file that is being written, so that older
- * releases refuse the journal. Must never change anything else in a header. @thread owner */
+/* journal_version: raises the version in the header of the file that is being written, so that
+ * older releases refuse the journal. Must never change anything else in a header. @thread owner */
 #include "common/store/journal_private.h"
 
 #include <fcntl.h>

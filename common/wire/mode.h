@@ -1,5 +1,5 @@
-/* mode: what holds for a cluster as a whole: its level, and what `adminctl cluster recover` has left
- * behind. raftd keeps it in the catalogue (CatalogMode); the other daemons learn it from their
+/* mode: what holds for a cluster as a whole: its level, and what `adminctl cluster recover` has
+ * left behind. raftd keeps it in the catalogue (CatalogMode); the other daemons learn it from their
  * watch. */
 #ifndef COMMON_WIRE_MODE_H
 #define COMMON_WIRE_MODE_H

@@ -46,8 +46,8 @@ session_handler_fn handle_txn;
 /* Returns the logd of this node; NULL if there is no session with it. */
 struct upstream *verify_find_logd(const struct frontd *frontd, uint64_t node);
 
-/* About a Cluster request: is it a step of a repair that a logd answers? One that changes nothing in
- * the catalogue? */
+/* About a Cluster request: is it a step of a repair that a logd answers? One that changes nothing
+ * in the catalogue? */
 bool repair_is_for_logd(struct span cluster);
 bool repair_only_asks(struct span cluster);
 /* Returns the same as a session_handler_fn. */

@@ -332,8 +332,8 @@ static int fetch_copy(struct fetch *self, const struct stream *stream)
     }
 }
 
-/* After the last entry: look for the next record to ask for. Returns 0 if all are on stable storage,
- * else ERR_AGAIN or the error that has prevented it. */
+/* After the last entry: look for the next record to ask for. Returns 0 if all are on stable
+ * storage, else ERR_AGAIN or the error that has prevented it. */
 static int fetch_fill(struct fetch *self, const struct stream *stream)
 {
     struct filler *filler = self->fetcher->filler;

@@ -25,8 +25,8 @@ void fetcher_destroy(struct fetcher **self); /* accepts NULL */
 /* The stream's replica lacks entries (replica_handlers.behind). */
 void fetch_begin(struct fetcher *self, struct stream *stream);
 
-/* This node's journal could release entries if the stream had a newer snapshot: let the leader write
- * one. Ask again if none comes. */
+/* This node's journal could release entries if the stream had a newer snapshot: let the leader
+ * write one. Ask again if none comes. */
 void fetch_ask_snapshot(const struct stream *stream);
 
 /* BUS_LOG_FETCH: answer with the next piece. */

@@ -1,5 +1,5 @@
-/* partners: see the header. Owns the times of last use. Must never disconnect from a node that has a
- * member of one of this logd's replicas: sleeping replicas rely on its heartbeats. */
+/* partners: see the header. Owns the times of last use. Must never disconnect from a node that has
+ * a member of one of this logd's replicas: sleeping replicas rely on its heartbeats. */
 #include "logd/cluster/partners.h"
 
 #include "common/base/bits.h"

@@ -1,6 +1,7 @@
 /* forward: stores a batch that logd has made in another stream, on this node or on the one that
- * leads it. The batch has dead letters (BUS_LOG_BURY), or outputs of transactions (BUS_LOG_FORWARD).
- * Either may be sent again after any error: the target stores it only once. @thread loop */
+ * leads it. The batch has dead letters (BUS_LOG_BURY), or outputs of transactions
+ * (BUS_LOG_FORWARD). Either may be sent again after any error: the target stores it only once.
+ * @thread loop */
 #ifndef LOGD_CONSUMERS_FORWARD_H
 #define LOGD_CONSUMERS_FORWARD_H
 

@@ -66,7 +66,7 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud);
 /* The size of the states that the last groups_save visited. */
 size_t groups_saved_bytes(const struct groups *self);
 bool groups_is_dirty(const struct groups *self);
-/* Forget the replicated state of a replica that does not lead. What the catalogue has said stays. */
+/* Forget the replicated state of a replica that does not lead. What the catalogue said stays. */
 void groups_unload(struct groups *self);
 /* Load one saved state, before the first groups_apply. Returns 0 or ERR_BAD_FORMAT. */
 int groups_load(struct groups *self, struct span state);

@@ -189,9 +189,9 @@ void groups_detach_all(struct groups *self, int error);
 /* Propose the group's changes soon. */
 void groups_propose_soon(struct groups *self, struct hosted *hosted);
 
-/* In exclusive.c: groups_exclusive_turn runs once a turn, and returns the loop time of its next call;
- * groups_exclusive_applied runs after an entry
- * with changes was applied, and groups_exclusive_check with every consistency check. */
+/* In exclusive.c: groups_exclusive_turn runs once a turn, and returns the loop time of its next
+ * call; groups_exclusive_applied runs after an entry with changes was applied, and
+ * groups_exclusive_check with every consistency check. */
 uint64_t groups_exclusive_turn(struct groups *self, struct hosted *hosted);
 void groups_exclusive_applied(struct groups *self, struct hosted *hosted);
 void groups_exclusive_check(struct groups *self, struct hosted *hosted);

@@ -503,8 +503,8 @@ static int state_end_sweep(struct state *self)
     return 0;
 }
 
-/* Do not wait for the next sweep: a logd that starts without raftd serves no stream that has changed
- * after this revision. */
+/* Do not wait for the next sweep: a logd that starts without raftd serves no stream that has
+ * changed after this revision. */
 static int state_write_revision(struct state *self)
 {
     struct bdb_txn *txn = NULL;

@@ -165,8 +165,8 @@ static bool begins_late(const struct stream *stream, uint64_t found)
     return i < extents->count && extents->items[i].records != 0;
 }
 
-/* `is_member`: the stream has several replicas. If its first records are not in the journal and not in
- * chunks, they were removed, and this replica does not know yet that this is committed. */
+/* `is_member`: the stream has several replicas. If its first records are not in the journal and not
+ * in chunks, they were removed, and this replica does not know yet that this is committed. */
 static void recovery_note_holes(struct stream *stream, uint64_t next_offset, bool is_member)
 {
     const struct chunks *chunks = stream->logd->chunks;

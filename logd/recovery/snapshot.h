@@ -1,7 +1,7 @@
 /* snapshot: the state of a stream, written into its own log (EntryState). The journal can then
  * release the control entries that led to this state. Normally the state is read from Berkeley DB.
- * Snapshots are read to rebuild a lost database, and by new replicas. A snapshot names the last entry that it
- * includes. Later entries are applied on top of the snapshot. */
+ * Snapshots are read to rebuild a lost database, and by new replicas. A snapshot names the last
+ * entry that it includes. Later entries are applied on top of the snapshot. */
 #ifndef LOGD_RECOVERY_SNAPSHOT_H
 #define LOGD_RECOVERY_SNAPSHOT_H
 

@@ -1,5 +1,5 @@
-/* entries: see the header. Changes nothing in the stream. Must never put a group beyond the stream's
- * end. */
+/* entries: see the header. Changes nothing in the stream. Must never put a group beyond the
+ * stream's end. */
 #include "logd/repair/entries.h"
 
 #include "common/base/err.h"

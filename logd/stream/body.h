@@ -167,7 +167,8 @@ struct stream *stream_new(struct logd *logd, uint64_t log_group);
 /* Call it when nothing is in flight, or when the journal is closed. Accepts NULL. */
 void stream_destroy(struct stream **self);
 /* Make a stream whose replica was removed empty, for a new replica. Its ID and the catalogue's
- * groups stay. `holds` must be 0: a job of the old replica would store its records in the new one. */
+ * groups stay. `holds` must be 0: a job of the old replica would store its records in the new
+ * one. */
 void stream_reset(struct stream *self);
 /* Set the stream's ID, unless it has one. */
 void stream_take_id(struct stream *self, const struct uuid *id);
@@ -275,7 +276,8 @@ uint64_t streams_lost_records(const struct logd *logd);
  * Returns 0, or an error that has been logged. */
 int recovery_run(struct logd *logd);
 /* Load the copy for which the stream's replica waits (replica_copy_gap), as recovery would. No
- * snapshot before the entry `snapshot_at` is needed. If the copy is damaged, the replica is closed. */
+ * snapshot before the entry `snapshot_at` is needed. If the copy is damaged, the replica is
+ * closed. */
 void recovery_load_copy(struct stream *stream, uint64_t snapshot_at);
 
 #endif

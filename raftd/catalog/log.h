@@ -45,8 +45,8 @@ int catalog_log_open(const struct journal_options *options, uint32_t joined,
                      struct journal_recovery *ret_recovery, struct catalog_log **ret_log);
 void catalog_log_close(struct catalog_log **self); /* accepts NULL */
 
-/* Write a new log that has only this encoded replica_hard: it continues from a copy of the catalogue.
- * Returns 0 when that is on disk, ERR_BAD_FORMAT, or an error of the journal. */
+/* Write a new log that has only this encoded replica_hard: it continues from a copy of the
+ * catalogue. Returns 0 when that is on disk, ERR_BAD_FORMAT, or an error of the journal. */
 int catalog_log_create(const struct journal_options *options, struct span hard);
 
 uint64_t catalog_log_last_index(const struct catalog_log *self);

@@ -1,6 +1,7 @@
-/* catalog_repair: lets a stream whose majority is lost continue with one replica, and enters streams
- * and groups again that a recovery of the catalogue has lost. Must never give out an incarnation
- * twice, nor accept a choice that was made before the stream's replicas last changed. */
+/* catalog_repair: lets a stream whose majority is lost continue with one replica, and enters
+ * streams and groups again that a recovery of the catalogue has lost. Must never give out an
+ * incarnation twice, nor accept a choice that was made before the stream's replicas last
+ * changed. */
 #include "raftd/catalog/repair.h"
 
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* confirm: BUS_CATALOG_CONFIRM: which nodes have a change of the catalogue in effect? In a large
- * cluster, frontd asks this instead of each logd. The leader asks the raftd of every node, which asks
- * its logd. frontd itself asks the nodes that are missing in the answer. @thread loop */
+ * cluster, frontd asks this instead of each logd. The leader asks the raftd of every node, which
+ * asks its logd. frontd itself asks the nodes that are missing in the answer. @thread loop */
 #ifndef RAFTD_CLUSTER_CONFIRM_H
 #define RAFTD_CLUSTER_CONFIRM_H
 

@@ -1,5 +1,5 @@
-/* follower: the raftd of an *ordinary* node, which is not in the catalogue's Raft group. It asks one
- * supernode for committed entries (feed.h), or for a copy, and stores and applies them like a
+/* follower: the raftd of an *ordinary* node, which is not in the catalogue's Raft group. It asks
+ * one supernode for committed entries (feed.h), or for a copy, and stores and applies them like a
  * member. The answers also say who leads, and who votes.
  *
  * Every raftd that hears no leader asks, because it may have been removed from the group
@@ -41,7 +41,7 @@ void follower_look(struct follower *self);
 void follower_hear(struct follower *self);
 /* Go on with the entries that have come. Call it in each turn, before the log is submitted. */
 void follower_turn(struct follower *self);
-/* Are entries being written? Then the log must not begin anew. */
+/* Are entries being written? Then the log must not start again. */
 bool follower_is_taking(const struct follower *self);
 /* The nodes that vote, as far as this raftd knows. */
 const struct bits *follower_voters(struct follower *self);

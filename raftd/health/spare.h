@@ -1,5 +1,6 @@
 /* spare: can the cluster go on without a node? Only replicas that are caught up count, and only on
- * nodes that are not drained, because those are about to stop. Reads no clock, and sends nothing. */
+ * nodes that are not drained, because those are about to stop. Reads no clock, and sends
+ * nothing. */
 #ifndef RAFTD_HEALTH_SPARE_H
 #define RAFTD_HEALTH_SPARE_H
 

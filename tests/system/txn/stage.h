@@ -32,7 +32,7 @@ struct rg_consumer *stage_join(struct rg_client *client, const char *group,
 struct rg_record stage_next(struct rg_consumer *consumer, uint64_t offset);
 /* Commit the record with one output, whose payload and ID are its payload. */
 int stage_copy(struct rg_consumer *consumer, const struct rg_record *record, const char *target);
-/* The same in the background, and without an ID. *result is 1 until it has a result; may be NULL. */
+/* The same in the background, without an ID. *result is 1 until it has a result; may be NULL. */
 int stage_copy_async(struct rg_consumer *consumer, const struct rg_record *record,
                      const char *target, _Atomic int *result);
 /* Copy this many messages in the background, whatever becomes of them. */

@@ -349,9 +349,9 @@ static void wait_for_log(struct trio *trio, FILE *log, const char *text)
     }
 }
 
-/* A long copy is made in steps. After each step, the replica does not know who leads, until it hears
- * from the leader. The copy must not end because of that, because the leader would offer it again
- * only after up to 26 s. */
+/* A long copy is made in steps. After each step, the replica does not know who leads, until it
+ * hears from the leader. The copy must not end because of that, because the leader would offer it
+ * again only after up to 26 s. */
 TEST_WITHIN(a_long_copy_goes_on_after_each_step, 120)
 {
     enum { STEP_BYTES = 32 << 20, RECORDS = 4000 };
