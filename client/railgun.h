@@ -666,7 +666,7 @@ enum rg_watch_event_type {
     RG_WATCH_DEAD_LETTER = 8,  /* first..last became dead letters; detail: why */
     RG_WATCH_DEDUP_SHRUNK = 9, /* `count` message IDs were forgotten early */
     RG_WATCH_DEDUP_FULL = 10,
-    RG_WATCH_GROUP_FULL = 11, /* a group has too many holes between acknowledged offsets */
+    RG_WATCH_GROUP_FULL = 11, /* a group has too many holes, or max_waiting blocked keys */
     RG_WATCH_TRIMMED = 12,    /* retention or a purge removed first..last */
     RG_WATCH_REATTACHED = 13, /* a consumer that received nothing was attached again */
     /* `count` events are missing here; 0: an unknown number, after losing a server or connection */
