@@ -87,7 +87,7 @@ def records() -> None:
         assert ask("GET", RECORDS + "?from=-2").payloads() == ["\u20ac", "b"]
     assert ask("GET", RECORDS + "?from=@-1h&limit=2").headers["Railgun-Next-Offset"] == "3"
     assert ask("GET", RECORDS + "?from=99").problem(416, "OUT_OF_RANGE")["next_offset"] == 11
-    for query in ("from=0", "limit=-1", "wait=1y", "filter=a"):
+    for query in ("from=0", "limit=-1", "wait=1y", "colour=a"):
         ask("GET", f"{RECORDS}?{query}").problem(400, "BAD_REQUEST")
     assert ask("GET", RECORDS + "?from=latest&wait=10ms").records() == []
     waiting = Wire().begin("GET", RECORDS + "?from=11&wait=100s")
