@@ -84,10 +84,21 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
     buf_release(&detail);
 }
 
+/* The leader is the logd that has answered. When the request began, the stream may have had another
+ * leader, or none yet. */
+static void leader_append(struct request *request)
+{
+    uint32_t node = upstream_node(request->upstream);
+    pb_append_varint(&request->keep, STREAM_INFO__LEADER, node != 0 ? node : request->frontd->node);
+}
+
 static void describe_done(struct request *request, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
     if (request->session != NULL && outcome == BUS_OK && reply->status == 0) {
+        if (request->number == DESCRIBE_OK__STREAM) {
+            leader_append(request);
+        }
         describe_send(request, (uint32_t) request->number, reply->meta);
     } else if (request->session != NULL && request->number == DESCRIBE_OK__STREAM &&
                (outcome != BUS_OK || reply->status == ERR_NO_QUORUM)) {
@@ -136,17 +147,12 @@ static bool nodes_append(struct buf *out, const struct frontd *frontd, struct sp
 static void replicas_append(struct buf *out, const struct frontd *frontd,
                             const struct catalog_stream *stream)
 {
-    const struct upstream *leader = to_logd_find(frontd->logd, stream);
     if (nodes_append(out, frontd, stream->message, CATALOG_STREAM__PLACEMENT)) {
         if (pb_find_varint(stream->message, CATALOG_STREAM__SETTLED) == 0) {
             pb_append_varint(out, STREAM_INFO__COPYING, 1);
         }
     } else if (!nodes_append(out, frontd, stream->message, CATALOG_STREAM__FOUNDERS)) {
         node_append(out, frontd, CLUSTER_FOUNDER);
-    }
-    if (leader != NULL) {
-        uint32_t node = upstream_node(leader);
-        pb_append_varint(out, STREAM_INFO__LEADER, node != 0 ? node : frontd->node);
     }
 }
 

@@ -51,6 +51,19 @@ TEST_WITHIN(a_slow_disk_of_the_leader_stops_neither_the_catalogue_nor_a_stream, 
     machine_slow_disk(&cluster, 0, 0);
 }
 
+/* The request waits for the election, and the new leader answers it. */
+TEST_WITHIN(stream_info_names_the_leader_that_was_elected_while_it_waited, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, NODES);
+    start(&cluster);
+    SHELL(&cluster, 0, "$A stream ensure orders");
+    int first = leader_of(&cluster, 0, "orders");
+    cluster_hang(&cluster, first, "logd-0");
+    ck_assert_int_ne(leader_of(&cluster, (first + 1) % NODES, "orders"), first);
+    cluster_resume(&cluster, first, "logd-0");
+}
+
 static unsigned count_said(struct process *watch, const char *text)
 {
     unsigned count = 0;
