@@ -3,7 +3,7 @@
 #include "tests/lib/test.h"
 #include "tests/system/lib/pipeline.h"
 
-enum { PAUSE_MS = 20 };
+enum { PAUSE_MS = 100 };
 
 #define RUN(cluster, ...)                                                                          \
     ck_assert_msg(cluster_shell((cluster), 0, "set -e -o pipefail; " __VA_ARGS__) == 0,            \

@@ -13,7 +13,7 @@
 #include "tests/system/lib/pipeline.h"
 #include "tests/system/lib/sync_consumer.h"
 
-enum { LONG = 60, PROGRESS = 100, PIPELINE_PAUSE_MS = 100 };
+enum { LONG = 60, PROGRESS = 100, PIPELINE_PAUSE_MS = 500 };
 
 /* Each node has a producer and a consumer of each stream. */
 static const struct load_options usual[STORM_LOADS] = {

@@ -8,7 +8,7 @@
 
 #include "tests/lib/test.h"
 
-enum { TRIES = 6, RECORDS = 20 };
+enum { HANDOVER_SECONDS = 10, RECORDS = 20 };
 
 /* In the commands, $S is the stream. */
 static const struct {
@@ -33,24 +33,24 @@ static const struct {
 
 static bool is_led_by(struct storm *storm, const char *stream, int node)
 {
-    return cluster_shell(&storm->cluster, node,
-                         "$A pub %s first --fence old || $A pub %s first; "
-                         "$A stream info %s | grep -qE '^ *%u +leader'",
-                         stream, stream, stream, storm->numbers[node]) == 0;
+    return cluster_shell(&storm->cluster, node, "$A stream info %s | grep -qE '^ *%u +leader'",
+                         stream, storm->numbers[node]) == 0;
 }
 
 void probe_prepare(struct probe *self, struct storm *storm, enum change change, int leader)
 {
+    const unsigned *numbers = storm->numbers;
     *self = (struct probe){.change = change};
-    /* The nodes take turns. One that has just had a fault may be left out: then another leads. */
-    for (int i = 0; i < TRIES; i++) {
-        (void) snprintf(self->stream, sizeof(self->stream), "probe-%u", ++storm->probes);
-        STORM_MUST(storm, leader, "S=%s; %s", self->stream, kinds[change].prepare);
-        if (is_led_by(storm, self->stream, leader)) {
-            return;
-        }
+    (void) snprintf(self->stream, sizeof(self->stream), "probe-%u", ++storm->probes);
+    STORM_MUST(storm, leader,
+               "S=%s; %s && { $A pub $S first --fence old || $A pub $S first; } && "
+               "$A stream move $S --to %u,%u,%u",
+               self->stream, kinds[change].prepare, numbers[leader],
+               numbers[(leader + 1) % STORM_NODES], numbers[(leader + 2) % STORM_NODES]);
+    /* A node whose disk has just had a fault takes no stream: then another one leads. */
+    if (!WAIT_FOR(is_led_by(storm, self->stream, leader), HANDOVER_SECONDS)) {
+        storm_tell("node %u leads no new stream", numbers[leader]);
     }
-    storm_tell("node %u leads no new stream", storm->numbers[leader]);
 }
 
 static bool is_named(const char *warning, unsigned number)
