@@ -21,11 +21,17 @@ static void expect_payload(struct rg_consumer *consumer, const char *text)
     ck_assert_int_eq(rg_ack_sync(consumer, record.offset, record.offset), 0);
 }
 
+struct answers {
+    atomic_uint all;
+    atomic_uint refused;
+};
+
 static void count_answer(void *ud, int result, const struct rg_published *published)
 {
-    (void) result;
+    struct answers *answers = ud;
     (void) published;
-    ++*(atomic_uint *) ud;
+    answers->refused += result == RG_ERR_NO_QUORUM;
+    answers->all++;
 }
 
 /* Make streams with one replica until one is on node 1. */
@@ -44,7 +50,7 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
 {
     enum { DEAD = 4, BATCHES = 20 };
     static const char bytes[100000];
-    static atomic_uint answers;
+    static struct answers answers;
     const struct rg_message message = {.payload = {bytes, sizeof(bytes)}};
     struct cluster cluster CLOSED_BY(cluster_close);
     struct rg_client *clients[DEAD] = {NULL};
@@ -82,10 +88,15 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
         ck_assert_int_eq(rg_publish(clients[i], "orders", "x", 1, NULL), 0);
         expect_payload(consumer, "x");
     }
-    ck_assert(WAIT_FOR(answers > 0, LONG));     /* those beyond the shares are refused */
-    ck_assert_uint_lt(answers, DEAD * BATCHES); /* the others wait */
+    ck_assert_uint_lt(answers.all, DEAD * BATCHES); /* those within the shares wait */
     rg_consumer_close(&consumer);
+
+    /* The others were refused. The library reports the results of a stream in order, so it tells
+     * that only when the batches before them have their results. */
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
+    ck_assert(WAIT_FOR(answers.all == DEAD * BATCHES, LONG));
+    ck_assert_uint_gt(answers.refused, 0);
+    ck_assert_uint_lt(answers.refused, DEAD * BATCHES);
     for (int i = 0; i < DEAD; i++) {
         rg_close(&clients[i]);
     }
