@@ -1,5 +1,5 @@
 # How the tests are built and run. HACKING.md says when to use which target.
-.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins sim search life mesh plan mutants \
+.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
         kills partitions planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
@@ -116,8 +116,10 @@ system: ## the system tests alone (real daemons, killed and restarted); TLS=1: w
 	@$(BUILD_NOW) all $(SYSTEM_BIN) && $(RUN) system
 replay: ## the corpora of the fuzz targets
 	@$(BUILD_NOW) $(REPLAY_BINS) && $(RUN) replay
-unsanitized: ## the storms, and in full what BUILD=asan shortens: simulations, limits of memory
-	@$(BUILD_NOW) unsanitized-bins && $(RUN) sim unsanitized system/faults/partition
+unsanitized: ## in full what BUILD=asan shortens: simulations, limits of memory
+	@$(BUILD_NOW) unsanitized-bins && $(RUN) sim unsanitized
+storms: ## the storms of three nodes, one after the other: together they would starve all other work
+	@$(BUILD_NOW) all $(SYSTEM_BIN) && export TEST_JOBS=1 && $(RUN) system/faults/partition
 unsanitized-bins: all sim-bins $(SYSTEM_BIN)
 	@$(MAKE) --no-print-directory $$($(CHOOSE) targets $(B) unsanitized)
 sim: ## simulate SEEDS (1000) clusters of the consensus core, and play its scripts; SEED=n replays one, SIM_ARGS=--trace tells
