@@ -67,6 +67,7 @@ struct rg_reader {
     uint32_t page_records; /* records to ask for */
     uint32_t page_bytes_max;
     unsigned whole_pages; /* complete pages since page_records was changed */
+    uint32_t last_count;  /* records in the previous page */
     struct waiter waiter; /* signalled when one of the following fields changes */
     struct list pages;
     size_t page_count;
@@ -147,8 +148,9 @@ static void reader_forget(struct rg_reader *self, unsigned number)
 }
 
 /* Adjust the number of records to ask for. If the server returns fewer, for example at the end of a
- * stored batch, later Reads ask for that number. It grows again only now and then, because each
- * change drops the Reads that were sent ahead. */
+ * stored batch, later Reads ask for that number, unless the previous page had more: the rest of a
+ * large batch says nothing. It grows again only now and then, because each change drops the Reads
+ * that were sent ahead. */
 static void reader_learn(struct rg_reader *self, const struct hot_delivery *head)
 {
     uint64_t usual = READ_BYTES_USUAL / (head->batch.size / head->count + 1) + 1;
@@ -157,12 +159,14 @@ static void reader_learn(struct rg_reader *self, const struct hot_delivery *head
         usual = READ_RECORDS_MAX;
     }
     if (head->count < records) {
-        records = head->next_offset < head->end_offset ? head->count : records;
+        uint32_t most = head->count > self->last_count ? head->count : self->last_count;
+        records = head->next_offset < head->end_offset && most < records ? most : records;
     } else if (++self->whole_pages >= READ_PAGES_GROW && records < usual / 2) {
         records = 2 * records;
     } else if (records > 2 * usual) {
         records = (uint32_t) usual;
     }
+    self->last_count = head->count;
     if (records != self->page_records) {
         reader_forget(self, 0); /* the starts of these Reads were computed with the old number */
         self->page_records = records;
