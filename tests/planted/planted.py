@@ -153,10 +153,10 @@ def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     program, names = bug.rule.split()
     if program == "system":
         return find_in_system(bug, build_dir, folder, names)
-    sources = Path("tests/unit", program).glob("*.c")
-    objects = [build_dir / "tests/unit" / program / f"{source.stem}.o" for source in sources]
+    sources = [*Path("tests/unit", program).glob("*.c"), *Path("tests/lib").glob("*.c")]
+    objects = filter(Path.exists, (build_dir / source.with_suffix(".o") for source in sources))
     daemon = (build_dir / "lib").glob(f"{program.split('/')[0]}.a")  # none for common
-    build(bug, [*objects, build_dir / "tests/lib/test.o", *daemon], folder / "tests")
+    build(bug, [*objects, *daemon], folder / "tests")
     failed = re.search(r":[FE]:(\w+)", run(folder, folder / "tests", names)[1])
     return failed[1] if failed else ""
 

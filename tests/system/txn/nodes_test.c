@@ -174,7 +174,8 @@ TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
     rg_consumer_close(&late);
     rg_consumer_close(&early);
     rg_close(&client);
-    upload_input(cluster_node(&old, 0));
+    struct node *node CLOSED_BY(node_destroy) = cluster_node(&old, 0);
+    upload_input(node);
     cluster_crash(&old, 0);
 
     RUN(&cluster, 0, "$A restore --from dir:%s/store --key %s/key", old.homes[0].dir,
