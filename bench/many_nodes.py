@@ -142,11 +142,12 @@ def idle(cluster: Nodes) -> None:
     time.sleep(cluster.options.seconds)
     used = {node: cluster.seconds_of(node) - before[node] for node in before}
     for name, nodes in ("an idle ordinary node", ordinary), ("an idle supernode", voters):
-        for what, values in {
+        figures: dict[str, list[float]] = {
             "connections": [cluster.connections(node) for node in nodes],
             "MB of its own": [cluster.own_memory(node) / 1e6 for node in nodes],
             "% of a core": [used[node] / cluster.options.seconds * 100 for node in nodes],
-        }.items():
+        }
+        for what, values in figures.items():
             print(f"{name}: {statistics.median(values):.1f} {what}, at most {max(values):.1f}")
 
 

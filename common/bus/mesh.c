@@ -319,12 +319,6 @@ void bus_mesh_release(struct bus *bus)
 
 /* --- for other modules --- */
 
-bool bus_node_is_leaf(const struct bus *self, uint32_t node)
-{
-    int number = self->mesh != NULL ? mesh_table_find(&self->mesh->map.table, node) : -1;
-    return number < 0 || mesh_table_is_leaf(&self->mesh->map.table, (unsigned) number);
-}
-
 struct bus_way bus_mesh_way(const struct bus *self, uint32_t node)
 {
     bool is_detour = false;

@@ -24,8 +24,6 @@ struct bus_relay_options {
 void bus_relay_peers(struct bus *self, const struct bus_relay_options *options);
 
 bool bus_link_is_relayed(const struct bus_link *link);
-/* Without a mesh, all nodes are leaves. */
-bool bus_node_is_leaf(const struct bus *self, uint32_t node);
 
 struct bus_mesh_stats {
     uint64_t reached;  /* other nodes to which the mesh has a way */

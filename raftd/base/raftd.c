@@ -36,11 +36,6 @@ bool raftd_is_pending(const struct raftd *self, struct span key)
     return asks_has_key(self->asks, key);
 }
 
-size_t raftd_pending_count(const struct raftd *self)
-{
-    return asks_count(self->asks);
-}
-
 bool raftd_leads(const struct raftd *self)
 {
     return replica_leads(catalog_log_replica(self->parts.log)) &&

@@ -34,8 +34,6 @@ struct watch *raftd_watch(struct raftd *self);
 /* Is a command for this key (of a stream, exchange or endpoint) proposed and not applied yet? If
  * so, propose each further request for this key, too: the answer depends on that command. */
 bool raftd_is_pending(const struct raftd *self, struct span key);
-/* How many requests wait for their commands. */
-size_t raftd_pending_count(const struct raftd *self);
 
 /* Propose the command; sets its time. When it is applied, handle_*_reply answers the request
  * `ticket`. If it cannot be proposed, the request is answered with an error here, and the

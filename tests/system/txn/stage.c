@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/mem.h"
+
 struct rg_client *stage_client(const char *address, uint32_t timeout_ms)
 {
     struct rg_client *client = NULL;
@@ -20,8 +22,9 @@ void stage_fill(struct rg_client *client, unsigned first, unsigned last)
         char payload[16];
         char key[16];
         struct rg_message message = {
-            .payload = {payload, (size_t) sprintf(payload, "%u", i)},
-            .key = {key, (size_t) sprintf(key, "%s.%u", i % 2 != 0 ? "odd" : "even", i % 100)}};
+            .payload = {payload, (size_t) snprintf(payload, sizeof(payload), "%u", i)},
+            .key = {key, (size_t) snprintf(key, sizeof(key), "%s.%u", i % 2 != 0 ? "odd" : "even",
+                                           i % 100)}};
         EXPECT_OK(rg_publish_async(client, "in", &message, NULL, NULL));
     }
     EXPECT_OK(rg_flush(client, STAGE_WAIT_MS));
@@ -34,7 +37,7 @@ void stage_ensure_narrow(struct rg_client *client, const char *stream)
     EXPECT_OK(rg_stream_ensure(client, stream, &spec, NULL));
     for (unsigned i = 1; i < spec.dedup_max_ids; i++) {
         char id[16];
-        struct rg_message message = {.id = {id, (size_t) sprintf(id, "old-%u", i)}};
+        struct rg_message message = {.id = {id, (size_t) snprintf(id, sizeof(id), "old-%u", i)}};
         EXPECT_OK(rg_publish_async(client, stream, &message, NULL, NULL));
     }
     EXPECT_OK(rg_flush(client, STAGE_WAIT_MS));
@@ -139,7 +142,7 @@ void stage_expect(struct rg_client *client, const char *stream, unsigned last, u
 {
     struct rg_reader *reader CLOSED_BY(rg_reader_close) = NULL;
     struct rg_record record;
-    bool *is_seen = calloc(last + 1, sizeof(bool));
+    bool *is_seen = MEM_NEW_ARRAY(last + 1, bool);
     ck_assert_ptr_nonnull(is_seen);
     ck_assert_uint_eq(stage_records(client, stream), (last + step - 1) / step);
     EXPECT_OK(rg_reader_open(client, stream, (struct rg_start){0}, &reader));
@@ -155,5 +158,5 @@ void stage_expect(struct rg_client *client, const char *stream, unsigned last, u
                       (unsigned long long) record.offset);
         is_seen[number] = true;
     }
-    free(is_seen);
+    mem_free(is_seen);
 }
