@@ -96,8 +96,11 @@ int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place *plac
         place->part = run->number == place->run ? place->part : 0;
         place->run = run->number;
         for (; place->part < parts; place->part++) {
-            int error = out->size < COPY_BYTES ? row_append(ids, run, place->part, out) : 0;
-            if (error != 0 || out->size >= COPY_BYTES) {
+            if (out->size >= COPY_BYTES) {
+                return 0;
+            }
+            int error = row_append(ids, run, place->part, out);
+            if (error != 0) {
                 return check(ids->pool, error);
             }
         }
@@ -126,7 +129,15 @@ static struct ids_run *copied_find(struct ids_pool *pool, uint64_t log_group)
 /* Returns NULL if the head is not valid. */
 static struct ids_run *copied_add(struct ids_pool *pool, uint64_t log_group, struct span head)
 {
-    struct ids_run *run = MEM_NEW(struct ids_run);
+    /* Older versions send the last row of a piece again in the next piece. */
+    struct ids_run *run = copied_find(pool, log_group);
+    if (run != NULL) {
+        ids_head_encode(run, IDS_RUN_COPIED, &pool->block);
+        if (span_equal(head, buf_span(&pool->block))) {
+            return run;
+        }
+    }
+    run = MEM_NEW(struct ids_run);
     enum ids_run_state state;
     list_init(&run->link);
     if (!ids_head_decode(head, run, &state) || state != IDS_RUN_COPIED) {

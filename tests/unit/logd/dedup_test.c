@@ -13,6 +13,7 @@
 #include "logd/ids/private.h"
 #include "logd/ids/cold.h"
 #include "logd/ids/copy.h"
+#include "logd/ids/run.h"
 #include "logd/stream/body.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/wished.h"
@@ -575,7 +576,7 @@ TEST(ids_in_the_database_can_be_forgotten)
 
 /* --- copying to another node --- */
 
-enum { COPY_GROUP = 77, DAMAGED = 300 };
+enum { COPY_GROUP = 77, DAMAGED = 300, COPY_PIECE_BYTES = 256 << 10 };
 
 TEST(a_copy_of_ids_begins_again_when_one_is_forgotten)
 {
@@ -590,6 +591,48 @@ TEST(a_copy_of_ids_begins_again_when_one_is_forgotten)
     ck_assert_int_eq(ids_copy_read(node_ids(&node), 1, &place, &rows, &is_last), 0);
     ck_assert_uint_eq(dedup_ask(&node, "7", true, false, 10), 1);
     ck_assert_int_eq(ids_copy_read(node_ids(&node), 1, &place, &rows, &is_last), ERR_AGAIN);
+}
+
+/* Copy the IDs in the database in pieces of one row, and store each piece `times` times. */
+static void check_copy_by_rows(unsigned times)
+{
+    struct node node CLOSED_BY(node_end);
+    struct buf rows CLOSED_BY(buf_release) = {0};
+    struct ids_place place = {0};
+    bool is_last = false;
+    size_t used = COPY_PIECE_BYTES - 1;
+    wished_small_start(&node, &(struct wish){.mode = OPTIONAL}, SMALL_BYTES);
+    publish_numbers(&node, 0, 5000, "+100@");
+    node_run_until(&node, memory_is_kept, &node);
+    struct ids_pool *pool = node.logd->ids;
+    while (!is_last) {
+        struct ids_place before = place;
+        buf_reset(&rows);
+        (void) buf_reserve(&rows, used);
+        buf_advance(&rows, used);
+        ck_assert_int_eq(ids_copy_read(node_ids(&node), 1, &place, &rows, &is_last), 0);
+        ck_assert(is_last || place.run != before.run || place.part != before.part);
+        struct span row = span_make(rows.data + used, rows.size - used);
+        for (unsigned i = 0; i < times; i++) {
+            ck_assert_int_eq(ids_copy_write(pool, COPY_GROUP, row), 0);
+        }
+    }
+    uint64_t count = 0;
+    LIST_FOREACH (&pool->copied, item) {
+        count += LIST_ENTRY(item, struct ids_run, link)->count;
+    }
+    ck_assert_uint_gt(count, 0);
+    ck_assert_uint_eq(count, ids_cold_count(node_ids(&node)));
+}
+
+TEST(a_copy_of_ids_sends_each_row_once)
+{
+    check_copy_by_rows(1);
+}
+
+TEST(a_row_of_ids_that_an_older_version_repeats_counts_once)
+{
+    check_copy_by_rows(2);
 }
 
 TEST(damaged_copies_of_ids_do_no_harm)
