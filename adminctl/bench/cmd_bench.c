@@ -136,6 +136,44 @@ static const char *check(struct bench_options *bench)
     return NULL;
 }
 
+/* Fill in the defaults, and check the options. Returns 0, or CTL_USAGE after printing why. */
+static int complete(const struct work *work, struct bench_options *bench)
+{
+    if (bench->inflight == INFLIGHT_OF_WORK) {
+        bench->inflight = inflight_of(work, bench);
+    }
+    if (work->run == bench_ephemeral && bench->batch != BATCH_BY_SIZE &&
+        bench->batch > bench->inflight) {
+        return ctl_usage("bench: --batch is at most --inflight");
+    }
+    /* With several streams, consume and read must find the batch size that publish has used. */
+    bool may_shrink =
+        work->run == bench_ephemeral ||
+        (work->run == bench_publish && bench->batch == BATCH_BY_SIZE && bench->streams == 1);
+    const char *problem = check(bench);
+    problem = problem != NULL ? problem : check_keys(work, bench);
+    if (problem == NULL && may_shrink && bench->batch > bench->inflight) {
+        bench->batch = bench->inflight;
+    }
+    if (work->run == bench_commit && bench->streams > 1) {
+        problem = "commit needs a single stream";
+    }
+    if (problem != NULL) {
+        return ctl_usage("bench: %s", problem);
+    }
+    return 0;
+}
+
+static const struct command_help bench_help = {
+    "adminctl bench publish|consume|keyed|filtered|commit|read|ephemeral|request STREAM "
+    "[options]",
+    "Measure speed, and check the count, order and payload of all records. publish creates its "
+    "streams. consume, commit and read expect new streams, filled by a publish with the same "
+    "--count, "
+    "--size, --batch and --streams; keyed and filtered also need the same --keys and "
+    "--blocked. commit copies STREAM to STREAM.copy with transactions. ephemeral and request "
+    "use STREAM as the topic."};
+
 int cmd_bench(struct ctl *ctl, int argc, char **argv)
 {
     struct bench_options bench = {.group = "bench",
@@ -176,19 +214,10 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
          "ephemeral: divide the subscribers among N groups"},
         {"json", 0, OPTION_FLAG, &json, NULL, "print the result as one JSON object (as -o json)"},
     };
-    const struct command_help help = {
-        "adminctl bench publish|consume|keyed|filtered|commit|read|ephemeral|request STREAM "
-        "[options]",
-        "Measure speed, and check the count, order and payload of all records. publish creates its "
-        "streams. consume, commit and read expect new streams, filled by a publish with the same "
-        "--count, "
-        "--size, --batch and --streams; keyed and filtered also need the same --keys and "
-        "--blocked. commit copies STREAM to STREAM.copy with transactions. ephemeral and request "
-        "use STREAM as the topic."};
     struct options_result args;
     struct bench_result result = {0};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
+    if (!options_read(&bench_help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
         return args.exit_code;
     }
     const struct work *work = work_find(args.arguments[0]);
@@ -201,27 +230,8 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
     if (work->run == bench_filtered && bench.filter[0] == '\0') {
         bench.filter = "k.7.*";
     }
-    if (bench.inflight == INFLIGHT_OF_WORK) {
-        bench.inflight = inflight_of(work, &bench);
-    }
-    if (work->run == bench_ephemeral && bench.batch != BATCH_BY_SIZE &&
-        bench.batch > bench.inflight) {
-        return ctl_usage("bench: --batch is at most --inflight");
-    }
-    /* With several streams, consume and read must find the batch size that publish has used. */
-    bool may_shrink =
-        work->run == bench_ephemeral ||
-        (work->run == bench_publish && bench.batch == BATCH_BY_SIZE && bench.streams == 1);
-    const char *problem = check(&bench);
-    problem = problem != NULL ? problem : check_keys(work, &bench);
-    if (problem == NULL && may_shrink && bench.batch > bench.inflight) {
-        bench.batch = bench.inflight;
-    }
-    if (work->run == bench_commit && bench.streams > 1) {
-        problem = "commit needs a single stream";
-    }
-    if (problem != NULL) {
-        return ctl_usage("bench: %s", problem);
+    if (complete(work, &bench) != 0) {
+        return CTL_USAGE;
     }
     ctl->format = json ? OUTPUT_JSON : ctl->format;
     int error = ctl_connect(ctl);

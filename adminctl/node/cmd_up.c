@@ -626,6 +626,16 @@ static bool needs_start(const struct up_options *up)
            up->peer != NULL || up->zone != NULL;
 }
 
+static const struct command_help up_help = {
+    "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
+    "[--join TOKEN] [--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout "
+    "TIME]",
+    "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons that "
+    "die are "
+    "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "
+    "DIR/etc once; edit them as you like.\nOn a running node, --frontd and --routerd change "
+    "the number of these daemons."};
+
 int cmd_up(struct ctl *ctl, int argc, char **argv)
 {
     struct up_options up = {.timeout_ms = READY_TIMEOUT_MS};
@@ -654,21 +664,12 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
         {"timeout", 0, OPTION_DURATION, &up.timeout_ms, "TIME",
          "how long --detach waits for that (default 60s); the node goes on starting"},
     };
-    const struct command_help help = {
-        "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-        "[--join TOKEN] [--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout "
-        "TIME]",
-        "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons that "
-        "die are "
-        "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "
-        "DIR/etc once; edit them as you like.\nOn a running node, --frontd and --routerd change "
-        "the number of these daemons."};
     struct options_result args;
     struct scale asked = {0};
     char dir[NODE_PATH_MAX];
     int owner = 0;
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
+    if (!options_read(&up_help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
     int exit_code = check_options(ctl, &up, &asked);

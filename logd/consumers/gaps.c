@@ -106,7 +106,7 @@ static uint64_t read_last(const struct gathering *self, struct range run)
         }
         run = next;
     }
-    return run.last + READ_GAP_MAX * 2;
+    return run.last + (uint64_t) READ_GAP_MAX * 2;
 }
 
 /* Returns 0 if at least one read has succeeded, or its error. */

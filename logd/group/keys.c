@@ -296,7 +296,7 @@ void keys_trim(struct group *self, uint64_t last)
         if (key->behind != 0 && key->behind <= last) {
             keys_set_behind(self, key, last + 1);
         }
-        if (key->at == key->end || key->waiting[key->at] > last) {
+        if (key->waiting == NULL || key->at == key->end || key->waiting[key->at] > last) {
             continue;
         }
         uint32_t end = key->at;

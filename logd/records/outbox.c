@@ -137,9 +137,9 @@ static int output_add(struct outbox *self, struct payload *owner, struct span it
         PB_TO(TXN_OUTPUT__LAST, &output.last), PB_TO(TXN_OUTPUT__BATCH, &batch));
     bool is_good = error == 0 && batch.size != 0 && output.index != 0;
     struct outbox_target *target = is_good ? target_get(self, log_group, id, revision) : NULL;
-    const struct outbox_output *newest =
-        target != NULL ? output_at(target, target->outputs.previous) : NULL;
-    if (target == NULL || (newest != NULL && newest->index >= output.index)) {
+    if (target == NULL ||
+        (!list_is_empty(&target->outputs) &&
+         LIST_ENTRY(target->outputs.previous, struct outbox_output, node)->index >= output.index)) {
         return ERR_BAD_FORMAT;
     }
     struct outbox_output *own = MEM_NEW(struct outbox_output);

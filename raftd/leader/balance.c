@@ -307,14 +307,14 @@ void balance_all(struct plan *plan)
                            .shift = plan->history->is_balancing ? SHIFT_AFTER : SHIFT};
     bool may_begin = !plan->settings.is_balance_off && !plan->is_replacing;
     bool has_full = false;
-    for (uint16_t i = 0; i < plan->node_count; i++) {
+    for (uint16_t i = 0; i < (uint16_t) plan->node_count; i++) {
         const struct plan_node *node = &plan->nodes[i];
         has_full = has_full || plan_is_full(node);
         if (may_begin && plan_is_full(node)) {
             relieve(&self, i);
         }
     }
-    for (uint16_t i = 0; i < plan->node_count; i++) {
+    for (uint16_t i = 0; i < (uint16_t) plan->node_count; i++) {
         const struct plan_node *node = &plan->nodes[i];
         if (node->has_disk && is_calm(node) && !node->is_unsure) {
             self.order[self.count++] = (struct ranked){plan_load(plan, node), i};

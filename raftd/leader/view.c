@@ -164,7 +164,7 @@ static void read_stream(const struct view *self, const struct catalog_stream *kn
     /* The disk of an only replica may come back, with the records. */
     stream->is_frozen = (placement != NULL && placement->repair.is_pending) ||
                         (stream->count == 1 && stream->lost != 0);
-    if (!stream->is_settled) {
+    if (placement != NULL && !stream->is_settled) {
         read_members(self, placement, stream);
     }
 }
