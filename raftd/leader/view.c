@@ -152,7 +152,9 @@ static void read_stream(const struct view *self, const struct catalog_stream *kn
             const struct cluster_node *node = &self->nodes[stream->nodes[i]];
             const struct uuid *disk =
                 replicas->count != 0 ? &replicas->items[i].disk : &node->first_disk;
-            stream->lost |= (uint8_t) ((unsigned) !uuid_equal(disk, &node->disk) << i);
+            /* After a start of its raftd, a node may name no disk until its logd has connected. */
+            bool is_lost = !uuid_is_nil(&node->disk) && !uuid_equal(disk, &node->disk);
+            stream->lost |= (uint8_t) ((unsigned) is_lost << i);
         }
         for (unsigned k = 0; stream->has_leader && k < state.voters.count; k++) {
             if (state.voters.nodes[k] == numbers[i]) {

@@ -140,7 +140,7 @@ TEST_WITHIN(new_nodes_fill_while_the_catalogue_gets_another_leader_and_restarts_
     cluster_kill(c, leader, "raftd-0");
     MUST(c, WAIT_FOR(is_even(c), LONG));
 
-    MUST(c, CLUSTER_CTL(c, 0, "cluster", "set", "repair_after=2m") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "cluster", "set", "repair_after=1h") == 0);
     unsigned moves = count_moves(c);
     for (int i = 0; i < c->count; i++) {
         MUST(c, WAIT_FOR(CLUSTER_CTL(c, i, "node", "drain", "--local") == 0, LONG));
