@@ -202,9 +202,10 @@ int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *en
     int error =
         PB_READ(entry->bytes, PB_TO(ENTRY_TXN__ACKS, &acks), PB_TO(ENTRY_TXN__REVISION, &revision),
                 PB_TO(ENTRY_TXN__FLOOR, &output.floor));
-    error = error != 0 ? error
-                       : PB_READ(acks, PB_TO(ENTRY_ACKS__OF_GROUP__GROUP_ID, &output.group_id),
-                                 PB_TO(ENTRY_ACKS__OF_GROUP__ACKED, &highest));
+    if (error == 0) {
+        error = PB_READ(acks, PB_TO(ENTRY_ACKS__OF_GROUP__GROUP_ID, &output.group_id),
+                        PB_TO(ENTRY_ACKS__OF_GROUP__ACKED, &highest));
+    }
     if (error != 0 || !pb_next_bytes(&acks, ENTRY_ACKS__OF_GROUP__ACKED, &item)) {
         return ERR_BAD_FORMAT;
     }

@@ -133,6 +133,7 @@ static const struct permission {
     {BODY(CREDIT), "*"},
     {BODY(ACK), "*"},
     {BODY(EXTEND), "*"},
+    {BODY(TXN), "*"}, /* each output needs `pub`: tests/system/txn/nodes_test.c */
     {BODY(CANCEL), "*"},
     {BODY(ES_RETURN), "*"},
     {BODY(REQUEST_CANCEL), "*"},
