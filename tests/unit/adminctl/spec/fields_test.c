@@ -79,7 +79,7 @@ TEST(a_setting_that_is_wrong_is_refused_with_the_reason)
     check_refused(message, "=1", ": no such field");
     check_refused(message, "max_holes=12x", "max_holes: '12x' is not a number");
     check_refused(message, "max_holes=5000000000", "max_holes: '5000000000' is not a number");
-    check_refused(message, "mode=both", "mode: 'both' is not one of shared, exclusive");
+    check_refused(message, "mode=both", "mode: 'both' is not one of shared, exclusive, keyed");
     check_refused(message, "start.allow_future=maybe",
                   "start.allow_future: 'maybe' is not a true or false");
     check_refused(message, "ack_wait=soon",

@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/bus/mesh.h"
 #include "frontd/catalog/catalog.h"
 #include "frontd/switch/subscription.h"
 #include "tests/lib/test.h"
@@ -82,6 +83,12 @@ static int fake_send(struct bus_link *link, const struct bus_outgoing *out, uint
     *sent = (struct fake_sent){.type = out->type, .is_request = id != 0, .id = id};
     buf_append(&sent->meta, out->meta);
     return 0;
+}
+
+bool bus_link_is_relayed(const struct bus_link *link)
+{
+    ck_assert_ptr_nonnull(link);
+    return false;
 }
 
 uint64_t bus_link_epoch(const struct bus_link *link)
