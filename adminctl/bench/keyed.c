@@ -18,7 +18,7 @@ static uint64_t key_number(const struct bench_options *options, uint64_t number)
     }
     uint64_t mixed = (number + 1) * UINT64_C(0x9e3779b97f4a7c15);
     mixed = (mixed ^ mixed >> 29) * UINT64_C(0xbf58476d1ce4e5b9);
-    return (mixed >> 24) % options->keys;
+    return options->keys != 0 ? (mixed >> 24) % options->keys : 0;
 }
 
 static struct span key_text(uint64_t key, char out[BENCH_KEY_SIZE])

@@ -132,7 +132,7 @@ static int take_offsets(struct commit_frame *frame, const struct rg_txn *txn)
             run.last = txn->offsets[++i];
         }
         uint64_t next = run.first;
-        uint64_t at = run.first;
+        uint64_t at = next;
         while (acks_take_held(&frame->consumer->acks, &at, run.last, &held)) {
             buf_append(&frame->ranges, span_make(&held, sizeof(held)));
             next = held.first == next ? held.last + 1 : next;

@@ -101,7 +101,7 @@ uint16_t target_choose(struct plan *self, const struct need *need)
 {
     struct choice best = {.node = PLAN_NONE};
     self->searches -= self->searches != 0;
-    for (uint16_t node = 0; node < self->node_count; node++) {
+    for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
         if (target_fits(self, need, node)) {
             offer(&best, node, rank_of(self, need, node), plan_load(self, &self->nodes[node]));
         }

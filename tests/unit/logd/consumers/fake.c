@@ -11,11 +11,27 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/consumers/outputs.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/read_index.h"
 #include "tests/lib/test.h"
 
 struct fake fake;
+
+/* --- outputs: this stream has no outbox; tests/unit/logd/lead tests real ones --- */
+
+uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
+{
+    (void) groups;
+    (void) now_ms;
+    return UINT64_MAX;
+}
+
+void outputs_hold_group(struct groups *groups, struct hosted *hosted)
+{
+    (void) groups;
+    (void) hosted;
+}
 
 /* --- the daemon --- */
 

@@ -172,6 +172,7 @@ TEST(a_txn_entry_has_its_acks_and_comes_after_earlier_ones)
     fail_over(RIG_STREAM, rig_open_count(RIG_STREAM), 1);
     talk_expect(ticket, ERR_TIMEOUT);
     expect_next_delivery(1, 4);
+    settle(); /* the new leader forwards the outputs */
 }
 
 TEST(a_txn_in_flight_is_remembered_when_the_last_member_leaves)
