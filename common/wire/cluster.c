@@ -116,7 +116,7 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
 bool cluster_zone_is_valid(const char *zone)
 {
     size_t size = strspn(zone, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
-    return zone[size] == '\0' && size < CLUSTER_ZONE_SIZE;
+    return size < CLUSTER_ZONE_SIZE && zone[size] == '\0';
 }
 
 int cluster_token_from(const struct Railgun__ClusterToken *message, struct cluster_token *ret_token)

@@ -123,7 +123,7 @@ static unsigned against(const struct plan_node *node)
 static uint16_t found_next(const struct plan *self, const struct need *need, bool is_single)
 {
     struct choice best = {.node = PLAN_NONE};
-    for (uint16_t node = 0; node < self->node_count; node++) {
+    for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
         const struct plan_node *it = &self->nodes[node];
         if (!is_free(self, need, node)) {
             continue;
