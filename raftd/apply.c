@@ -269,6 +269,7 @@ void raftd_take_copy(struct raftd *self, struct span copy)
     if (error == 0 && base.commit <= replica_commit_index(catalog_log_replica(self->parts.log))) {
         return; /* the log has caught up meanwhile */
     }
+    catalog_release_cancel(&self->release);
     error = error != 0 ? error : recovery_write_copy(&self->parts, copy);
     error = error != 0 ? error : replica_restore(catalog_log_replica(self->parts.log), &base);
     if (error == ERR_ALREADY && base.commit > catalog_revision(self->parts.catalog)) {

@@ -113,6 +113,7 @@ static void raftd_stop(void *ud)
     watch_destroy(&self->watch);
     asks_destroy(&self->asks);
     steady_close(&self->steady);
+    catalog_release_cancel(&self->release);
     recovery_release(&self->parts);
     mem_free(self->secret);
     mem_free(self);

@@ -6,19 +6,42 @@
 
 #include "common/base/err.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
+#include "common/store/saver.h"
 #include "common/wire/mode.h"
 #include "raftd/catalog/recovery.h"
+#include "raftd/catalog/replace.h"
 
 enum { RETRY_MS = 60000, RENEW_MS = 100 };
 
+/* Returns ERR_AGAIN if the write has begun. */
 static int save_copy(struct catalog_release *self, const struct recovery *parts)
 {
     struct buf copy = {0};
+    self->dir_fd = fs_open_dir(parts->data_dir);
+    if (self->dir_fd < 0) {
+        return self->dir_fd != ERR_AGAIN ? self->dir_fd : ERR_IO;
+    }
     catalog_write_copy(parts->catalog, (struct span){0}, &copy);
-    int error = recovery_write_copy(parts, buf_span(&copy));
+    self->saver = saver_new(self->dir_fd, REPLACE_COPY_FILE);
+    saver_begin(self->saver, buf_span(&copy));
     self->copy_bytes = copy.size;
     buf_release(&copy);
-    return error;
+    return ERR_AGAIN;
+}
+
+static void save_end(struct catalog_release *self)
+{
+    if (self->saver != NULL) {
+        saver_destroy(&self->saver);
+        fs_close(self->dir_fd);
+    }
+}
+
+void catalog_release_cancel(struct catalog_release *self)
+{
+    self->position = self->saver != NULL ? 0 : self->position;
+    save_end(self);
 }
 
 void catalog_release_turn(struct catalog_release *self, const struct recovery *parts,
@@ -33,17 +56,22 @@ void catalog_release_turn(struct catalog_release *self, const struct recovery *p
     uint64_t applied = catalog_log_applied_position(parts->log);
     self->next_ms = now_ms + RENEW_MS;
     journal_stats_read(journal, &stats);
+    int error = self->saver != NULL ? saver_result(self->saver) : 0;
     if (self->position == 0 && applied >> 32 > stats.first_seq &&
         journal_file_bytes(journal, stats.first_seq, (applied >> 32) - 1) > self->copy_bytes) {
-        int error = save_copy(self, parts);
-        if (error != 0) {
-            log_warn("the catalogue cannot be saved",
-                     "dir=\"%s\" error=%s action=\"the journal keeps all entries; tried again\"",
-                     parts->data_dir, err_name(error));
-            self->next_ms = now_ms + RETRY_MS;
-            return;
-        }
+        error = save_copy(self, parts);
         self->position = applied;
+    }
+    if (error == ERR_AGAIN) {
+        return;
+    }
+    save_end(self);
+    if (error != 0) {
+        log_warn("the catalogue cannot be saved",
+                 "dir=\"%s\" error=%s action=\"the journal keeps all entries; tried again\"",
+                 parts->data_dir, err_name(error));
+        self->next_ms = now_ms + RETRY_MS;
+        self->position = 0;
     }
     if (self->position == 0) {
         return;
