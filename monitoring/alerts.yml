@@ -33,7 +33,7 @@ groups:
 
       # Balancing that is stuck is no reason for `degraded`, but a disk may fill up.
       - alert: RailgunMovesStuck
-        expr: max without (instance) (railgun_plan_waiting{reason=~"disk_full|no_target|stalled"}) > 0
+        expr: max without (instance) (railgun_plan_waiting{reason=~"disk_full|link_cut|no_target|stalled"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -429,14 +429,6 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
     self->incomplete += lacking != 0;
 }
 
-static bool has_full_disk(const struct reports *reports, uint32_t node)
-{
-    const struct report *report = reports_find(reports, node);
-    struct daemon_report logd;
-    return report != NULL && report_find_daemon(report, span_of("logd-0"), &logd) &&
-           daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0;
-}
-
 /* Returns false if the stream refuses publishes. */
 static bool check_space(struct decision *self, const struct catalog_stream *stream,
                         const struct replica_voters *voters)
@@ -554,7 +546,8 @@ static void check_all(struct decision *self)
     for (size_t i = 0; i < self->reports->count; i++) {
         const struct report *report = &self->reports->nodes[i];
         check_node(self, report);
-        if (has_full_disk(self->reports, report->node) && self->full_count < CLUSTER_NODES_MAX) {
+        if (reports_lacks_space(self->reports, report->node, 0) &&
+            self->full_count < CLUSTER_NODES_MAX) {
             self->full[self->full_count++] = report->node;
         }
     }

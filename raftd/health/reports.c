@@ -4,6 +4,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/near.h"
@@ -190,7 +191,21 @@ bool reports_can_take_replicas(const struct reports *self, uint32_t node)
     return reports_logd_is_up(self, node) &&
            (!report_find_daemon(reports_find(self, node), span_of(LOGD), &logd) ||
             (daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) == 0 &&
-             daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW) == 0));
+             daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW) == 0 &&
+             daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG) == 0));
+}
+
+bool reports_lacks_space(const struct reports *self, uint32_t node, uint64_t bytes)
+{
+    const struct report *report = reports_find(self, node);
+    struct daemon_report logd;
+    if (report == NULL || !report_find_daemon(report, span_of(LOGD), &logd)) {
+        return false;
+    }
+    uint64_t size = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_BYTES);
+    uint64_t used = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_USED);
+    return daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0 ||
+           (size != 0 && bytes > size - min_u64(used, size));
 }
 
 /* --- streams --- */

@@ -86,8 +86,10 @@ struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonP
 /* Does another node reach this daemon? */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name);
 bool reports_logd_is_up(const struct reports *self, uint32_t node);
-/* Is its logd up, and is nothing known against its disk? */
+/* Is its logd up, and is nothing known against its disk or its catalogue? */
 bool reports_can_take_replicas(const struct reports *self, uint32_t node);
+/* Does its logd say that its disk is full, or that less than `bytes` are free? */
+bool reports_lacks_space(const struct reports *self, uint32_t node, uint64_t bytes);
 
 /* The nodes that should have the stream's replicas. Returns their number. */
 unsigned stream_wanted_nodes(const struct catalog_stream *stream,

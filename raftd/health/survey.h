@@ -32,7 +32,7 @@ const struct reports *survey_reports(const struct survey *self);
 struct span survey_verdict(const struct survey *self);
 
 /* Should this node get new replicas? Its raftd must be connected. If the last round knows the node,
- * its logd must be up, with a disk that is neither full nor slow. Only for the leader. */
+ * reports_can_take_replicas must hold, too. Only for the leader. */
 bool survey_can_take_replicas(const struct survey *self, uint32_t node);
 
 /* Something has changed that the verdict depends on. These four accept NULL. */

@@ -10,6 +10,7 @@ enum {
     STEADY_MS = 30 * 1000,
     RESET_MS = 5 * 60 * 1000, /* a node that is up for this long was never down */
     STALLED_MS = 5 * 60 * 1000,
+    CUT_MS = 15 * 1000,       /* the same behind a cut link; longer than two rounds of reports */
     BRAKE_PART = 5,           /* of the nodes with replicas that may be down */
     BASE_BYTES_MIN = 1 << 20, /* so that the sizes of tiny streams move nothing */
 };
@@ -29,6 +30,12 @@ bool plan_is_full(const struct plan_node *node)
 {
     uint64_t used = node->disk_used - min_u64(node->disk_used, history_freed(node->history));
     return node->disk_bytes != 0 && (double) used * 100 >= (double) node->disk_bytes * PERCENT_FULL;
+}
+
+bool plan_is_cut(const struct plan *self, uint16_t node, uint16_t other)
+{
+    return self->cuts != NULL && node < PLAN_GONE && other < PLAN_GONE &&
+           self->cuts[node * self->node_count + other];
 }
 
 double plan_load(const struct plan *self, const struct plan_node *node)
@@ -65,6 +72,15 @@ unsigned plan_incoming(const struct plan *self, const struct plan_stream *stream
         bits |= (unsigned) (node != PLAN_GONE && (lags || !(stream->voting >> i & 1))) << i;
     }
     return bits;
+}
+
+unsigned plan_cut_off(const struct plan *self, const struct plan_stream *stream)
+{
+    unsigned bits = 0;
+    for (unsigned i = 0; self->cuts != NULL && i < stream->count; i++) {
+        bits |= (unsigned) plan_is_cut(self, stream->leader, stream->nodes[i]) << i;
+    }
+    return bits != 0 ? bits & plan_incoming(self, stream) & ~(unsigned) stream->voting : 0;
 }
 
 static void pair_put(struct plan *self, uint16_t node, uint16_t other, int sign)
@@ -145,8 +161,9 @@ static void streams_count(struct plan *self)
             for (unsigned i = 0; i < stream->count; i++) {
                 progress = progress * 65599 + stream->nodes[i];
             }
-            stream->is_stalled =
-                history_copy(self->history, stream->log_group, progress) >= STALLED_MS;
+            uint64_t idle_ms = history_copy(self->history, stream->log_group, progress);
+            bool is_cut = !stream->is_manual && plan_cut_off(self, stream) != 0;
+            stream->is_stalled = (is_cut && idle_ms >= CUT_MS) || idle_ms >= STALLED_MS;
         }
         loads_put(self, stream, 1);
         if (stream->source < PLAN_GONE) {

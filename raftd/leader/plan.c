@@ -93,8 +93,10 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     struct job job = {(uint32_t) (stream - self->streams), TASK_NONE, stream->count};
     unsigned open = stream->is_settled ? ~0U : ~(unsigned) stream->voting;
     unsigned stalled = stream->is_stalled ? plan_incoming(self, stream) : 0;
+    unsigned cut_off = plan_cut_off(self, stream);
     enum plan_wait down = PLAN_WAITS;
     stalled = (stalled & open) != 0 ? stalled & open : stalled;
+    stalled = (stalled & cut_off) != 0 ? cut_off : stalled;
     if (has_gone(stream) || (stream->count == 1 && stream->due > 1)) {
         job.task = has_gone(stream) ? TASK_REPLACE : TASK_RESIZE;
         return job;
@@ -121,6 +123,8 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
         job.task = TASK_REPLACE;
     } else if (stream->count != stream->due && stream->is_settled) {
         job.task = TASK_RESIZE;
+    } else if (cut_off != 0) {
+        plan_wait(self, PLAN_WAIT_LINK_CUT, stream);
     } else if (down != PLAN_WAITS) {
         plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
     } else if (stream->is_manual) {
@@ -247,8 +251,11 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
         return crowding_of(self, stream) == CROWDING_UNEVEN ? PLAN_WAIT_UNEVEN
                                                             : PLAN_WAIT_NO_TARGET;
     }
+    self->has_met_cut = plan_cut_off(self, stream) != 0;
     if (job.task != TASK_SPREAD && !draft_fill(&draft, self, stream, job)) {
-        return stream->is_stalled ? PLAN_WAIT_STALLED : PLAN_WAIT_NO_TARGET;
+        return self->has_met_cut    ? PLAN_WAIT_LINK_CUT
+               : stream->is_stalled ? PLAN_WAIT_STALLED
+                                    : PLAN_WAIT_NO_TARGET;
     }
     self->is_replacing = true;
     if (draft.is_queued || !plan_may_change(self)) {
@@ -277,7 +284,7 @@ static void job_run(struct plan *self, struct job job)
         plan_wait(self, wait, stream);
     }
     bool is_movable =
-        wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED ||
+        wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED || wait == PLAN_WAIT_LINK_CUT ||
         (wait == PLAN_WAIT_NO_TARGET && job.task != TASK_SPREAD && has_later_target(self, stream));
     for (unsigned i = 0; is_movable && i < before.count; i++) {
         if (before.nodes[i] != PLAN_GONE) {

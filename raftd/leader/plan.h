@@ -29,7 +29,7 @@ struct plan_node {
     bool has_disk; /* its logd has run */
     bool is_known; /* it was asked for a report */
     bool is_up;    /* its logd */
-    bool is_well;  /* it is up, and its disk is neither full nor slow */
+    bool is_well;  /* it is up, its catalogue is current, and its disk neither full nor slow */
     bool is_drained;
     bool is_removing;
     uint32_t saved_down_s; /* as in the catalogue */
@@ -60,6 +60,7 @@ struct plan_stream {
     uint64_t progress;
     uint16_t nodes[CATALOG_REPLICAS_MAX]; /* its placement; the first one is to lead */
     uint16_t source;                      /* of a replica that is leaving; PLAN_NONE: none */
+    uint16_t leader;                      /* only if has_leader */
     uint8_t count;
     uint8_t due; /* how many replicas it should have */
     /* A bit for each of `nodes`. */
@@ -85,6 +86,7 @@ enum plan_wait {
     PLAN_WAIT_LEVEL,
     PLAN_WAIT_FEW_NODES,
     PLAN_WAIT_NO_TARGET,
+    PLAN_WAIT_LINK_CUT,
     PLAN_WAIT_STALLED,
     PLAN_WAIT_QUEUED,
     PLAN_WAIT_NO_ZONE,
@@ -102,6 +104,7 @@ struct plan {
     size_t node_count;
     struct plan_stream *streams;
     size_t stream_count;
+    bool *cuts; /* for each pair of nodes that are up: the link of their logds is cut; NULL: none */
     struct cluster_settings settings;
     bool is_old_level; /* only replace lost disks and removed nodes, and let streams grow */
     bool is_on_hold;
@@ -127,7 +130,8 @@ struct plan {
     bool has_all_zones;
     bool is_braked;
     bool is_replacing;
-    size_t searches; /* for a target that this decision may still make */
+    bool has_met_cut; /* a node was no target only because of a cut link */
+    size_t searches;  /* for a target that this decision may still make */
 };
 
 /* Fill in the results, which must be zero, and give the changed streams their new placements. */

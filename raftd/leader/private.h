@@ -15,6 +15,7 @@ struct need {
     uint16_t others[CATALOG_REPLICAS_MAX]; /* the replicas that stay */
     unsigned other_count;
     uint16_t avoided; /* PLAN_NONE: none */
+    uint16_t leader;  /* it sends the copy */
     uint64_t bytes;
     unsigned percent; /* of its disk that the target may fill */
     bool is_urgent;   /* a node that has just come up is better than none */
@@ -36,6 +37,9 @@ void plan_wait(struct plan *self, enum plan_wait kind, const struct plan_stream 
 uint64_t plan_delay_ms(const struct plan *self, uint64_t ms);
 bool plan_stays(const struct plan_node *node);
 bool plan_is_full(const struct plan_node *node);
+bool plan_is_cut(const struct plan *self, uint16_t node, uint16_t other);
+/* A bit for each new replica of the placement that has no link with the stream's leader. */
+unsigned plan_cut_off(const struct plan *self, const struct plan_stream *stream);
 
 /* --- targets.c --- */
 

@@ -11,7 +11,10 @@ enum {
 
 struct need target_need(const struct plan_stream *stream, unsigned at, unsigned percent)
 {
-    struct need need = {.avoided = PLAN_NONE, .bytes = stream->bytes, .percent = percent};
+    struct need need = {.avoided = PLAN_NONE,
+                        .leader = stream->has_leader ? stream->leader : PLAN_NONE,
+                        .bytes = stream->bytes,
+                        .percent = percent};
     for (unsigned i = 0; i < stream->count; i++) {
         if (i == at) {
             need.avoided = stream->nodes[i];
@@ -38,12 +41,34 @@ static bool has_room(const struct plan_node *node, uint64_t bytes, unsigned perc
     return node->disk_bytes == 0 || used * 100 < (double) node->disk_bytes * percent;
 }
 
-bool target_fits(const struct plan *self, const struct need *need, uint16_t node)
+static bool is_able(const struct plan *self, const struct need *need, uint16_t node)
 {
     const struct plan_node *it = &self->nodes[node];
     return it->is_well && !it->is_drained && !it->is_removing &&
            (it->is_steady || need->is_urgent) && is_free(self, need, node) &&
            (self->is_old_level || has_room(it, need->bytes, need->percent));
+}
+
+static bool misses_others(const struct plan *self, const struct need *need, uint16_t node)
+{
+    for (unsigned i = 0; self->cuts != NULL && i < need->other_count; i++) {
+        if (plan_is_cut(self, need->others[i], node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An urgent copy needs only the link with the leader. */
+static bool has_links(const struct plan *self, const struct need *need, uint16_t node)
+{
+    return self->is_old_level || (!plan_is_cut(self, need->leader, node) &&
+                                  (need->is_urgent || !misses_others(self, need, node)));
+}
+
+bool target_fits(const struct plan *self, const struct need *need, uint16_t node)
+{
+    return is_able(self, need, node) && has_links(self, need, node);
 }
 
 unsigned target_crowd(const struct plan *self, const struct need *need, uint16_t node)
@@ -103,7 +128,11 @@ uint16_t target_choose(struct plan *self, const struct need *need)
     self->searches -= self->searches != 0;
     for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
         if (target_fits(self, need, node)) {
-            offer(&best, node, rank_of(self, need, node), plan_load(self, &self->nodes[node]));
+            unsigned rank =
+                (unsigned) misses_others(self, need, node) << RANK_BITS | rank_of(self, need, node);
+            offer(&best, node, rank, plan_load(self, &self->nodes[node]));
+        } else if (self->cuts != NULL && is_able(self, need, node)) {
+            self->has_met_cut = true;
         }
     }
     return best.node;

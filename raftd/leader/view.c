@@ -27,9 +27,11 @@ static const struct {
                                   "until: adminctl cluster upgrade"},
     [PLAN_WAIT_FEW_NODES] = {"few_nodes", "they get more replicas when more nodes have joined"},
     [PLAN_WAIT_NO_TARGET] =
-        {"no_target", "no node can take a replica: it must be up, not drained, in the right "
+        {"no_target", "no node can take a replica: it must be healthy, not drained, in the right "
                       "zone, and have free space. If one has just come up, wait half a minute. "
                       "Otherwise mend a node, or add one"},
+    [PLAN_WAIT_LINK_CUT] = {"link_cut", "the link between a stream's leader and the target of its "
+                                        "copy is cut: adminctl cluster status names the nodes"},
     [PLAN_WAIT_STALLED] = {"stalled", "a copy makes no progress, and no other node can take it: "
                                       "read the log of logd on its target"},
     [PLAN_WAIT_QUEUED] = {"queued", "they begin when other copies are done"},
@@ -98,6 +100,30 @@ static uint16_t index_of(const struct view *self, uint32_t number)
     return node != NULL ? (uint16_t) (node - self->plan->nodes) : PLAN_GONE;
 }
 
+/* A copy needs both directions of a link. */
+static void read_cuts(const struct view *self, size_t from)
+{
+    struct plan *plan = self->plan;
+    struct daemon_report logd;
+    struct span name;
+    uint32_t number;
+    if (!plan->nodes[from].is_up ||
+        !report_find_daemon(reports_find(self->reports, plan->nodes[from].number),
+                            span_of("logd-0"), &logd)) {
+        return;
+    }
+    while (daemon_report_next_unreachable(&logd.whole, &number, &name)) {
+        uint16_t to = index_of(self, number);
+        if (to != PLAN_GONE && plan->nodes[to].is_up && span_is(name, "logd-0")) {
+            if (plan->cuts == NULL) {
+                plan->cuts = MEM_NEW_ARRAY(plan->node_count * plan->node_count, bool);
+            }
+            plan->cuts[from * plan->node_count + to] = true;
+            plan->cuts[to * plan->node_count + from] = true;
+        }
+    }
+}
+
 /* Find the members that are to leave. */
 static void read_members(const struct view *self, const struct catalog_placement *placement,
                          struct plan_stream *stream)
@@ -137,6 +163,7 @@ static void read_stream(const struct view *self, const struct catalog_stream *kn
         .rate = state.rate,
         .progress = state.progress,
         .source = PLAN_NONE,
+        .leader = index_of(self, state.leader),
         .count = (uint8_t) stream_wanted_nodes(known, numbers),
         .due = (uint8_t) catalog_stream_replicas_due(known),
         .has_leader = state.leader != 0,
@@ -187,6 +214,9 @@ void view_read(struct plan *plan, const struct catalog *catalog, const struct re
     plan->streams = MEM_NEW_ARRAY(
         catalog_stream_count(catalog) + catalog_deleted_count(catalog) + 1, struct plan_stream);
     read_nodes(&self);
+    for (size_t i = 0; i < plan->node_count; i++) {
+        read_cuts(&self, i);
+    }
     for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
         read_stream(&self, stream, &plan->streams[plan->stream_count++]);
     }
@@ -198,6 +228,7 @@ void view_release(struct plan *plan)
     plan_release(plan);
     mem_free(plan->nodes);
     mem_free(plan->streams);
+    mem_free(plan->cuts);
     *plan = (struct plan){0};
 }
 

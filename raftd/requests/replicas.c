@@ -11,7 +11,7 @@
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
-#include "raftd/health/reports.h"
+#include "raftd/health/survey.h"
 #include "raftd/requests/level.h"
 
 void handle_replicas_reply(struct raftd *self, uint64_t ticket,
@@ -86,6 +86,27 @@ static int check_node(struct raftd *self, uint32_t number, struct buf *detail)
     return 0;
 }
 
+/* A node that has a replica already may keep it. */
+static int check_space(const struct reports *reports, const struct catalog_stream *stream,
+                       uint32_t number, struct buf *detail)
+{
+    struct stream_state state;
+    if (reports == NULL) {
+        return 0;
+    }
+    reports_stream(reports, stream, &state);
+    for (unsigned i = 0; i < state.voters.count; i++) {
+        if (state.voters.nodes[i] == number) {
+            return 0;
+        }
+    }
+    if (reports_lacks_space(reports, number, state.bytes)) {
+        buf_printf(detail, "the disk of node %" PRIu32 " is too full for it", number);
+        return ERR_NO_QUORUM;
+    }
+    return 0;
+}
+
 /* A stream can get more replicas this way, or three in place of five, but never only one. */
 static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
                        const Railgun__Cluster *request, struct buf *detail)
@@ -107,6 +128,9 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
         count != CATALOG_REPLICAS_USUAL ? level_need(self, "this number of nodes", detail) : 0;
     for (size_t i = 0; i < count && error == 0; i++) {
         error = check_node(self, request->nodes[i], detail);
+    }
+    for (size_t i = 0; i < count && error == 0; i++) {
+        error = check_space(survey_reports(raftd_survey(self)), stream, request->nodes[i], detail);
     }
     return error;
 }

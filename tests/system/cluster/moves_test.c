@@ -196,11 +196,16 @@ TEST_WITHIN(a_move_waits_for_a_full_target_and_for_a_cut_link, 400)
         return;
     }
     start_filled(&cluster);
+    cluster_hang(&cluster, 3, "logd-0"); /* so that it copies nothing before its disk is full */
+    begin_move(&cluster, "shop", "s", "1,2,4");
     machine_fill_disk(&cluster, 3, true);
-    interrupt_move(&cluster, "1,2,4", 3);
+    cluster_resume(&cluster, 3, "logd-0");
     ck_assert(WAIT_FOR(cluster_count_logged(&cluster, 3, "logd", "the disk is full") != 0, LONG));
     SHELL(&cluster, S "pub s more");
     ck_assert(!is_on(&cluster, "shop", "s", "1,2,4") && cluster_said(&cluster, "\"node\": 3"));
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, S "stream move s --to 1,2,4") != 0 &&
+                           cluster_said(&cluster, "the disk of node 4 is too full"),
+                       LONG));
     machine_fill_disk(&cluster, 3, false);
     move(&cluster, "1,2,4");
 
@@ -209,6 +214,17 @@ TEST_WITHIN(a_move_waits_for_a_full_target_and_for_a_cut_link, 400)
     links_part(&cluster, source, 2, true);
     SHELL(&cluster, S "pub s more");
     links_part(&cluster, source, 2, false);
+    move(&cluster, "1,2,3");
+
+    ck_assert(WAIT_FOR(leader(&cluster) == 0, LONG));
+    cluster_hang(&cluster, 3, "logd-0");
+    begin_move(&cluster, "shop", "s", "1,2,4");
+    links_part(&cluster, 0, 3, true);
+    cluster_resume(&cluster, 3, "logd-0");
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "cluster", "plan") == 0 &&
+                           cluster_said(&cluster, "\"link_cut\""),
+                       LONG));
+    links_part(&cluster, 0, 3, false);
     move(&cluster, "1,2,3");
     check_end(&cluster, 0);
 }

@@ -11,6 +11,7 @@
 #include "raftd/catalog/new_generation.h"
 #include "raftd/health/health.h"
 #include "raftd/health/spare.h"
+#include "raftd/leader/view.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { NODES = 4, ALL = 7, GROUP = CATALOG_LOG_GROUP_FIRST };
@@ -408,6 +409,41 @@ TEST_WITH(world, a_node_with_a_slow_disk_takes_no_replicas)
     daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, 1);
     collect(world);
     ck_assert(!reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, a_node_with_an_outdated_catalogue_takes_no_replicas)
+{
+    daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
+                          1);
+    collect(world);
+    ck_assert(!reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, a_node_lacks_space_if_its_disk_is_full_or_too_little_is_free)
+{
+    daemon_report_problem(&world->nodes[3].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, 1);
+    pb_append_varint(&world->nodes[4].more[LOGD], DAEMON_REPORT__DISK_BYTES, 1000);
+    pb_append_varint(&world->nodes[4].more[LOGD], DAEMON_REPORT__DISK_USED, 900);
+    collect(world);
+    ck_assert(!reports_lacks_space(world->reports, 2, UINT64_MAX)); /* not known */
+    ck_assert(reports_lacks_space(world->reports, 3, 0));
+    ck_assert(!reports_lacks_space(world->reports, 4, 100));
+    ck_assert(reports_lacks_space(world->reports, 4, 101));
+}
+
+TEST_WITH(world, the_plan_knows_the_cut_links_between_logds_that_are_up)
+{
+    struct plan plan CLOSED_BY(view_release) = {0};
+    world->nodes[3].states[LOGD] = "hung";
+    daemon_report_unreachable(&world->nodes[4].more[LOGD], 2, "logd-0");
+    daemon_report_unreachable(&world->nodes[4].more[LOGD], 3, "logd-0");
+    daemon_report_unreachable(&world->nodes[4].more[LOGD], 9, "logd-0");
+    collect(world);
+    view_read(&plan, world->catalog, world->reports, 0);
+    ck_assert_uint_eq(plan.streams[0].leader, 1);
+    for (size_t i = 0; i < (size_t) NODES * NODES; i++) {
+        ck_assert(plan.cuts[i] == (i == 1 * NODES + 3 || i == 3 * NODES + 1));
+    }
 }
 
 /* In a large cluster, most nodes never try to reach it. */

@@ -18,6 +18,7 @@ struct site {
     struct plan plan;
     struct plan_node results[NODES_MAX];
     struct history history;
+    bool cuts[NODES_MAX * NODES_MAX];
     bool is_stuck; /* copies make no progress */
 };
 
@@ -73,6 +74,14 @@ static struct plan_stream *add_streams(struct site *self, size_t count, const ch
 static void set_up(struct site *self, size_t node, bool is_up)
 {
     self->nodes[node].is_up = self->nodes[node].is_well = is_up;
+}
+
+/* Streams are led by node 0, unless a test says otherwise. */
+static void set_cut(struct site *self, size_t node, size_t other, bool is_cut)
+{
+    self->cuts[node * self->node_count + other] = is_cut;
+    self->cuts[other * self->node_count + node] = is_cut;
+    self->input.cuts = self->cuts;
 }
 
 static void set_zones(struct site *self, const char *zones)
@@ -323,6 +332,76 @@ TEST_WITH(site, a_copy_without_progress_gets_another_target)
     set_up(site, 3, false);
     ck_assert_uint_eq(pass(site, 6 * MINUTE), 1);
     ck_assert_str_eq(nodes_of(stream), "012"); /* there is no other, so it stays where it was */
+}
+
+TEST_WITH(site, a_node_without_a_link_to_the_leader_is_no_target)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    stream->leader = 1;
+    site->nodes[1].is_removing = true;
+    set_cut(site, 1, 3, true);
+    set_cut(site, 1, 4, true);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_LINK_CUT), 1);
+    ck_assert_uint_eq(site->results[1].movable, 1);
+    set_cut(site, 1, 4, false);
+    set_cut(site, 2, 4, true);
+    ck_assert_uint_eq(pass(site, 0), 1);
+    ck_assert_str_eq(nodes_of(stream), "042");
+}
+
+TEST_WITH(site, a_target_with_links_to_all_replicas_is_preferred_and_balancing_takes_no_other)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = true;
+    set_cut(site, 2, 3, true);
+    ck_assert_uint_eq(settle(site), 1);
+    ck_assert_str_eq(nodes_of(stream), "042");
+    add_streams(site, 20, "042", GB);
+    set_cut(site, 4, 3, true);
+    site->input.settings.is_balance_off = false;
+    (void) settle(site);
+    ck_assert_uint_eq(site->results[3].replicas, 0);
+    set_cut(site, 4, 3, false);
+    (void) settle(site);
+    ck_assert_uint_gt(site->results[3].replicas, 0);
+}
+
+TEST_WITH(site, a_copy_behind_a_cut_link_soon_gets_another_target)
+{
+    begin_quiet(site, 5);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_eq(pass(site, 10), 1);
+    site->is_stuck = true;
+    set_cut(site, 0, 3, true);
+    ck_assert_uint_eq(pass(site, 10), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_LINK_CUT), 1);
+    ck_assert_uint_eq(pass(site, 10), 1);
+    ck_assert_str_eq(nodes_of(stream), "042");
+    set_cut(site, 0, 4, true);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_LINK_CUT), 1);
+    site->nodes[1].is_removing = false;
+    stream->is_manual = true;
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    stream->is_manual = false;
+    ck_assert_uint_eq(pass(site, 0), 1);
+    ck_assert_str_eq(nodes_of(stream), "012");
+}
+
+TEST_WITH(site, of_two_copies_only_the_one_behind_a_cut_link_gets_another_target)
+{
+    begin_quiet(site, 4);
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    stream->is_settled = false;
+    stream->voting = stream->caught_up = 1;
+    site->is_stuck = true;
+    set_cut(site, 0, 2, true);
+    ck_assert_uint_eq(pass(site, MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "013");
 }
 
 TEST_WITH(site, a_replacement_may_fill_a_disk_further_than_a_stream_that_grows)
