@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/cluster/copy_rate.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/piece.h"
@@ -77,8 +78,7 @@ struct fetcher {
     struct list fetches;
     struct filler *filler;
     struct wheel_timer timer;
-    uint64_t next_us;      /* no request before this time */
-    uint64_t next_slow_us; /* the same for copies that may wait */
+    struct copy_rate rate;
 };
 
 static void fetch_end(struct fetch *self)
@@ -101,9 +101,7 @@ static void count_bytes(struct fetch *self, const struct bus_message *reply)
     struct fetcher *fetcher = self->fetcher;
     size_t bytes = reply->body.bytes.size;
     self->bytes += bytes;
-    uint64_t takes_us = bytes * 1000000 / FETCH_BYTES_PER_S;
-    fetcher->next_us += takes_us;
-    fetcher->next_slow_us += self->may_wait ? 2 * takes_us : 0;
+    copy_rate_count(&fetcher->rate, bytes, self->may_wait);
     if (bytes == 0) { /* the other node is not ready yet */
         self->next_us = loop_now_us(fetcher->logd->loop) + PAUSE_US;
     }
@@ -242,8 +240,8 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     uint64_t now_us = loop_now_us(logd->loop);
     uint32_t leader = replica_leader(stream->replica).node;
     bool wants_ids = self->is_last && self->records == 0;
-    if (self->is_waiting || now_us < fetcher->next_us || now_us < self->next_us ||
-        (self->may_wait && now_us < fetcher->next_slow_us) ||
+    if (self->is_waiting || now_us < self->next_us ||
+        !copy_rate_allows(&fetcher->rate, now_us, self->may_wait) ||
         (wants_ids && journal_is_full(logd->journal))) { /* IDs need space, too */
         return 0;
     }
@@ -254,8 +252,7 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
             self->open_bytes == 0 && now_us < self->closed_us + TIMEOUT_MS * UINT64_C(1000);
         return may_wait ? 0 : ERR_NOT_LEADER;
     }
-    fetcher->next_us = now_us;
-    fetcher->next_slow_us = self->may_wait ? now_us : fetcher->next_slow_us;
+    copy_rate_ask(&fetcher->rate, now_us, self->may_wait);
     uint32_t node = self->other != 0 ? self->other : leader;
     if (wants_ids) {
         /* Each node has divided the IDs into runs in its own way, so copy all from one node. */

@@ -1,6 +1,6 @@
 /* fetch: copies entries from the leader's journal to replicas that are so far behind that the
- * leader no longer has these entries in memory. They are copied in pieces of about 1 MiB, at most
- * FETCH_BYTES_PER_S in all. If the leader's copy of an entry is damaged, another node is asked.
+ * leader no longer has these entries in memory. They are copied in pieces of about 1 MiB, at the
+ * rate of copy_rate.h. If the leader's copy of an entry is damaged, another node is asked.
  * Meanwhile these replicas follow and vote as before. A crash loses nothing: what was copied is
  * part of the log.
  *
@@ -16,8 +16,6 @@ struct bus_message;
 struct fetcher;
 struct logd;
 struct stream;
-
-enum { FETCH_BYTES_PER_S = 64 << 20 };
 
 struct fetcher *fetcher_new(struct logd *logd);
 void fetcher_destroy(struct fetcher **self); /* accepts NULL */

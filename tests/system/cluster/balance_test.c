@@ -195,3 +195,21 @@ TEST_WITHIN(a_removal_goes_on_without_its_command_until_it_is_cancelled, 240)
     expect_records(c, 1, 5);
     MUST(c, cluster_shell(c, 1, "$A read solo") == 0 && cluster_said(c, "kept"));
 }
+
+TEST_WITHIN(a_setting_is_applied_through_each_node_while_its_logd_hangs, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    cluster_open_healthy(c, 3);
+    for (int i = 0; i < c->count; i++) {
+        char text[48];
+        cluster_hang(c, i, "logd-0");
+        (void) snprintf(text, sizeof(text), "repair_after=%d000s", i + 1);
+        MUST(c, WAIT_FOR(CLUSTER_CTL(c, i, "cluster", "set", text) == 0, LONG));
+        (void) snprintf(text, sizeof(text), "\"repair_after_ms\": %d000000", i + 1);
+        MUST(c, cluster_said(c, text));
+        MUST(c, WAIT_FOR(CLUSTER_CTL(c, (i + 1) % c->count, "cluster", "set") == 0, LONG));
+        MUST(c, cluster_said(c, text));
+        cluster_resume(c, i, "logd-0");
+    }
+}

@@ -331,22 +331,27 @@ TEST_WITHIN(nodes_with_several_frontds_and_routerds_know_all_subscribers, 180)
     nodes_close(&nodes);
 }
 
+static void check_group(struct nodes *nodes)
+{
+    struct rg_subscription *far = subscribe(nodes, 0, "work", "workers");
+    publish(nodes, 1, "work", "to the only member");
+    expect(far, "to the only member");
+    struct rg_subscription *near = subscribe(nodes, 1, "work", "workers");
+    for (int i = 0; i < 10; i++) {
+        ck_assert_uint_eq(matched(nodes, 1, "work"), 1);
+        expect(near, "");
+    }
+    rg_subscription_close(&near);
+    publish(nodes, 1, "work", "last");
+    expect(far, "last"); /* no earlier message arrives */
+    rg_subscription_close(&far);
+}
+
 TEST_WITHIN(a_group_gives_each_message_to_one_member_and_prefers_the_same_node, 120)
 {
     struct nodes nodes;
     nodes_open(&nodes, 3);
-    struct rg_subscription *far = subscribe(&nodes, 0, "work", "workers");
-    publish(&nodes, 1, "work", "to the only member");
-    expect(far, "to the only member");
-    struct rg_subscription *near = subscribe(&nodes, 1, "work", "workers");
-    for (int i = 0; i < 10; i++) {
-        ck_assert_uint_eq(matched(&nodes, 1, "work"), 1);
-        expect(near, "");
-    }
-    rg_subscription_close(&near);
-    publish(&nodes, 1, "work", "last");
-    expect(far, "last"); /* no earlier message arrives */
-    rg_subscription_close(&far);
+    check_group(&nodes);
     nodes_close(&nodes);
 }
 
@@ -357,21 +362,19 @@ static void answer(void *ud, struct rg_subscription *subscription,
     (void) rg_reply(ud, delivery->reply_to, delivery->payload.data, delivery->payload.size);
 }
 
-TEST_WITHIN(a_request_is_answered_on_another_node, 120)
+static void check_requests(struct nodes *nodes)
 {
-    struct nodes nodes;
-    nodes_open(&nodes, 2);
     for (int i = 0; i < 2; i++) {
         const char *topic = i == 0 ? "ask.0" : "ask.1";
         struct rg_subscription *responder = NULL;
         struct rg_subscribe_options options = {
-            .matchers = &topic, .matcher_count = 1, .on_message = answer, .ud = nodes.clients[i]};
-        ck_assert_int_eq(rg_subscribe(nodes.clients[i], &options, &responder), 0);
+            .matchers = &topic, .matcher_count = 1, .on_message = answer, .ud = nodes->clients[i]};
+        ck_assert_int_eq(rg_subscribe(nodes->clients[i], &options, &responder), 0);
         for (int k = 0; k < 20; k++) {
             void *reply = NULL;
             size_t size = 0;
             int result =
-                rg_request(nodes.clients[1 - i], topic, "hello", 5, LONG_MS, &reply, &size);
+                rg_request(nodes->clients[1 - i], topic, "hello", 5, LONG_MS, &reply, &size);
             ck_assert_msg(result == 0, "%s: %s", topic, err_name(result));
             ck_assert_str_eq(reply, "hello");
             rg_free(reply);
@@ -380,8 +383,15 @@ TEST_WITHIN(a_request_is_answered_on_another_node, 120)
     }
     void *reply = NULL;
     size_t size = 0;
-    ck_assert_int_eq(rg_request(nodes.clients[0], "ask.1", "x", 1, LONG_MS, &reply, &size),
+    ck_assert_int_eq(rg_request(nodes->clients[0], "ask.1", "x", 1, LONG_MS, &reply, &size),
                      RG_ERR_NO_RESPONDERS);
+}
+
+TEST_WITHIN(a_request_is_answered_on_another_node, 120)
+{
+    struct nodes nodes;
+    nodes_open(&nodes, 2);
+    check_requests(&nodes);
     nodes_close(&nodes);
 }
 
@@ -414,14 +424,12 @@ static bool question_is_over(const struct question *self)
     return __atomic_load_n(&self->is_over, __ATOMIC_ACQUIRE);
 }
 
-TEST_WITHIN(the_name_of_a_response_stream_belongs_to_one_request_in_the_cluster, 120)
+static void check_names(struct nodes *nodes)
 {
-    struct nodes nodes;
     struct rg_es_delivery delivery;
-    nodes_open(&nodes, 2);
-    struct rg_subscription *responder = subscribe(&nodes, 1, "ask", NULL);
-    struct question first = {.client = nodes.clients[0]};
-    struct question second = {.client = nodes.clients[1]};
+    struct rg_subscription *responder = subscribe(nodes, 1, "ask", NULL);
+    struct question first = {.client = nodes->clients[0]};
+    struct question second = {.client = nodes->clients[1]};
     question_ask(&first, "the-name");
     ck_assert_int_eq(rg_subscription_next(responder, LONG_MS, &delivery), 0);
     question_ask(&second, "the-name");
@@ -430,9 +438,38 @@ TEST_WITHIN(the_name_of_a_response_stream_belongs_to_one_request_in_the_cluster,
     ck_assert(!question_is_over(&first));
     struct rg_es_message reply = {.payload = {"yes", 3}};
     struct rg_bytes name = {"the-name", strlen("the-name")};
-    ck_assert_int_eq(rg_reply_message(nodes.clients[1], name, &reply), 0);
+    ck_assert_int_eq(rg_reply_message(nodes->clients[1], name, &reply), 0);
     ck_assert(WAIT_FOR(question_is_over(&first), LONG));
     ck_assert_int_eq(first.result, 0);
     rg_subscription_close(&responder);
+}
+
+TEST_WITHIN(the_name_of_a_response_stream_belongs_to_one_request_in_the_cluster, 120)
+{
+    struct nodes nodes;
+    nodes_open(&nodes, 2);
+    check_names(&nodes);
+    nodes_close(&nodes);
+}
+
+/* The short form. docs/internals/mesh.md says how to run all tests of this file relayed. */
+TEST_WITHIN(topics_groups_and_requests_work_when_all_sessions_are_relayed, 180)
+{
+    struct nodes nodes;
+    ck_assert_int_eq(setenv("RAILGUN_FRONTD_MESH_RELAY_ALL", "true", 1), 0);
+    nodes_open(&nodes, 3);
+    ck_assert_int_eq(cluster_shell(&nodes.cluster, 0,
+                                   "curl -s http://$(cat $D/run/frontd-0.http)/metrics | "
+                                   "grep '^railgun_mesh_relayed{'"),
+                     0);
+    for (int i = 0; i < 3; i++) {
+        subscribe_and_publish(&nodes, i, (i + 1) % 3, "news");
+    }
+    check_group(&nodes);
+    check_requests(&nodes);
+    check_names(&nodes);
+    cluster_kill(&nodes.cluster, 1, "routerd-0");
+    wait_for_sessions(&nodes);
+    subscribe_and_publish(&nodes, 1, 0, "later");
     nodes_close(&nodes);
 }

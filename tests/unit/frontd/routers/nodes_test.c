@@ -12,6 +12,7 @@ enum {
     SUBSCRIBE = RAILGUN__BUS_TYPE__BUS_ROUTE_SUBSCRIBE,
     SYNCED = RAILGUN__BUS_TYPE__BUS_ROUTE_SYNCED,
     APPLIED = RAILGUN__BUS_TYPE__BUS_ROUTE_APPLIED,
+    CLAIM = RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM,
     ROUTERDS = RAILGUN__BUS_TYPE__BUS_ROUTE_ROUTERDS,
     TICK_MS = 150, /* one tick and a little more */
 };
@@ -206,4 +207,50 @@ TEST(routerds_here_are_told_the_nodes_before_anything_else)
     (void) fake_expect(0, SUBSCRIBE);
     fake_free(&one);
     buf_release(&fake.frontd.nodes);
+}
+
+static void count_grant(void *ud, int result)
+{
+    *(unsigned *) ud += result == 0;
+}
+
+static void expect_claim_order(unsigned first, unsigned second, unsigned third)
+{
+    unsigned grants = 0;
+    struct claim *claim = routers_claim(fake.routers, span_of("default"), span_of("mine"), 99,
+                                        count_grant, NULL, &grants);
+    fake_turn();
+    fake_expect_nothing(second);
+    fake_expect_nothing(third);
+    fake_reply(fake_expect(first, CLAIM), 0, (struct span){0});
+    fake_turn();
+    const struct fake_sent *open = fake_expect(second, CLAIM);
+    fake_reply(fake_expect(third, CLAIM), 0, (struct span){0});
+    fake_turn();
+    ck_assert_uint_eq(grants, 0);
+    fake_reply(open, 0, (struct span){0});
+    fake_turn();
+    ck_assert_uint_eq(grants, 1);
+    routers_release(fake.routers, &claim);
+}
+
+static void skip_sent(void)
+{
+    for (unsigned i = 0; i < FAKE_ROUTERS; i++) {
+        while (fake_next(i) != NULL) {
+        }
+    }
+}
+
+TEST(a_name_is_claimed_at_the_lowest_node_and_then_at_all_others_at_once)
+{
+    fake_make_ready(1);
+    fake_make_ready(0);
+    far_join();
+    skip_sent();
+    fake.frontd.node = fake.far_node + 1;
+    expect_claim_order(FAKE_FAR, 0, 1);
+    skip_sent();
+    fake.frontd.node = fake.far_node - 1;
+    expect_claim_order(0, 1, FAKE_FAR);
 }

@@ -1,0 +1,53 @@
+/* A node receives 64 MiB/s in all copies, and half of that in those that may wait. */
+#include "logd/cluster/copy_rate.h"
+#include "tests/lib/test.h"
+
+enum { SECONDS = 10, STEP_US = 100, ANSWER_US = 3000, MIB = 1 << 20, COPIES_MAX = 8 };
+
+struct rates {
+    unsigned urgent; /* MiB/s */
+    unsigned slow;
+};
+
+/* The first `slow` copies may wait. They begin after an idle hour. */
+static struct rates run(unsigned slow, unsigned urgent)
+{
+    const uint64_t begin_us = UINT64_C(3600) * 1000000;
+    struct copy_rate rate = {0};
+    uint64_t answer_us[COPIES_MAX] = {0};
+    unsigned pieces[2] = {0};
+    for (uint64_t now_us = begin_us; now_us < begin_us + SECONDS * UINT64_C(1000000);
+         now_us += STEP_US) {
+        for (unsigned i = 0; i < slow + urgent; i++) {
+            if (answer_us[i] == now_us) {
+                copy_rate_count(&rate, MIB, i < slow);
+                pieces[i < slow]++;
+            } else if (answer_us[i] < now_us && copy_rate_allows(&rate, now_us, i < slow)) {
+                copy_rate_ask(&rate, now_us, i < slow);
+                answer_us[i] = now_us + ANSWER_US;
+            }
+        }
+    }
+    return (struct rates){pieces[0] / SECONDS, pieces[1] / SECONDS};
+}
+
+static void expect_near(unsigned rate, unsigned limit)
+{
+    ck_assert_uint_le(rate, limit);
+    ck_assert_uint_ge(rate, limit - 2);
+}
+
+TEST(all_copies_of_a_node_share_one_rate)
+{
+    expect_near(run(0, 1).urgent, 64);
+    expect_near(run(0, COPIES_MAX).urgent, 64);
+}
+
+TEST(copies_that_may_wait_get_half_of_the_rate)
+{
+    expect_near(run(1, 0).slow, 32);
+    expect_near(run(4, 0).slow, 32);
+    struct rates mixed = run(4, 4);
+    ck_assert_uint_le(mixed.slow, 32);
+    expect_near(mixed.slow + mixed.urgent, 64);
+}
