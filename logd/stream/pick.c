@@ -18,8 +18,8 @@ bool page_walk_next(struct page_walk *self)
     if (self->done == page->count) {
         return false;
     }
-    /* Batches are checked before they are stored. If one is malformed all the same, its records
-     * have no keys, and the client notices it. */
+    /* Batches are checked before they are stored. If one is malformed anyway, its records have
+     * no keys, and the client notices it. */
     if (batch_next_key(&self->rest, &self->key) != 1) {
         self->key = (struct span){0};
     }

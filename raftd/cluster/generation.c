@@ -146,7 +146,7 @@ int generation_restart_with(struct generation *self, struct span copy)
     int error = self->restarts ? ERR_GOING_AWAY : replace_prepare(self->data_dir, copy);
     if (error == 0) {
         self->restarts = true;
-        daemon_fail(self->context, "restart", "the log of the catalogue begins anew");
+        daemon_fail(self->context, "restart", "the log of the catalogue starts again");
     }
     return error;
 }

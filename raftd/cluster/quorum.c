@@ -104,7 +104,7 @@ static void quorum_overhear(struct quorum *self, const struct raft_message *mess
         self->heard_since = message->sent;
     } else if (message->sent >= self->heard_since + QUORUM_LASTS_US) {
         log_info("the old copy of the catalogue is given up",
-                 "leader=%" PRIu32 " action=\"this node begins anew with the leader's\"",
+                 "leader=%" PRIu32 " action=\"this node starts again with the leader's\"",
                  message->from.node);
         self->heard_term = 0;
         generation_rejoin(raftd_generation(self->raftd), message->from.node);
