@@ -294,7 +294,12 @@ void keys_trim(struct group *self, uint64_t last)
     keys->behind_lowest = max_u64(keys->behind_lowest, last + 1);
     for (key = keys_next(keys, NULL); key != NULL; key = keys_next(keys, key)) {
         if (key->behind != 0 && key->behind <= last) {
-            keys_set_behind(self, key, last + 1);
+            /* This needs no log entry: the trim raises the replicated offsets, too. */
+            struct range unproposed;
+            key->behind = last + 1;
+            if (ranges_find(keys->behind_new, key->hash, &unproposed)) {
+                ranges_set(keys->behind_new, key->hash, key->hash, key->behind);
+            }
         }
         if (key->waiting == NULL || key->at == key->end || key->waiting[key->at] > last) {
             continue;

@@ -75,7 +75,8 @@ static uint64_t make_room(struct group *self)
 
 /* --- the second scan --- */
 
-/* The keys that were served up to here have no further message before page_at. */
+/* The keys that were served up to here have no further message before page_at. A key that has
+ * reached the first scan stays behind for now if the next log entry has no room for it. */
 static void page_end(struct group *self)
 {
     struct group_keys *keys = self->keys;
@@ -83,8 +84,9 @@ static void page_end(struct group *self)
     LIST_FOREACH (&keys->behind, node) {
         struct key *key = LIST_ENTRY(node, struct key, of_behind);
         uint64_t behind = key->is_served ? max_u64(key->behind, keys->page_at) : key->behind;
-        lowest = behind < self->cursor ? min_u64(lowest, behind) : lowest;
-        keys_set_behind(self, key, behind < self->cursor ? behind : 0);
+        bool stays = behind < self->cursor || keys_are_backed_up(self);
+        lowest = stays ? min_u64(lowest, behind) : lowest;
+        keys_set_behind(self, key, stays ? behind : 0);
     }
     keys->behind_lowest = lowest;
     keys->page_at = 0;

@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
+#include "logd/base/range.h"
 #include "logd/group/keys.h"
 #include "tests/lib/test.h"
 
@@ -518,6 +519,43 @@ TEST_WITHIN(a_keyed_group_keeps_each_key_in_order_and_loses_nothing_whatever_hap
         drop_leader(&world);
         group_destroy(&world.group);
     }
+}
+
+TEST(a_purge_of_many_keys_that_are_behind_makes_no_large_entry)
+{
+    enum { BEHIND = 1000, ENTRY_BYTES_MAX = 8192 };
+    static struct world world;
+    struct buf entry CLOSED_BY(buf_release) = {0};
+    struct ranges *behind CLOSED_BY(ranges_destroy) = ranges_new();
+    world_begin(&world, 1);
+    struct group *group = world.group;
+    struct group_state *state = group_replicated(group);
+    for (uint64_t offset = 1; offset <= BEHIND; offset++) {
+        ranges_set(behind, 2 * offset, 2 * offset, offset);
+    }
+    range_append(&entry, ENTRY_ACKS__OF_GROUP__ACKED, 1, BEHIND);
+    group_behind_append(&entry, ENTRY_ACKS__OF_GROUP__BEHIND, behind);
+    group_state_apply_acks(state, buf_span(&entry));
+    join(&world);
+    group_limit_entries(group, ENTRY_BYTES_MAX);
+
+    ck_assert_uint_eq(group_trim(group, BEHIND + 1), BEHIND);
+    for (unsigned entries = 0; state->behind.lowest != 0; entries++) {
+        struct group_scan none;
+        struct group_changes changes;
+        ck_assert_uint_lt(entries, BEHIND);
+        ck_assert_uint_eq(state->behind.lowest, BEHIND + 1);
+        ck_assert(!group_scan_begin(group, BEHIND + 1, &none));
+        buf_reset(&entry);
+        group_changes_encode(group, &entry, ENTRY_BYTES_MAX, &changes);
+        ck_assert_uint_le(entry.size, ENTRY_BYTES_MAX);
+        group_changes_proposed(group, &changes);
+        group_state_apply_acks(state, buf_span(&entry));
+        group_changes_applied(group);
+        ck_assert(group_invariant(group));
+    }
+    drop_leader(&world);
+    group_destroy(&world.group);
 }
 
 TEST(the_hash_of_a_key_never_changes_because_logs_have_it)
