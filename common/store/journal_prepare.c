@@ -8,8 +8,8 @@
  * control entries, which go to the reserve when the current file is full. Data entries that were
  * accepted before may also go to the reserve: their space was promised (journal_promise). While the
  * journal is full, free space is checked every FULL_RECHECK_MS. The reserve is restored first, then
- * the next file. If less than disk_free_min is free, or the reserve does not fit, each check
- * deletes a spare file. */
+ * the next file. If less than disk_free_min is free, a check deletes as many spare files as needed;
+ * if the reserve does not fit, one. */
 #include "common/store/fs_list.h"
 #include "common/store/journal_private.h"
 
@@ -25,6 +25,7 @@
 enum {
     FULL_RECHECK_MS = 200,
     ROOM_RECHECK_MS = 1000,
+    KEPT_STEP_BYTES = 4 << 20, /* check at once if so much more must be kept free */
     FILL_STEP_BYTES = 1 << 20,
     /* The writer's syncs wait for each step. So after a step, the preparer pauses until the writer
      * has written a quarter as much, but at most FILL_PAUSES times. */
@@ -48,9 +49,22 @@ bool journal_prepare_has_room(struct journal *self, uint64_t bytes)
     return free_bytes >= least && free_bytes - least >= bytes;
 }
 
+/* Files that are prepared or spare take entries without taking free space. So what those entries
+ * need besides can grow far beyond it before the next regular check. */
+static bool is_check_due(struct journal *self)
+{
+    return self->disk_free_min != 0 &&
+           atomic_load(&self->kept_free) >= atomic_load(&self->kept_checked) + KEPT_STEP_BYTES;
+}
+
 void journal_keep_free(struct journal *self, uint64_t bytes)
 {
     atomic_store_explicit(&self->kept_free, bytes, memory_order_relaxed);
+    if (is_check_due(self)) {
+        pthread_mutex_lock(&self->lock);
+        pthread_cond_signal(&self->preparer_wake);
+        pthread_mutex_unlock(&self->lock);
+    }
 }
 
 /* Is the file as good as a new one? It must have all of its disk space. If new files in this
@@ -420,17 +434,6 @@ static void next_made_locked(struct journal *self, int error, const struct journ
     journal_notify(self); /* the owner may wait for this space */
 }
 
-static void make_next_locked(struct journal *self, bool from_reserve)
-{
-    pthread_mutex_unlock(&self->lock);
-    struct journal_file file = {0};
-    int error = from_reserve
-                    ? journal_prepare_from_reserve(self, &file)
-                    : journal_prepare_file(self, self->file_bytes, preparer_keeps_filling, &file);
-    pthread_mutex_lock(&self->lock);
-    next_made_locked(self, error, &file, from_reserve);
-}
-
 /* Delete a spare file, because the disk is full. Returns false if there is none. */
 static bool drop_spare(struct journal *self)
 {
@@ -447,6 +450,29 @@ static bool drop_spare(struct journal *self)
     return fs_unlink(self->ops, self->dir_fd, name) == 0;
 }
 
+/* Delete spare files until enough space is free. Returns false if that is not reached. */
+static bool make_room(struct journal *self)
+{
+    while (!journal_prepare_has_room(self, 0)) {
+        if (!drop_spare(self)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void make_next_locked(struct journal *self, bool from_reserve)
+{
+    pthread_mutex_unlock(&self->lock);
+    struct journal_file file = {0};
+    (void) make_room(self); /* once a spare file is in use, it cannot give its space back */
+    int error = from_reserve
+                    ? journal_prepare_from_reserve(self, &file)
+                    : journal_prepare_file(self, self->file_bytes, preparer_keeps_filling, &file);
+    pthread_mutex_lock(&self->lock);
+    next_made_locked(self, error, &file, from_reserve);
+}
+
 /* Check the free space again. The reserve is restored before the next file is prepared. */
 static void recheck_locked(struct journal *self)
 {
@@ -457,8 +483,8 @@ static void recheck_locked(struct journal *self)
     bool had_reserve = self->reserve_ready;
     bool was_room_ok = self->preparer.is_room_ok;
     pthread_mutex_unlock(&self->lock);
-    bool is_room_ok = journal_prepare_has_room(self, 0) ||
-                      (drop_spare(self) && journal_prepare_has_room(self, 0));
+    atomic_store(&self->kept_checked, atomic_load(&self->kept_free));
+    bool is_room_ok = make_room(self);
     bool is_ready = had_reserve;
     int error = 0;
     if (!had_reserve && journal_prepare_has_room(self, self->reserve_bytes)) {
@@ -529,7 +555,9 @@ void *journal_preparer_main(void *journal)
         if (atomic_load(&self->is_poisoned)) {
             timeout_ms = -1;
         }
-        wait_locked(self, timeout_ms);
+        if (timeout_ms < 0 || !is_check_due(self)) {
+            wait_locked(self, timeout_ms);
+        }
         if (timeout_ms >= 0 && !self->is_stopping_preparer) {
             recheck_locked(self);
         }

@@ -360,8 +360,9 @@ void outputs_hold_group(struct groups *groups, struct hosted *hosted)
 static bool disk_has_room(const struct logd *logd)
 {
     uint64_t free_bytes = 0;
+    uint64_t least = logd->options.journal.disk_free_min;
     return logd->outbox_bytes < GROUP_BYTES_MAX || fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
-           logd->outbox_bytes < free_bytes / FREE_DISK_PARTS;
+           logd->outbox_bytes < (free_bytes - min_u64(free_bytes, least)) / FREE_DISK_PARTS;
 }
 
 bool outputs_have_room(const struct stream *stream, uint64_t log_group)

@@ -367,6 +367,30 @@ static bool is_not_full(void *ud)
     return !journal_is_full(ud);
 }
 
+static bool has_become_full(void *ud)
+{
+    return journal_is_full(ud);
+}
+
+TEST(space_that_is_kept_free_is_taken_from_all_spare_files_before_the_disk_is_full)
+{
+    const char *dir = test_folder();
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    options.disk_free_min = 1;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    lib_fill(journal, 1, 1, 500, 8000);
+    struct recycled wanted = {journal, 2};
+    journal_release_before(journal, journal_durable_upto(journal));
+    ck_assert(lib_eventually(were_recycled, &wanted));
+    ck_assert(lib_exists(dir, "spare-1"));
+    journal_keep_free(journal, UINT64_C(1) << 60);
+    ck_assert(lib_eventually(has_become_full, journal));
+    ck_assert(has_no_spare(&dir));
+    journal_keep_free(journal, 0);
+    ck_assert(lib_eventually(is_not_full, journal));
+}
+
 TEST(spare_files_are_deleted_to_make_a_new_reserve)
 {
     const char *dir = test_folder();
