@@ -183,14 +183,20 @@ int member_seek(struct member *self, uint64_t offset)
         return noted(self, error);
     }
     self->damaged_last = 0; /* it may be repaired before the next try */
+    if (offset < info.first_offset) {
+        (void) snprintf(self->problem, sizeof(self->problem),
+                        "the receiver expects offset %" PRIu64 ", which is gone%s. To go on without"
+                        " the removed records, set the receiver's position to %" PRIu64
+                        ", where the stream begins, then run `adminctl push resume`",
+                        offset, self->filter != NULL ? ", so the filter cannot check it" : "",
+                        info.first_offset);
+        return RG_ERR_OUT_OF_RANGE;
+    }
     (void) snprintf(self->problem, sizeof(self->problem),
                     "the receiver expects offset %" PRIu64
                     ", which %s: the stream begins at %" PRIu64 ", and its next offset is %" PRIu64
                     ". Set the receiver's position, then resume the push",
-                    offset,
-                    offset < info.first_offset  ? "is gone"
-                    : offset > info.next_offset ? "does not exist yet"
-                                                : "is damaged",
+                    offset, offset > info.next_offset ? "does not exist yet" : "is damaged",
                     info.first_offset, info.next_offset);
     return RG_ERR_OUT_OF_RANGE;
 }

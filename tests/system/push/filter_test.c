@@ -52,3 +52,20 @@ TEST_WITH(site, an_idle_filtered_push_moves_its_receiver_past_unwanted_records)
     site_answer(site, "200", "");
     TAKE(4, 4, 0);
 }
+
+TEST_WITH(site, a_filtered_push_that_cannot_check_removed_records_says_how_to_go_on)
+{
+    RUN(PUB("a b b") "push --filter a");
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 3");
+    node_restart(site->node, NODE_PUSHD);
+    RUN("$A stream purge orders --before 4 --yes orders; " PUB("b a"));
+    TAKE(5, 6, 1);
+    site_answer(site, "409", "{\"expected\": 2}");
+    WAIT_INFO("set the receiver's position to 4,");
+    RUN("$A push resume orders shop");
+    TAKE(5, 6, 1);
+    site_answer(site, "409", "{\"expected\": 4}");
+    TAKE(4, 6, 1);
+}
