@@ -15,7 +15,7 @@
 #include "logd/ship/lag.h"
 #include "logd/stream/body.h"
 
-enum { MISSING_STREAMS_MAX = 8 }; /* that a report names */
+enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
 
 static bool has_replica(const struct stream *stream)
 {
@@ -137,6 +137,24 @@ static uint64_t read_stuck(void *ud)
     return count;
 }
 
+/* One problem for each of the first streams, and one with the number of the others. */
+static void put_stuck(const struct logd *logd, struct buf *out)
+{
+    const Railgun__DaemonProblem__Kind kind = RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT;
+    const struct stream *stream;
+    uint64_t count = 0;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        if (outputs_are_stuck(stream) && count++ < STUCK_STREAMS_MAX) {
+            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
+            pb_append_varint(out, DAEMON_PROBLEM__KIND, kind);
+            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, 1);
+            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
+            pb_end(out, problem);
+        }
+    }
+    daemon_report_problem(out, kind, count > STUCK_STREAMS_MAX ? count - STUCK_STREAMS_MAX : 0);
+}
+
 static uint64_t read_outboxes(void *ud)
 {
     const struct logd *logd = ud;
@@ -160,7 +178,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT, read_stuck(logd));
+    put_stuck(logd, out);
     uint64_t stopped = 0;
     put_missing(logd, out);
     put_disk(logd, out);

@@ -179,8 +179,6 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
          "damaged records of which there is no other copy"},
         {RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND, REASON_STORE_BEHIND,
          "has changes of the last", "s that are not in the object store: more than store.max_lag"},
-        {RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT, REASON_OUTPUTS_WAIT, "leads",
-         "streams with outputs of transactions that their targets do not take"},
         {RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, REASON_CLOCK_WRONG, "has a clock that is",
          "s away from those of the other nodes"},
     };
@@ -202,8 +200,8 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
     }
 }
 
-/* A report names only a few streams. Replicas that miss the same records share a reason. */
-static void add_store_lost(struct decision *self, struct span problem)
+/* Returns NULL if the problem names no stream of the catalogue. */
+static const struct catalog_stream *stream_of(const struct decision *self, struct span problem)
 {
     uint64_t log_group = pb_find_varint(problem, DAEMON_PROBLEM__LOG_GROUP);
     const struct catalog_stream *stream;
@@ -211,6 +209,13 @@ static void add_store_lost(struct decision *self, struct span problem)
     do {
         stream = catalog_next_stream(self->input->catalog, &at);
     } while (stream != NULL && stream->log_group != log_group);
+    return stream;
+}
+
+/* A report names only a few streams. Replicas that miss the same records share a reason. */
+static void add_store_lost(struct decision *self, struct span problem)
+{
+    const struct catalog_stream *stream = stream_of(self, problem);
     if (stream != NULL) {
         reasons_add(self->reasons, about(REASON_STORE_LOST, 0),
                     "the object store has lost %" PRIu64 " records of stream %s, first the offsets "
@@ -221,15 +226,31 @@ static void add_store_lost(struct decision *self, struct span problem)
     }
 }
 
-static void check_store_lost(struct decision *self, const struct daemon_report *daemon)
+static void check_named_streams(struct decision *self, uint32_t node,
+                                const struct daemon_report *daemon)
 {
-    struct pb_field field;
-    for (struct span rest = daemon->whole; pb_next(&rest, &field) == 1;) {
-        if (field.number == DAEMON_REPORT__PROBLEMS && field.type == PB_BYTES &&
-            pb_find_varint(field.bytes, DAEMON_PROBLEM__KIND) ==
-                RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
-            add_store_lost(self, field.bytes);
+    static const char waits[] = "with outputs of transactions that their targets do not take, on";
+    struct span problem;
+    uint64_t unnamed = 0;
+    for (struct span rest = daemon->whole;
+         pb_next_bytes(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
+        uint64_t kind = pb_find_varint(problem, DAEMON_PROBLEM__KIND);
+        if (kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
+            add_store_lost(self, problem);
+        } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {
+            const struct catalog_stream *stream = stream_of(self, problem);
+            if (stream != NULL) {
+                reasons_add_stream(self->reasons, about(REASON_OUTPUTS_WAIT, node), waits,
+                                   stream->key);
+            } else {
+                unnamed += pb_find_varint(problem, DAEMON_PROBLEM__NUMBER);
+            }
         }
+    }
+    if (unnamed != 0) {
+        reasons_add(self->reasons, about(REASON_OUTPUTS_WAIT, node),
+                    "%" PRIu64 " deleted or further streams %s node %" PRIu32, unnamed, waits,
+                    node);
     }
 }
 
@@ -276,7 +297,7 @@ static void check_daemon(struct decision *self, uint32_t node, const struct daem
                     TEXT(daemon->detail));
     }
     check_problems(self, node, daemon);
-    check_store_lost(self, daemon);
+    check_named_streams(self, node, daemon);
     for (struct span rest = daemon->whole; daemon_report_next_unreachable(&rest, &other, &name);) {
         if (is_running(self->reports, other, name)) {
             add_cut(self, node, other);

@@ -64,8 +64,8 @@ static const struct {
                              "adminctl store status on node # says whether the store works; if "
                              "so, read the log of its logd, or raise store.max_lag"},
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
-                             "adminctl events names the streams, and adminctl stream info says "
-                             "why; see docs/use/transactions.md"},
+                             "adminctl stream info says which targets, and why; see "
+                             "docs/use/transactions.md"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},

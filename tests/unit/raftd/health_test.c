@@ -273,6 +273,21 @@ TEST_WITH(world, each_problem_that_a_daemon_reports_is_a_reason_with_a_remedy)
     }
 }
 
+TEST_WITH(world, streams_are_named_if_their_outputs_wait)
+{
+    struct buf *more = &world->nodes[2].more[LOGD];
+    size_t problem = pb_begin(more, DAEMON_REPORT__PROBLEMS);
+    pb_append_varint(more, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT);
+    pb_append_varint(more, DAEMON_PROBLEM__NUMBER, 1);
+    pb_append_varint(more, DAEMON_PROBLEM__LOG_GROUP, GROUP);
+    pb_end(more, problem);
+    ck_assert_str_eq(health(world), "degraded outputs_wait:2");
+    ck_assert_msg(says(world, "1 stream with outputs"), "%s", buf_text(&world->words));
+    daemon_report_problem(more, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT, 7);
+    ck_assert_str_eq(health(world), "degraded outputs_wait:2 outputs_wait:2");
+    ck_assert_msg(says(world, "7 deleted or further streams"), "%s", buf_text(&world->words));
+}
+
 TEST_WITH(world, a_recovered_cluster_is_degraded_while_it_is_on_hold)
 {
     catalog_begin_generation(world->catalog, &(struct catalog_loss){.generation = 7});
