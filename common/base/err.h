@@ -81,7 +81,7 @@ enum err_class {
     X(442, VERSION_CONFLICT, REJECT, "this version is in use with another specification",          \
       "raise the version, or use the stored specification")                                        \
     X(443, IMMUTABLE, REJECT, "this field cannot change after creation",                           \
-      "create a new stream with the wanted value")                                                 \
+      "create a new stream or group with the wanted value")                                        \
     X(444, DIFFERS, REJECT, "the stored configuration differs; see the diff",                      \
       "ensure with a higher version to change it, or correct the specification")                   \
     X(445, RS_IN_USE, REJECT, "the name of the response stream is in use",                         \
