@@ -5,7 +5,9 @@
 
 #include "client/railgun.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 #include "tests/unit/client/fake.h"
@@ -75,6 +77,36 @@ CLIENT_TEST(pages_of_changing_sizes_come_in_order_and_whole)
         expect_record(reader, offset);
     }
     rg_reader_close(&reader);
+}
+
+enum { STORED_BATCH = 4099 }; /* a little more than the first page */
+
+/* End each page at the end of a stored batch. `ud` gets the smallest page that is asked for. */
+static bool in_large_batches(struct fake *fake, const struct frame_view *view)
+{
+    uint64_t *fewest = fake->ud;
+    uint64_t from = pb_find_varint(pb_find_bytes(view->body, READ__START), START__OFFSET);
+    *fewest = min_u64(*fewest, pb_find_varint(view->body, READ__MAX_RECORDS));
+    fake->page_records = (uint32_t) (STORED_BATCH - (from - 1) % STORED_BATCH);
+    return false;
+}
+
+CLIENT_TEST(pages_stay_large_after_the_small_rest_of_a_large_batch)
+{
+    static uint64_t fewest;
+    fewest = UINT64_MAX;
+    FAKE_SET(fake, ud, &fewest);
+    FAKE_SET(fake, next_offset, 2 * STORED_BATCH + 1);
+    fake_handle(fake, BODY(READ), in_large_batches);
+    struct rg_reader *reader = NULL;
+    ck_assert_int_eq(rg_reader_open(client, "s", (struct rg_start){RG_START_OFFSET, 1}, &reader),
+                     0);
+    for (uint64_t offset = 1; offset <= STORED_BATCH + 1; offset++) {
+        expect_record(reader, offset);
+    }
+    rg_reader_close(&reader);
+    fake_handle(fake, BODY(READ), NULL);
+    ck_assert_uint_gt(fewest, STORED_BATCH / 2);
 }
 
 CLIENT_TEST(reading_begins_at_the_given_start)
