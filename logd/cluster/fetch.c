@@ -22,6 +22,7 @@
 
 enum {
     PIECE_BYTES = 1 << 20,
+    SLOW_PIECE_BYTES = 256 << 10, /* of entries, if the copy may wait: publishers wait for each */
     ACTIVE_MAX = 8,
     STEP_MS = 1,
     PAUSE_US = 10000,
@@ -559,10 +560,19 @@ static int read_ids(const struct stream *stream, uint64_t after, struct ids_plac
     return ids_copy_read(stream->ids, stream->extents.first_offset, place, out, ret_is_last);
 }
 
+/* Does the stream lack no replica? */
+static bool copy_may_wait(const struct stream *stream)
+{
+    struct replica_voters voters;
+    replica_voters_read(stream->replica, &voters);
+    return voters.count >= 3 && voters.caught_up + 1 == UINT32_C(1) << voters.count;
+}
+
 /* Read what the other replica asks for. */
 static int read_piece(struct stream *stream, struct span ask, struct buf *meta, struct buf *out)
 {
     bool is_last = false;
+    bool may_wait = copy_may_wait(stream);
     uint64_t after = pb_find_varint(ask, LOG_FETCH__AFTER);
     struct span ids = pb_find_bytes(ask, LOG_FETCH__IDS);
     uint64_t records = pb_find_varint(ask, LOG_FETCH__RECORDS);
@@ -589,17 +599,15 @@ static int read_piece(struct stream *stream, struct span ask, struct buf *meta, 
         ids_place_append(&place, LOG_FETCH_OK__IDS, meta);
     } else {
         bool skips_lost = pb_find_varint(ask, LOG_FETCH__SKIP_LOST) != 0;
-        error = piece_read(stream, after, skips_lost, PIECE_BYTES, out, &is_last);
+        error = piece_read(stream, after, skips_lost, may_wait ? SLOW_PIECE_BYTES : PIECE_BYTES,
+                           out, &is_last);
         /* if nothing follows the lost entries, a snapshot follows them soon */
         uint64_t lacks = skips_lost && out->size == 0 ? stream->applied_index
                                                       : pb_find_varint(ask, LOG_FETCH__LACKS);
         is_last = is_last && !needs_snapshot(stream, lacks);
     }
-    struct replica_voters voters;
-    replica_voters_read(stream->replica, &voters);
     stream->sent_bytes += out->size;
-    pb_append_varint(meta, LOG_FETCH_OK__MAY_WAIT,
-                     voters.count >= 3 && voters.caught_up + 1 == UINT32_C(1) << voters.count);
+    pb_append_varint(meta, LOG_FETCH_OK__MAY_WAIT, may_wait);
     pb_append_varint(meta, LOG_FETCH_OK__LAST, is_last);
     pb_append_bytes(meta, LOG_FETCH_OK__STREAM_ID, uuid_span(&stream->id));
     pb_append_varint(meta, LOG_FETCH_OK__FIRST_OFFSET, stream->first_offset);

@@ -8,7 +8,8 @@
  * the message IDs of the released records (ids/copy.h). Then it counts only as a whole, and is
  * loaded at its end, as recovery would load it.
  *
- * Copies for streams that lack no replica, as when they are balanced, get half of the rate. */
+ * Copies for streams that lack no replica, as when they are balanced, get half of the rate, and
+ * their entries in smaller pieces. */
 #ifndef LOGD_CLUSTER_FETCH_H
 #define LOGD_CLUSTER_FETCH_H
 
