@@ -15,6 +15,8 @@ enum {
     SAMPLE = 40, /* streams of each of them */
     LEADERS_MS = 30 * 1000, /* between two changes of leaders: the rates must be measured again */
     BASE_RATE = 1024,       /* what each stream weighs on its leader beside its bytes per second */
+    PAUSE_MS = 800,         /* see `pace` */
+    PAUSES_MS_MAX = 30 * 60 * 1000, /* the sum of one pause for each replica of the mean node */
 };
 
 /* Balancing begins when loads differ by this part of the mean, and a move shifts at most this part
@@ -43,8 +45,8 @@ struct balance {
 struct move {
     struct plan_stream *stream; /* NULL: none */
     unsigned at;
-    unsigned strangers;
-    double load; /* of the source */
+    unsigned cost; /* twice the strangers, plus 1 if it must wait for a pause */
+    double load;   /* of the source */
 };
 
 static bool is_calm(const struct plan_node *node)
@@ -168,6 +170,33 @@ static int compare_loads(const void *a, const void *b)
                                     : one->node - other->node;
 }
 
+/* When a move of the stream to this target may begin. Pauses that have ended since the last
+ * decision are made up for, because decisions are rare in a large cluster. */
+static uint64_t rested_ms(const struct plan *plan, const struct plan_stream *stream,
+                          uint16_t target)
+{
+    uint64_t ms = max_u64(plan->now_ms - plan->history->elapsed_ms,
+                          plan->nodes[target].history->rests_until_ms);
+    for (unsigned i = 0; i < stream->count; i++) {
+        ms = max_u64(ms, plan->nodes[stream->nodes[i]].history->rests_until_ms);
+    }
+    return ms;
+}
+
+/* Even a small move costs syncs on all its nodes, and often an election. Publishers notice many
+ * moves at once, and uneven loads are not urgent. So these nodes pause before their next move. */
+static void pace(struct plan *plan, const struct plan_stream *stream, uint16_t target)
+{
+    uint64_t replicas = plan->stream_count * stream->count / plan->node_count + 1;
+    uint64_t pause_ms = PAUSE_MS * plan_delay_ms(plan, LEADERS_MS) / LEADERS_MS;
+    uint64_t until_ms =
+        rested_ms(plan, stream, target) + min_u64(pause_ms, PAUSES_MS_MAX / replicas);
+    plan->nodes[target].history->rests_until_ms = until_ms;
+    for (unsigned i = 0; i < stream->count; i++) {
+        plan->nodes[stream->nodes[i]].history->rests_until_ms = until_ms;
+    }
+}
+
 /* Look for a better move than *best from this source to this target. */
 static void consider(struct balance *self, uint16_t source, uint16_t target, struct move *best)
 {
@@ -178,7 +207,7 @@ static void consider(struct balance *self, uint16_t source, uint16_t target, str
     double difference = load - plan_load(plan, to);
     struct move moves[SAMPLE];
     if (difference <= self->gap ||
-        (best->stream != NULL && best->strangers == 0 && load <= best->load)) {
+        (best->stream != NULL && best->cost == 0 && load <= best->load)) {
         return;
     }
     for (unsigned i = sample(self, source, moves); i-- > 0;) {
@@ -191,16 +220,17 @@ static void consider(struct balance *self, uint16_t source, uint16_t target, str
             target_crowd(plan, &need, target) > target_crowd(plan, &need, source)) {
             continue;
         }
-        move->strangers = target_strangers(plan, &need, target);
+        move->cost = 2 * target_strangers(plan, &need, target) +
+                     (rested_ms(plan, move->stream, target) > plan->now_ms);
         move->load = load;
-        if (best->stream == NULL || move->strangers < best->strangers ||
-            (move->strangers == best->strangers && load > best->load)) {
+        if (best->stream == NULL || move->cost < best->cost ||
+            (move->cost == best->cost && load > best->load)) {
             *best = *move;
         }
     }
 }
 
-/* Begin one move to the node at this position of the order. Returns false if none was found. */
+/* Begin one move to the node at this position of the order. Returns false if there is none now. */
 static bool fill(struct balance *self, size_t rank)
 {
     struct plan *plan = self->plan;
@@ -218,10 +248,12 @@ static bool fill(struct balance *self, size_t rank)
     for (size_t i = 0; i < min_u64(heavier, SOURCES); i++) {
         consider(self, self->order[rank + 1 + (begin + i) % heavier].node, target, &best);
     }
-    if (best.stream != NULL) {
-        move_begin(plan, &best, target);
+    if (best.stream == NULL || best.cost % 2 != 0) {
+        return false;
     }
-    return best.stream != NULL;
+    pace(plan, best.stream, target);
+    move_begin(plan, &best, target);
+    return true;
 }
 
 static bool is_uneven(const struct balance *self, size_t rank)
@@ -241,7 +273,13 @@ static void even_out(struct balance *self)
             self->shift = SHIFT_AFTER;
         }
     }
-    if (plan->moving == 0 && !plan->only_looks) {
+    for (size_t i = 0; i < plan->node_count; i++) {
+        uint64_t ms = plan->nodes[i].history->rests_until_ms;
+        if (ms > plan->now_ms && (plan->again_ms == 0 || ms < plan->again_ms)) {
+            plan->again_ms = ms;
+        }
+    }
+    if (plan->moving == 0 && plan->again_ms == 0 && !plan->only_looks) {
         plan->history->is_balancing = false;
     }
 }
@@ -328,7 +366,9 @@ void balance_all(struct plan *plan)
                   plan->settings.is_balance_off ? PLAN_WAIT_BALANCE_OFF : PLAN_WAIT_REPLACEMENTS,
                   NULL);
     }
-    if (may_begin && plan->moving == 0 && is_uneven(&self, 0)) {
+    if (plan->again_ms != 0 && is_uneven(&self, 0)) {
+        plan_wait(plan, PLAN_WAIT_QUEUED, NULL);
+    } else if (may_begin && plan->moving == 0 && is_uneven(&self, 0)) {
         plan_wait(plan, PLAN_WAIT_UNEVEN, NULL);
     }
     if (may_begin && plan->staying != 0 && plan_may_change(plan) &&

@@ -119,6 +119,7 @@ struct plan {
         uint64_t log_groups[PLAN_NAMED_MAX]; /* 0: none */
     } waits[PLAN_WAITS];
     uint32_t moving;     /* streams whose replicas are changing */
+    uint64_t again_ms;   /* when the next pause between moves ends; 0: there is none */
     double mean_load;    /* of the nodes that stay */
     uint64_t base_bytes; /* what each replica weighs beside its own bytes */
 

@@ -188,13 +188,18 @@ static uint64_t scaled_ms(const struct reconciler *self, uint64_t least_ms, uint
     return max_u64(least_ms, most_ms * streams / CATALOG_STREAMS_MAX);
 }
 
-static void look(struct reconciler *self)
+static void look_within(struct reconciler *self, uint64_t wait_ms)
 {
-    uint64_t soon_ms = scaled_ms(self, SOON_MS, EVERY_MS);
+    uint64_t soon_ms = max_u64(wait_ms, scaled_ms(self, SOON_MS, EVERY_MS));
     if (!wheel_timer_is_running(&self->timer) ||
         self->timer.due_ms > loop_now_ms(self->loop) + soon_ms) {
         loop_timer_start(self->loop, &self->timer, soon_ms);
     }
+}
+
+static void look(struct reconciler *self)
+{
+    look_within(self, 0);
 }
 
 static void on_reports(void *ud, const struct reports *reports)
@@ -227,6 +232,9 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
     if (table != NULL || !self->has_reports) {
         loop_timer_start(self->loop, timer, scaled_ms(self, EVERY_MS, EVERY_MS_MAX));
+    }
+    if (self->plan.again_ms > loop_now_ms(self->loop)) {
+        look_within(self, self->plan.again_ms - loop_now_ms(self->loop));
     }
 }
 

@@ -34,7 +34,7 @@ static const struct {
                                         "copy is cut: adminctl cluster status names the nodes"},
     [PLAN_WAIT_STALLED] = {"stalled", "a copy makes no progress, and no other node can take it: "
                                       "read the log of logd on its target"},
-    [PLAN_WAIT_QUEUED] = {"queued", "they begin when other copies are done"},
+    [PLAN_WAIT_QUEUED] = {"queued", "they begin when other copies are done, or after a pause"},
     [PLAN_WAIT_NO_ZONE] = {"no_zone", "replicas are spread over the zones when all nodes have one: "
                                       "set cluster.zone"},
     [PLAN_WAIT_DISK_FULL] = {"disk_full",

@@ -108,7 +108,7 @@ static unsigned count_moves(const struct cluster *self)
 
 static bool is_even(struct cluster *self)
 {
-    bool is = plan_has(self, 0, "\"moving\": 0,");
+    bool is = plan_has(self, 0, "\"moving\": 0,") && !cluster_said(self, "\"queued\"");
     for (int node = 1; is && node <= self->count; node++) {
         is = abs((int) planned(self, node, "replicas") - 18) <= 1 &&
              planned(self, node, "leads") <= 7;

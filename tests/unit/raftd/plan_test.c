@@ -561,6 +561,43 @@ TEST_WITH(site, new_nodes_fill_after_half_a_minute_with_four_copies_at_a_time)
     }
 }
 
+/* Decide once, after this time. Returns the number of changes. */
+static size_t after_ms(struct site *self, uint64_t ms)
+{
+    finish(self);
+    self->input.now_ms += ms;
+    return pass(self, 0);
+}
+
+TEST_WITH(site, nodes_pause_between_moves_that_even_out_loads)
+{
+    begin_quiet(site, 6);
+    add_streams(site, 60, "012", GB);
+    site->input.settings.is_balance_off = false;
+    site->history.leaders_due_ms = UINT64_MAX;
+    ck_assert_uint_eq(after_ms(site, 0), 1);
+    ck_assert_uint_eq(after_ms(site, 799), 0);
+    ck_assert_uint_eq(site->plan.again_ms, site->input.now_ms + 1);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_QUEUED), 1);
+    ck_assert_uint_eq(waiting(site, PLAN_WAIT_UNEVEN), 0);
+    ck_assert(site->history.is_balancing);
+    ck_assert_uint_eq(after_ms(site, 1), 1);
+    ck_assert_uint_eq(after_ms(site, 3 * 800), 3); /* rare decisions do not slow it down */
+}
+
+TEST_WITH(site, neither_a_full_disk_nor_a_replacement_waits_for_a_pause)
+{
+    begin_quiet(site, 6);
+    add_streams(site, 60, "012", GB);
+    site->input.settings.is_balance_off = false;
+    site->history.leaders_due_ms = UINT64_MAX;
+    ck_assert_uint_eq(after_ms(site, 0), 1);
+    site->nodes[0].disk_used = 950 * GB;
+    ck_assert_uint_ge(after_ms(site, 1), 4);
+    site->nodes[1].is_removing = true;
+    ck_assert_uint_ge(after_ms(site, 1), 8);
+}
+
 TEST_WITH(site, a_move_counts_from_its_beginning)
 {
     add_nodes(site, 4);
