@@ -1,33 +1,52 @@
 /* key_filter: runs all matchers over a key at once, and never goes back. A matcher's state is a set
- * of bits: bit i says that its first i words match the key's words so far. Owns a copy of the
- * matchers' words. Must never allocate while it matches. */
+ * of bits: bit i says that its first i words match the key's words so far. Several matchers
+ * share a lane of 64 bits, and take each step together. Owns a copy of the matchers' words. Must
+ * never allocate while it matches. */
 #include "common/base/key_filter.h"
 
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
+
+enum {
+    MATCHER_BITS_MAX = KEY_MATCHER_WORDS_MAX + 1,
+    LANES_MAX = KEY_FILTER_MATCHERS_MAX / (64 / MATCHER_BITS_MAX) + 1,
+    BUCKET_BITS = 7,
+};
+
+struct word {
+    struct span text;
+    uint64_t code; /* its bytes folded into eight; so a short word needs no other comparison */
+};
 
 /* A word that is no wildcard. */
 struct literal {
-    uint32_t positions[KEY_FILTER_MATCHERS_MAX]; /* where each matcher has it */
+    struct literal *next; /* in its bucket */
+    struct word word;
+    uint64_t positions[LANES_MAX]; /* where each lane has it */
     uint8_t bytes[];
 };
 
-struct matcher {
-    uint32_t stars;  /* positions of `*` */
-    uint32_t hashes; /* positions of `#`; never two in a row */
-    uint32_t end;    /* the bit after the last word */
+/* Each matcher has a bit for each word, and one after them. No word fits that last one, so a state
+ * never moves on into the next matcher. */
+struct lane {
+    uint64_t begins; /* the state before the first word of a key */
+    uint64_t stars;  /* positions of `*` */
+    uint64_t hashes; /* positions of `#`; never two in a row */
+    uint64_t ends;   /* the last bit of each matcher */
+    unsigned used;   /* bits */
 };
 
 struct key_filter {
     size_t count;
-    struct matcher matchers[KEY_FILTER_MATCHERS_MAX];
-    struct hash *literals;
-    uint64_t sizes; /* bit n: a literal's size is n modulo 64 */
+    struct lane lanes[LANES_MAX];
+    uint64_t factor; /* random and odd: it chooses the buckets */
+    /* Words are short. With the general table, looking them up took most of the time. */
+    struct literal *buckets[1 << BUCKET_BITS];
 };
 
 /* Take the part that begins at *at, and move *at behind the separator that ends it. */
-static inline struct span part_take(struct span text, uint8_t separator, size_t *at)
+static struct span part_take(struct span text, uint8_t separator, size_t *at)
 {
     size_t begin = *at;
     size_t end = begin;
@@ -78,36 +97,74 @@ const char *key_filter_check(struct span text)
     return reason;
 }
 
-static struct literal *literal_of(struct key_filter *self, struct span word)
+/* Like part_take with a dot. */
+static inline struct word word_take(struct span text, size_t *at)
 {
-    struct literal *literal = hash_get(self->literals, word);
+    size_t begin = *at;
+    size_t end = begin;
+    uint64_t code = 0;
+    for (; end < text.size && text.data[end] != '.'; end++) {
+        code = (code << 8 | code >> 56) ^ text.data[end];
+    }
+    *at = end + 1;
+    return (struct word){span_make(text.data + begin, end - begin), code};
+}
+
+static inline size_t bucket_of(const struct key_filter *self, struct word word)
+{
+    return (size_t) (word.code * self->factor >> (64 - BUCKET_BITS));
+}
+
+static inline struct literal *literal_find(const struct key_filter *self, struct word word)
+{
+    struct literal *literal = self->buckets[bucket_of(self, word)];
+    for (; literal != NULL; literal = literal->next) {
+        if (literal->word.code == word.code && literal->word.text.size == word.text.size &&
+            (word.text.size <= sizeof(word.code) || span_equal(literal->word.text, word.text))) {
+            break;
+        }
+    }
+    return literal;
+}
+
+static struct literal *literal_of(struct key_filter *self, struct word word)
+{
+    struct literal *literal = literal_find(self, word);
     if (literal == NULL) {
-        literal = mem_new(sizeof(*literal) + word.size);
-        memcpy(literal->bytes, word.data, word.size);
-        (void) hash_put(self->literals, span_make(literal->bytes, word.size), literal);
-        self->sizes |= UINT64_C(1) << word.size % 64;
+        literal = mem_new(sizeof(*literal) + word.text.size);
+        memcpy(literal->bytes, word.text.data, word.text.size);
+        literal->word = (struct word){span_make(literal->bytes, word.text.size), word.code};
+        literal->next = self->buckets[bucket_of(self, word)];
+        self->buckets[bucket_of(self, word)] = literal;
     }
     return literal;
 }
 
 static void matcher_add(struct key_filter *self, struct span text)
 {
-    struct matcher *matcher = &self->matchers[self->count];
-    matcher->end = 1;
+    if (self->count == 0 || self->lanes[self->count - 1].used + MATCHER_BITS_MAX > 64) {
+        self->count++;
+    }
+    struct lane *lane = &self->lanes[self->count - 1];
+    uint64_t first = UINT64_C(1) << lane->used;
+    uint64_t bit = first;
     for (size_t at = 0; at <= text.size;) {
-        struct span word = part_take(text, '.', &at);
-        if (span_is(word, "*")) {
-            matcher->stars |= matcher->end;
-        } else if (!span_is(word, "#")) {
-            literal_of(self, word)->positions[self->count] |= matcher->end;
-        } else if ((matcher->hashes & matcher->end >> 1) == 0) {
-            matcher->hashes |= matcher->end;
+        struct word word = word_take(text, &at);
+        if (span_is(word.text, "*")) {
+            lane->stars |= bit;
+        } else if (!span_is(word.text, "#")) {
+            literal_of(self, word)->positions[self->count - 1] |= bit;
+        } else if ((lane->hashes & bit >> 1) == 0) {
+            lane->hashes |= bit;
         } else {
             continue; /* `#.#` is `#` */
         }
-        matcher->end <<= 1;
+        bit <<= 1;
+        lane->used++;
     }
-    self->count++;
+    lane->begins |= first | (lane->hashes & first) << 1;
+    lane->ends |= bit;
+    lane->used++;
 }
 
 struct key_filter *key_filter_new(struct span text)
@@ -118,7 +175,7 @@ struct key_filter *key_filter_new(struct span text)
         return NULL;
     }
     struct key_filter *self = MEM_NEW(struct key_filter);
-    self->literals = hash_new();
+    self->factor = entropy_u64() | 1;
     for (size_t at = 0; at <= text.size;) {
         matcher_add(self, matcher_take(text, &at));
     }
@@ -127,14 +184,46 @@ struct key_filter *key_filter_new(struct span text)
 
 void key_filter_destroy(struct key_filter **self)
 {
-    if (*self != NULL) {
-        size_t cursor = 0;
-        for (void *literal; (literal = hash_next((*self)->literals, &cursor)) != NULL;) {
+    for (size_t i = 0; *self != NULL && i < 1 << BUCKET_BITS; i++) {
+        for (struct literal *literal = (*self)->buckets[i], *next; literal != NULL;
+             literal = next) {
+            next = literal->next;
             mem_free(literal);
         }
-        hash_destroy(&(*self)->literals);
     }
     MEM_FREE(*self);
+}
+
+static inline __attribute__((always_inline)) bool lanes_match(const struct key_filter *self,
+                                                              size_t count, struct span key)
+{
+    uint64_t states[LANES_MAX];
+    uint64_t ended = 0; /* a matcher matches the words so far */
+    for (size_t i = 0; i < count; i++) {
+        states[i] = self->lanes[i].begins;
+        ended |= states[i] & self->lanes[i].ends;
+    }
+    for (size_t at = 0; key.size > 0 && at <= key.size;) {
+        const struct literal *literal = literal_find(self, word_take(key, &at));
+        uint64_t alive = 0;
+        ended = 0;
+        for (size_t i = 0; i < count; i++) {
+            const struct lane *lane = &self->lanes[i];
+            uint64_t fitting = lane->stars | (literal != NULL ? literal->positions[i] : 0);
+            uint64_t state = (states[i] & fitting) << 1 | (states[i] & lane->hashes);
+            uint64_t behind_hash = (state & lane->hashes) << 1; /* `#` may match no word */
+            if ((behind_hash & lane->ends) != 0) {
+                return true; /* a matcher ends with `#` */
+            }
+            states[i] = state | behind_hash;
+            alive |= state;
+            ended |= state & lane->ends;
+        }
+        if (alive == 0) {
+            return false;
+        }
+    }
+    return ended != 0;
 }
 
 bool key_filter_matches(const struct key_filter *self, struct span key)
@@ -142,33 +231,6 @@ bool key_filter_matches(const struct key_filter *self, struct span key)
     if (self == NULL) {
         return true;
     }
-    uint32_t states[KEY_FILTER_MATCHERS_MAX];
-    uint32_t ended = 0; /* a matcher matches the words so far */
-    for (size_t i = 0; i < self->count; i++) {
-        states[i] = 1 | (self->matchers[i].hashes & 1) << 1;
-        ended |= states[i] & self->matchers[i].end;
-    }
-    for (size_t at = 0; key.size > 0 && at <= key.size;) {
-        struct span word = part_take(key, '.', &at);
-        const struct literal *literal =
-            (self->sizes >> word.size % 64 & 1) != 0 ? hash_get(self->literals, word) : NULL;
-        uint32_t alive = 0;
-        ended = 0;
-        for (size_t i = 0; i < self->count; i++) {
-            const struct matcher *matcher = &self->matchers[i];
-            uint32_t fitting = matcher->stars | (literal != NULL ? literal->positions[i] : 0);
-            uint32_t state = (states[i] & fitting) << 1 | (states[i] & matcher->hashes);
-            uint32_t behind_hash = (state & matcher->hashes) << 1; /* `#` may match no word */
-            if ((behind_hash & matcher->end) != 0) {
-                return true; /* the matcher ends with `#` */
-            }
-            states[i] = state | behind_hash;
-            alive |= state;
-            ended |= state & matcher->end;
-        }
-        if (alive == 0) {
-            return false;
-        }
-    }
-    return ended != 0;
+    /* Most filters have one lane. With a constant, its state stays in a register. */
+    return self->count == 1 ? lanes_match(self, 1, key) : lanes_match(self, self->count, key);
 }

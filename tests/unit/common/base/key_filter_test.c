@@ -24,6 +24,13 @@ TEST(wildcards_stand_for_whole_words_of_a_key)
     ck_assert(matches("*.\xff \n", span_make("\0,.\xff \n", 6)));
 }
 
+TEST(words_match_only_if_all_their_bytes_are_equal)
+{
+    ck_assert(matches("a1234567b", span_of("a1234567b")));
+    ck_assert(!matches("a1234567b", span_of("b1234567a")));
+    ck_assert(!matches("a", span_make("\0a", 2)));
+}
+
 TEST(a_record_without_a_key_matches_only_a_hash)
 {
     ck_assert(matches("#", (struct span){0}));
@@ -49,6 +56,25 @@ TEST(invalid_filters_have_a_reason)
     memset(text, 'a', sizeof(text));
     ck_assert_ptr_null(key_filter_check(span_make(text, KEY_FILTER_SIZE_MAX)));
     ck_assert_ptr_nonnull(key_filter_check(span_make(text, sizeof(text))));
+}
+
+TEST(each_of_the_most_and_longest_matchers_matches_by_itself)
+{
+    struct buf text = {0};
+    struct buf key = {0};
+    for (int i = 0; i < KEY_FILTER_MATCHERS_MAX; i++) {
+        buf_printf(&text, "%s%d...............%d", i > 0 ? "," : "", i, i);
+    }
+    for (int i = 0; i < KEY_FILTER_MATCHERS_MAX; i++) {
+        for (int j = 0; j < KEY_FILTER_MATCHERS_MAX; j++) {
+            buf_reset(&key);
+            buf_printf(&key, "%d...............%d", i, j);
+            ck_assert(matches(buf_text(&text), buf_span(&key)) == (i == j));
+        }
+    }
+    ck_assert(!matches("a,b", span_of("a.b")) && !matches("a,*,b", span_of("a.x.b")));
+    buf_release(&text);
+    buf_release(&key);
 }
 
 /* A matcher that goes back would not finish this. */
