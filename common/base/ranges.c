@@ -78,6 +78,13 @@ static inline unsigned inner_search(const struct inner *self, uint64_t number)
 /* Index of the first range whose last >= number; count if there is none. */
 static inline unsigned leaf_search(const struct leaf *self, uint64_t number)
 {
+    /* Offsets mostly come at the end and leave at the beginning. */
+    if (self->count == 0 || self->items[0].last >= number) {
+        return 0;
+    }
+    if (self->items[self->count - 1].last < number) {
+        return self->count;
+    }
     unsigned low = 0;
     for (unsigned count = self->count; count > 0;) {
         unsigned half = count / 2;
@@ -565,10 +572,30 @@ static bool ranges_set_in_leaf(struct ranges *self, uint64_t first, uint64_t las
     return true;
 }
 
+/* Like ranges_set, if the range lies above all others and the last leaf has room. Otherwise changes
+ * nothing and returns false. */
+static bool ranges_append(struct ranges *self, uint64_t first, uint64_t last, uint64_t value)
+{
+    struct leaf *leaf = self->highest;
+    if (leaf->count == 0 || leaf->count == RANGES_FANOUT ||
+        leaf->items[leaf->count - 1].last >= first) {
+        return false;
+    }
+    struct range *highest = &leaf->items[leaf->count - 1];
+    if (highest->last == first - 1 && highest->value == value) {
+        highest->last = last;
+    } else {
+        leaf->items[leaf->count++] = (struct range){first, last, value};
+        self->count++;
+    }
+    self->total += last - first + 1;
+    return true;
+}
+
 void ranges_set(struct ranges *self, uint64_t first, uint64_t last, uint64_t value)
 {
     INVARIANT(first <= last);
-    if (ranges_set_in_leaf(self, first, last, value)) {
+    if (ranges_append(self, first, last, value) || ranges_set_in_leaf(self, first, last, value)) {
         return;
     }
     /* Several leaves are involved. First clear these numbers, and the range on the right if the new

@@ -16,6 +16,8 @@
 enum {
     TAG_RECORDS = PB_TAG(RECORD_BATCH__RECORDS, PB_BYTES),
     TAG_PAYLOAD = PB_TAG(RECORD__PAYLOAD, PB_BYTES),
+    PREFETCH_BYTES = 2048,
+    CACHE_LINE_BYTES = 64,
 };
 
 struct batch_limits batch_limits_default(void)
@@ -73,6 +75,11 @@ static inline int raw_next(struct span *rest, struct span *ret_raw)
 {
     if (rest->size == 0) {
         return 0;
+    }
+    /* Only a record's length says where the next one is, so the processor cannot read ahead. */
+    if (rest->size > PREFETCH_BYTES + CACHE_LINE_BYTES) {
+        __builtin_prefetch(rest->data + PREFETCH_BYTES);
+        __builtin_prefetch(rest->data + PREFETCH_BYTES + CACHE_LINE_BYTES);
     }
     size_t size = 0;
     const uint8_t *end = rest->data + rest->size;

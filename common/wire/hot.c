@@ -490,9 +490,28 @@ static int pair_read(struct span body, uint64_t *ret_first, uint64_t *ret_second
     return result;
 }
 
+/* Take a number from the front, if it is the field with this tag. */
+static bool tagged_take(struct span *rest, uint8_t tag, uint64_t *ret_value)
+{
+    if (rest->size == 0 || rest->data[0] != tag) {
+        return false;
+    }
+    *rest = span_make(rest->data + 1, rest->size - 1);
+    return pb_take_varint(rest, ret_value);
+}
+
 int hot_range_read(struct span body, struct hot_range *ret_range)
 {
     bool has_last = false;
+    struct span rest = body;
+    uint64_t first = 0;
+    uint64_t last = 0;
+    /* The usual form. With gaps, there is a range for nearly each message. */
+    if (tagged_take(&rest, PB_TAG(OFFSET_RANGE__FIRST, PB_VARINT), &first) &&
+        tagged_take(&rest, PB_TAG(OFFSET_RANGE__LAST, PB_VARINT), &last) && rest.size == 0) {
+        *ret_range = (struct hot_range){first, last};
+        return 0;
+    }
     return pair_read(body, &ret_range->first, &ret_range->last, &has_last);
 }
 
