@@ -180,10 +180,11 @@ int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint
         return ERR_AGAIN; /* it was trimmed after a seek: that counts when the seek is applied */
     }
     *ret_corrupt_last = first;
-    int error =
-        is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
-                : pace_read(self->stream, first, (uint32_t) min_u64(last - first + 1, UINT32_MAX),
-                            bytes_max, ret_read, ret_corrupt_last);
+    uint32_t count = (uint32_t) min_u64(last - first + 1, UINT32_MAX);
+    int error = is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
+                : group_replicated(hosted->group)->limits.has_gaps
+                    ? pace_scan(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last)
+                    : pace_read(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last);
     if (is_copy && error == ERR_NOT_FOUND) {
         copy_missing(self, hosted, first);
         return error;

@@ -113,9 +113,12 @@ static uint64_t read_last(const struct gathering *self, struct range run)
 static int gather(struct gathering *self, struct hosted *hosted, uint64_t *ret_corrupt_last)
 {
     struct range run;
-    /* New records are read once: that is a page, even if few of them match. */
-    unsigned reads = self->page->is_again ? PAGE_READS_MAX : 1;
-    for (unsigned i = 0; i < reads && !self->is_full && wanted_next(self, self->at, &run); i++) {
+    /* So many bytes of new records are a page, even if few of them match. */
+    uint64_t left = self->page->is_again ? UINT64_MAX : GROUP_PAGE_BYTES_MAX;
+    (void) buf_reserve(&self->pick.records, self->page->bytes_max); /* growing would copy them */
+    for (unsigned i = 0;
+         i < PAGE_READS_MAX && left > 0 && !self->is_full && wanted_next(self, self->at, &run);
+         i++) {
         struct stream_page read = {0};
         int error = groups_read(self->groups, hosted, run.first, read_last(self, run),
                                 GROUP_PAGE_BYTES_MAX, &read, ret_corrupt_last);
@@ -123,6 +126,7 @@ static int gather(struct gathering *self, struct hosted *hosted, uint64_t *ret_c
             return i == 0 ? error : 0; /* a later page begins there */
         }
         gather_read(self, &read);
+        left -= min_u64(left, read.batch.bytes.size);
         stream_page_release(&read);
     }
     return 0;

@@ -13,7 +13,7 @@
 #include "logd/stream/pace.h"
 #include "logd/stream/pick.h"
 
-enum { BLOCKED_KEY_SIZE_MAX = 256 };
+enum { BLOCKED_KEY_SIZE_MAX = 256, SCAN_STEP_KEYS = 32 };
 
 static void scan_page(struct groups *self, struct group *group, struct group_scan *scan,
                       const struct stream_page *read)
@@ -23,11 +23,18 @@ static void scan_page(struct groups *self, struct group *group, struct group_sca
     uint64_t seed = bytes_get_u64(self->stream->id.bytes + 8);
     struct page_walk walk = page_walk_begin(read);
     bool wants_more = true;
-    while (wants_more && page_walk_next(&walk)) {
-        uint64_t key = !key_filter_matches(filter, walk.key) ? GROUP_KEY_FILTERED
-                       : walk.key.size == 0                  ? GROUP_KEY_NONE
-                                                             : group_key_hash(walk.key, seed);
-        wants_more = group_scan_add(group, scan, key);
+    while (wants_more && walk.done < read->count) {
+        uint64_t keys[SCAN_STEP_KEYS];
+        size_t count = 0;
+        while (count < SCAN_STEP_KEYS && page_walk_next(&walk)) {
+            keys[count++] = !key_filter_matches(filter, walk.key) ? GROUP_KEY_FILTERED
+                            : walk.key.size == 0                  ? GROUP_KEY_NONE
+                                                                  : group_key_hash(walk.key, seed);
+        }
+        group_scan_expect(group, keys, count);
+        for (size_t i = 0; wants_more && i < count; i++) {
+            wants_more = group_scan_add(group, scan, keys[i]);
+        }
     }
 }
 

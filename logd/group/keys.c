@@ -12,6 +12,7 @@ enum {
     CHANGES_MAX = 65536,
     CHANGE_ROOM_BYTES = 128, /* leaves room in the entry for one more step, and for late acks */
     MESSAGE_BYTES = 32,      /* for the changes of one unfinished message */
+    PREFETCH_AHEAD = 8,
 };
 
 /* --- the table --- */
@@ -36,6 +37,27 @@ static void link_by_first(struct group_keys *keys, struct key *key)
 {
     key->next_by_first = *firsts_at(keys, key->first);
     *firsts_at(keys, key->first) = key;
+}
+
+/* The table is larger than the processor's caches, so most of the time would be spent waiting for
+ * memory. Accepts NULL. */
+static void key_prefetch(const struct key *key)
+{
+    if (key != NULL) {
+        __builtin_prefetch(key);
+        __builtin_prefetch(&key->behind);
+    }
+}
+
+void group_scan_expect(const struct group *self, const uint64_t *hashes, size_t count)
+{
+    const struct group_keys *keys = self->keys;
+    for (size_t i = 0; i < count; i++) {
+        __builtin_prefetch(&keys->by_hash[bucket_of(keys, hashes[i])]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        key_prefetch(keys->by_hash[bucket_of(keys, hashes[i])]);
+    }
 }
 
 struct key *keys_find(const struct group_keys *keys, uint64_t hash)
@@ -84,8 +106,10 @@ struct key *keys_get(struct group *self, uint64_t hash)
     if (++keys->count > keys->buckets / 2) {
         table_resize(keys, 2 * keys->buckets);
     }
-    key = keys->spare != NULL ? keys->spare : MEM_NEW(struct key);
-    keys->spare = key->next_by_hash;
+    if (keys->spare_count > PREFETCH_AHEAD) {
+        key_prefetch(keys->spares[keys->spare_count - PREFETCH_AHEAD]);
+    }
+    key = keys->spare_count > 0 ? keys->spares[--keys->spare_count] : MEM_NEW(struct key);
     *key = (struct key){.hash = hash};
     link_by_hash(keys, key);
     return key;
@@ -102,8 +126,8 @@ static void key_remove(struct group *self, struct key *key)
     *link = key->next_by_hash;
     keys->count--;
     MEM_FREE(key->waiting);
-    key->next_by_hash = keys->spare;
-    keys->spare = key;
+    MEM_GROW(keys->spares, keys->spare_count, keys->spare_capacity, 16);
+    keys->spares[keys->spare_count++] = key;
 }
 
 void keys_new(struct group *self)
@@ -143,10 +167,10 @@ void keys_destroy(struct group *self)
         next = keys_next(keys, key);
         key_remove(self, key);
     }
-    for (struct key *key = keys->spare, *next; key != NULL; key = next) {
-        next = key->next_by_hash;
-        mem_free(key);
+    for (size_t i = 0; i < keys->spare_count; i++) {
+        mem_free(keys->spares[i]);
     }
+    mem_free(keys->spares);
     mem_free(keys->by_hash);
     mem_free(keys->by_first);
     ranges_destroy(&keys->unread);
@@ -242,6 +266,12 @@ void keys_go_on(struct group *self, uint64_t first, uint64_t last)
         ranges_clear_range(keys->unread, first, last);
     }
     for (uint64_t at = first; at <= last && at - first < keys->buckets; at++) {
+        /* Acks mostly come in order of offset. */
+        const struct key *soon = *firsts_at(keys, at + PREFETCH_AHEAD);
+        key_prefetch(*firsts_at(keys, at + PREFETCH_AHEAD + PREFETCH_AHEAD));
+        if (soon != NULL) {
+            __builtin_prefetch(&keys->by_hash[bucket_of(keys, soon->hash)]);
+        }
         for (struct key **link = firsts_at(keys, at); *link != NULL;) {
             struct key *key = *link;
             if (key->first < first || key->first > last) {

@@ -46,6 +46,8 @@ uint64_t group_window(const struct group *self);
  * group_scan_end. `end`: the stream's next offset. It may pass messages over in any case. */
 bool group_scan_begin(struct group *self, uint64_t end, struct group_scan *ret_scan);
 bool group_scan_add(struct group *self, struct group_scan *scan, uint64_t key);
+/* These keys will be added next. Changes nothing, but makes that faster. */
+void group_scan_expect(const struct group *self, const uint64_t *hashes, size_t count);
 /* Instead of group_scan_add: the records up to `last` are damaged. Moves scan->at, perhaps only
  * past some of them. */
 void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last);

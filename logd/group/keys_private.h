@@ -7,7 +7,7 @@
 /* A key that has unfinished messages, or is behind. */
 struct key {
     uint64_t hash;
-    struct key *next_by_hash; /* in its bucket, or among the spare keys */
+    struct key *next_by_hash; /* in its bucket */
     struct key *next_by_first;
     uint64_t first;    /* its first message; 0: none */
     uint64_t since_ms; /* since when it is the first */
@@ -28,7 +28,9 @@ struct group_keys {
     struct key **by_first; /* the keys that have a first message, by its offset */
     size_t buckets;        /* a power of two */
     size_t count;
-    struct key *spare;
+    struct key **spares; /* unused keys; an array, so that the next ones can be prefetched */
+    size_t spare_count;
+    size_t spare_capacity;
     struct ranges *unread; /* ready or delayed messages whose keys are not known yet */
     uint64_t waiting;      /* in all queues */
     uint64_t trimmed;      /* no queue has an offset up to this one, except replayed messages */

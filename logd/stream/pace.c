@@ -69,13 +69,16 @@ static bool has_left(struct pace *self)
     return self->left > 0;
 }
 
-int pace_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+typedef int read_fn(struct stream *stream, uint64_t offset, uint32_t records_max,
+                    uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last);
+
+static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uint32_t records_max,
+                 uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     struct pace *self = stream->logd->pace;
     bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL;
     if (!is_old || !is_limited(self)) {
-        return stream_read(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+        return read_page(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
     }
     if (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream)) {
         if (!list_is_linked(&stream->pace_link)) {
@@ -84,10 +87,22 @@ int pace_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint
         return ERR_AGAIN;
     }
     int error =
-        stream_read(stream, offset, records_max, bytes_max < PACE_BYTES ? bytes_max : PACE_BYTES,
-                    ret_page, ret_corrupt_last);
+        read_page(stream, offset, records_max, bytes_max < PACE_BYTES ? bytes_max : PACE_BYTES,
+                  ret_page, ret_corrupt_last);
     self->left -= error == 0 ? (int64_t) ret_page->batch.bytes.size : 0;
     return error;
+}
+
+int pace_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return paced(stream_read, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+}
+
+int pace_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return paced(stream_scan, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
 void pace_begin_turn(struct pace *self)

@@ -28,6 +28,9 @@ void pace_note_new(struct pace *self, uint64_t bytes);
  * and groups are woken when it is the stream's turn. */
 int pace_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
               struct stream_page *ret_page, uint64_t *ret_corrupt_last);
+/* The same for stream_scan. */
+int pace_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+              struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 
 /* Call these before and after the readers and groups of all dirty streams are woken. */
 void pace_begin_turn(struct pace *self);

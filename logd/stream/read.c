@@ -17,6 +17,7 @@
 enum {
     /* a stored batch of at least this size is returned without a copy; smaller ones are joined */
     READ_WHOLE_BYTES = 64 << 10,
+    SCAN_WHOLE_BYTES = 16 << 10,
     READ_PARTS_MAX = 512, /* stored batches joined into one page */
 };
 
@@ -266,7 +267,7 @@ static int page_begin(struct stream_page *page, struct page_parts *parts,
 
 /* Add the small batches that follow, as long as whole batches fit. */
 static void page_go_on(struct stream *self, struct stream_page *page, struct page_parts *parts,
-                       uint32_t records_max, uint64_t bytes_max)
+                       uint32_t records_max, uint64_t bytes_max, uint64_t whole_bytes)
 {
     while (parts->count < READ_PARTS_MAX && parts->bytes < bytes_max) {
         uint64_t offset = page->base_offset + page->count;
@@ -276,7 +277,7 @@ static void page_go_on(struct stream *self, struct stream_page *page, struct pag
             stream_find_stored(self, offset, &stored, &ignored) != 0) {
             return; /* the next page begins there, and returns the error */
         }
-        if (stored->base != offset || stored->batch.bytes.size >= READ_WHOLE_BYTES ||
+        if (stored->base != offset || stored->batch.bytes.size >= whole_bytes ||
             stored->batch.bytes.size > bytes_max - parts->bytes ||
             stored->count > records_max - page->count || !page_add_time(page, stored->ts_us)) {
             return;
@@ -324,8 +325,9 @@ static int page_join(struct stream_page *page, struct page_parts *parts)
     return error;
 }
 
-int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-                struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+/* Batches of `whole_bytes` or more are not joined with others. */
+static int page_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                     uint64_t whole_bytes, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     INVARIANT(records_max > 0);
 
@@ -351,8 +353,8 @@ int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint
         return error;
     }
     bool to_the_end = offset + page.count == stored->base + stored->count;
-    if (to_the_end && parts.bytes < READ_WHOLE_BYTES) {
-        page_go_on(self, &page, &parts, records_max, bytes_max);
+    if (to_the_end && parts.bytes < whole_bytes) {
+        page_go_on(self, &page, &parts, records_max, bytes_max, whole_bytes);
     }
     error = page_join(&page, &parts);
     if (error == 0) {
@@ -363,6 +365,20 @@ int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint
         memcpy(ret_page->times, page.times, page.time_count * sizeof(page.times[0]));
     }
     return error;
+}
+
+int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return page_read(self, offset, records_max, bytes_max, READ_WHOLE_BYTES, ret_page,
+                     ret_corrupt_last);
+}
+
+int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return page_read(self, offset, records_max, bytes_max, SCAN_WHOLE_BYTES, ret_page,
+                     ret_corrupt_last);
 }
 
 uint64_t stream_first_ts_us(struct stream *self)

@@ -63,6 +63,9 @@ void stream_page_append_times(const struct stream_page *page, struct buf *out, u
  *   stream's readers and groups are woken. */
 int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
+/* The same for a page that is not sent as it is: fewer batches are worth joining. */
+int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 
 /* Find the first offset with a time >= ts_us; the next offset if there is none. Returns 0,
  * ERR_CORRUPT, ERR_IO, or ERR_AGAIN as stream_read. */

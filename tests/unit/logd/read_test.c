@@ -123,6 +123,21 @@ TEST_WITH(node, a_large_batch_is_returned_without_a_copy)
     }
 }
 
+TEST_WITH(node, a_scan_does_not_join_batches_of_medium_size)
+{
+    (void) node_publish(node, NODE_STREAM, 1, 300, 100);
+    (void) node_publish(node, NODE_STREAM, 301, 300, 100);
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    struct stream_page page = {0};
+    uint64_t corrupt;
+    ck_assert_int_eq(stream_read(stream, 1, 10000, 1 << 20, &page, &corrupt), 0);
+    ck_assert_uint_eq(page.count, 600);
+    stream_page_release(&page);
+    ck_assert_int_eq(stream_scan(stream, 1, 10000, 1 << 20, &page, &corrupt), 0);
+    ck_assert_uint_eq(page.count, 300);
+    stream_page_release(&page);
+}
+
 TEST(reading_continues_from_the_journal_into_memory)
 {
     struct node node CLOSED_BY(node_end);

@@ -198,6 +198,12 @@ static uint64_t record_size(const struct stream *self, uint64_t offset)
     return offset == self->large ? 10000 : FAKE_RECORD;
 }
 
+int pace_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return pace_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+}
+
 int pace_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
               struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
