@@ -6,6 +6,7 @@
 A word is sim, replay or tls, or else a folder, a file, a page or part of a test's name (choose.py).
 With TLS=1 in the environment, all system tests have encrypted clients with a token.
 With WITHOUT=system/faults, the tests whose names begin like this are left out.
+With PERCENT=0-25, that part of the system tests and pages runs. The commit decides their order.
 With QUICK=1, long tests are left out, and so are those that have not begun after half a minute.
 
 Most tests wait most of the time. So three jobs run for each processor, and more while one has time
@@ -24,6 +25,7 @@ import shutil
 import subprocess
 import sys
 import time
+import zlib
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -138,6 +140,18 @@ def jobs_of(build: Path, word: str) -> list[Job]:
     if word == "tls":
         return test_jobs(build, {file: "_member_" for file in choose.below("system")}, tls)
     return test_jobs(build, choose.choose(word), tls if os.environ.get("TLS") else {})
+
+
+def part_of(jobs: list[Job], percent: str) -> list[Job]:
+    """Return the system tests and pages in a range such as 0-25, and all other jobs."""
+    commit = subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True, check=False).stdout
+    part = range(*map(int, percent.split("-")))
+    return [
+        job
+        for job in jobs
+        if not (job.name.startswith("system/") or job.name.endswith(".md"))
+        or zlib.crc32(commit + job.name.encode()) % 100 in part
+    ]
 
 
 def processor_ticks() -> tuple[int, int]:
@@ -278,6 +292,8 @@ def main(build: Path, words: list[str]) -> int:
     jobs = list({job.name: job for word in words for job in jobs_of(build, word)}.values())
     if without := os.environ.get("WITHOUT"):
         jobs = [job for job in jobs if not job.name.startswith(without)]
+    if percent := os.environ.get("PERCENT"):
+        jobs = part_of(jobs, percent)
     jobs.sort(key=lambda job: -times.get(job.name, job.guess))
     queue = Queue(logs)
     if os.environ.get("QUICK"):
