@@ -20,6 +20,7 @@ from processes import Server, exit_on_signals, output_of
 SMALL_JOURNAL = "journal = { file_size = \"16M\"; reserve = \"4M\"; };\n"
 WAIT_SECONDS = 120
 KILL_SECONDS = 5
+STALL_SECONDS = 12
 SETTLE_SECONDS = 10  # until the sessions that only the joins needed are closed
 
 
@@ -162,6 +163,20 @@ def subscriptions(cluster: Nodes) -> None:
           f"p99 {statistics.quantiles(times, n=100)[98]:.1f} ms")
 
 
+def stall(cluster: Nodes) -> None:
+    """All daemons stand still, as on a paused host. Then all sessions are renewed at once."""
+    pids = [pid for daemons in cluster.daemons.values() for pid in daemons]
+    for how, seconds in (signal.SIGSTOP, STALL_SECONDS), (signal.SIGCONT, 0):
+        for pid in pids:
+            os.kill(pid, how)
+        time.sleep(seconds)
+    began = time.monotonic()
+    cluster.wait_until_ok()
+    print(f"after all nodes stood still for {STALL_SECONDS} s, the cluster is ok in "
+          f"{time.monotonic() - began:.0f} s")
+    time.sleep(SETTLE_SECONDS)
+
+
 def supernodes(cluster: Nodes) -> None:
     """The leader and another supernode are killed while an ordinary node ensures."""
     voters = cluster.voters()
@@ -204,7 +219,7 @@ def kills(cluster: Nodes) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (idle, subscriptions, supernodes, kills)}
+    parts = {part.__name__: part for part in (idle, subscriptions, stall, supernodes, kills)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=48, help="at least 9")
     parser.add_argument("--leaves", type=int, default=4)
