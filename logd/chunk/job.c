@@ -2,12 +2,17 @@
  * records. Must never report success before the file is on stable storage. */
 #include "logd/chunk/job.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/chunk/writer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/task.h"
+
+enum { DISCARD_BYTES = 256 << 10 };
 
 struct job_batch {
     uint32_t stream; /* number in job.streams */
@@ -23,7 +28,7 @@ struct job {
     char name[CHUNKS_NAME_BYTES];
     struct buf streams; /* of struct uuid */
     struct buf batches; /* of struct job_batch */
-    struct buf records;
+    struct buf records; /* the thread discards them, but keeps the size */
     struct task task;
 };
 
@@ -107,10 +112,22 @@ static int finish_chunk(struct press *self)
     return error;
 }
 
+/* Return the whole pages among these bytes to the system. Their content is lost. */
+static void discard(uint8_t *bytes, size_t size)
+{
+    size_t page = (size_t) sysconf(_SC_PAGESIZE);
+    size_t before = (page - (uintptr_t) bytes % page) % page;
+    if (size >= before + page) {
+        /* if this fails, the pages stay until the job ends */
+        (void) madvise(bytes + before, (size - before) / page * page, MADV_DONTNEED);
+    }
+}
+
 static int press_all(const struct job *job, struct press *self)
 {
     size_t count = job->batches.size / sizeof(struct job_batch);
     size_t begin = 0;
+    size_t kept = 0;
     int error = 0;
     for (size_t i = 0; i < count && error == 0; i++) {
         const struct job_batch *batch = batch_at(job, i);
@@ -126,6 +143,10 @@ static int press_all(const struct job *job, struct press *self)
                     ? chunk_writer_add(self->writer, batch->base, batch->count, batch->ts_us, bytes)
                     : error;
         begin = batch->end;
+        if (begin - kept >= DISCARD_BYTES) { /* the chunks grow as the records shrink */
+            discard(job->records.data + kept, begin - kept);
+            kept = begin;
+        }
     }
     return error == 0 ? finish_chunk(self) : error;
 }
