@@ -167,15 +167,21 @@ static int add_output(struct commit_frame *frame, const struct rg_output *given)
     return error;
 }
 
+static uint64_t output_bytes(const struct commit_frame *frame)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < frame->output_count; i++) {
+        bytes += frame->outputs[i].records.size;
+    }
+    return bytes;
+}
+
 /* Limits that only a frame with a single call can exceed. */
 static int check_size(const struct commit_frame *frame, struct call_size size)
 {
     const struct rg_client *client = frame->consumer->client;
     uint64_t ranges = COMMIT_COUNT(frame->ranges, struct hot_range);
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < frame->output_count; i++) {
-        bytes += frame->outputs[i].records.size;
-    }
+    uint64_t bytes = output_bytes(frame);
     if (size.records > client->limits.batch_records_max || bytes > client->limits.batch_bytes_max ||
         ranges > TXN_RANGES_MAX ||
         bytes + ranges * RANGE_BYTES + (uint64_t) (frame->output_count + 1) * HEAD_BYTES_MAX >
@@ -209,7 +215,10 @@ static int frame_add(struct commit_frame *frame, const struct rg_txn *txn, struc
         buf_append(&frame->calls, span_make(&call, sizeof(call)));
         frame->records += size.records;
         frame->bytes += size.bytes;
-        frame->consumer->commits.bytes += size.bytes;
+        /* Ranges are mostly joined, but calls without outputs must fill the window, too. */
+        uint64_t counted = max_u64(output_bytes(frame), (uint64_t) call.ranges_end * RANGE_BYTES);
+        frame->consumer->commits.bytes += counted - frame->counted_bytes;
+        frame->counted_bytes = counted;
         return 0;
     }
     if (call.ranges_end != ranges) {

@@ -54,9 +54,10 @@ struct commit_frame {
     struct commit_output outputs[TXN_OUTPUTS_MAX];
     uint32_t output_count;
     uint64_t records;
-    uint64_t bytes; /* about its size */
-    bool is_sealed; /* no call may join it */
-    bool is_waited; /* its caller waits for the result, and frees it */
+    uint64_t bytes;         /* the most that it takes */
+    uint64_t counted_bytes; /* in commits.bytes: about its size */
+    bool is_sealed;         /* no call may join it */
+    bool is_waited;         /* its caller waits for the result, and frees it */
     uint64_t begun_us;
     uint64_t window_bytes; /* counted in the publish window */
     struct call call;      /* has the result */

@@ -4,12 +4,15 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/frame.h"
 #include "common/wire/pb.h"
 
 #include "client/conn/call.h"
@@ -237,7 +240,7 @@ static void frame_end(struct commit_frame *frame)
 {
     struct rg_consumer *consumer = frame->consumer;
     struct rg_client *client = consumer->client;
-    consumer->commits.bytes -= frame->bytes;
+    consumer->commits.bytes -= frame->counted_bytes;
     if (is_attached(consumer)) {
         if (frame->call.result != 0 && frame->generation == atomic_load(&consumer->generation)) {
             frame_give_back(frame);
@@ -351,36 +354,59 @@ static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
     return is_sound;
 }
 
+/* The size of a field whose content has `size` bytes. Its number must be below 16. */
+static size_t field_size(size_t size)
+{
+    return 1 + pb_varint_size(size) + size;
+}
+
+static size_t output_size(const struct commit_output *output)
+{
+    return field_size(strlen(output->stream)) + field_size(output->records.size);
+}
+
+/* Copies the records only once, because the lock is held. */
 static void frame_send(struct commit_frame *frame)
 {
     struct rg_consumer *consumer = frame->consumer;
     struct rg_client *client = consumer->client;
-    struct buf *body = &client->committing.scratch;
-    buf_reset(body);
-    if (!encode_ranges(frame, body)) {
+    struct buf *acks = &client->committing.scratch;
+    buf_reset(acks);
+    if (!encode_ranges(frame, acks)) {
         frame->call.result = ERR_STALE_DELIVERY;
         frame_end(frame);
         return;
     }
-    pb_append_varint(body, TXN__EPOCH, frame->epoch);
+    pb_append_varint(acks, TXN__EPOCH, frame->epoch);
+    size_t size = acks->size;
     for (uint32_t i = 0; i < frame->output_count; i++) {
-        struct commit_output *output = &frame->outputs[i];
-        size_t item = pb_begin(body, TXN__OUTPUTS);
-        pb_append_bytes(body, OUTPUT__STREAM, span_of(output->stream));
-        pb_append_bytes(body, OUTPUT__BATCH, buf_span(&output->records));
-        pb_end(body, item);
-        buf_release(&output->records);
+        size += field_size(output_size(&frame->outputs[i]));
     }
     acks_send(consumer); /* the earlier ones go first */
     uint64_t corr = client->next_corr++;
     frame->call.on_done = frame_on_done;
     frame->call.ud = frame;
-    frame->window_bytes = body->size;
-    client->pub.unanswered_bytes += body->size;
+    frame->window_bytes = size;
+    client->pub.unanswered_bytes += size;
     consumer->commits.sent++;
     call_await(client, &frame->call, corr, client_request_deadline(client, frame->begun_us));
-    conn_queue_frame(client, consumer->channel.number, corr, RAILGUN__FRAME__BODY_TXN,
-                     buf_span(body));
+
+    struct buf *out = &client->conn.control;
+    uint8_t *room = buf_reserve(out, FRAME_HEAD_SIZE_MAX + size);
+    uint32_t channel = consumer->channel.number;
+    buf_advance(out, frame_put_head(room, channel, corr, RAILGUN__FRAME__BODY_TXN, size));
+    size_t end = out->size + size;
+    buf_append(out, buf_span(acks));
+    for (uint32_t i = 0; i < frame->output_count; i++) {
+        struct commit_output *output = &frame->outputs[i];
+        uint8_t *start = buf_reserve(out, PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX);
+        uint8_t *at = pb_put_varint(pb_put_tag(start, TXN__OUTPUTS, PB_BYTES), output_size(output));
+        buf_advance(out, (size_t) (at - start));
+        pb_append_bytes(out, OUTPUT__STREAM, span_of(output->stream));
+        pb_append_bytes(out, OUTPUT__BATCH, buf_span(&output->records));
+        buf_release(&output->records);
+    }
+    INVARIANT(out->size == end);
 }
 
 uint64_t commits_send(struct rg_consumer *consumer, uint64_t now_us)
