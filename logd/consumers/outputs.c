@@ -22,7 +22,8 @@
 #include "logd/stream/body.h"
 
 enum {
-    JOINED_BYTES_MAX = 1 << 20, /* of a batch with the outputs of several transactions */
+    /* Of a batch with the outputs of several transactions. A target gets one for each sync. */
+    JOINED_BYTES_MAX = 3 << 20,
     LOG_AT_ONCE_BYTES = 2 << 20,
     GROUP_BYTES_MAX = 8 << 20,
     TARGET_BYTES_MAX = 64 << 20,
