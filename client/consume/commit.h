@@ -72,6 +72,9 @@ void commits_close(struct rg_consumer *consumer);
 
 /* Send what is due. Returns when to call again; UINT64_MAX: after the next event. */
 uint64_t commits_turn(struct rg_client *client, uint64_t now_us);
+/* The consumer has no more messages, perhaps because it holds as many as it may: a large frame does
+ * not wait for further calls. */
+void commits_hurry(struct rg_consumer *consumer);
 /* Call completions. Releases the lock while they run. */
 void commits_call_back(struct rg_client *client);
 

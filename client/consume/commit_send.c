@@ -22,6 +22,7 @@
 enum {
     SENT_FREELY = 2, /* with more frames in flight, the next one waits for further calls */
     JOIN_US = 1000,
+    HURRY_CALLS = 256,
     SENT_MAX = 256,
     TEMPORARY_DELAY_MS = 1000,
     NACK_FRAME_BYTES = 64 << 10,
@@ -440,6 +441,19 @@ uint64_t commits_send(struct rg_consumer *consumer, uint64_t now_us)
         }
     }
     return UINT64_MAX;
+}
+
+void commits_hurry(struct rg_consumer *consumer)
+{
+    struct list *queue = &consumer->commits.queue;
+    if (list_is_empty(queue)) {
+        return;
+    }
+    struct commit_frame *frame = LIST_ENTRY(queue->previous, struct commit_frame, of_queue);
+    if (!frame->is_sealed && COMMIT_COUNT(frame->calls, struct commit_call) >= HURRY_CALLS) {
+        frame->is_sealed = true;
+        client_wake(consumer->client);
+    }
 }
 
 uint64_t commits_turn(struct rg_client *client, uint64_t now_us)

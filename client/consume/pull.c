@@ -62,6 +62,7 @@ static bool consumer_open_next(struct rg_consumer *self)
                 consumer_give_credit(self);
             }
             acks_hurry(self);
+            commits_hurry(self);
             return false;
         }
         delivery = LIST_ENTRY(node, struct delivery, of_queue);
