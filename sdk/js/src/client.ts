@@ -1,0 +1,125 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+// The object that `connect` returns.
+import type { Data } from "./codec.js";
+import { Code, RailgunError, abortable, checkName, positive } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Platform } from "./link.js";
+import { addressText } from "./login.js";
+import { Publisher } from "./publisher.js";
+import { type Abortable, type ConnectOptions, Session } from "./session.js";
+import { type Opening, type RunOptions, opening } from "./source.js";
+import { type EnsureOptions, Stream, type StreamSpec, ensure } from "./stream.js";
+import {
+  Replies, type RequestOptions, type Responder, type SendOptions, type SubscribeOptions,
+  Subscription, type TopicMessage, send,
+} from "./topics.js";
+
+/** One connection, which the whole program can share. It reconnects by itself. */
+export class Client implements AsyncDisposable {
+  readonly #session: Session;
+  readonly #publisher: Publisher;
+
+  private constructor(session: Session) {
+    this.#session = session;
+    this.#publisher = new Publisher(session);
+  }
+
+  /** @internal */
+  static async connect(platform: Platform, options: ConnectOptions): Promise<Client> {
+    positive("bufferBytes", options.bufferBytes, 0); // before the session has a timer
+    const client = new Client(new Session(platform, options));
+    await client.#session.connect();
+    return client;
+  }
+
+  /** Such as "127.0.0.1:7470", while the client is connected. */
+  get address(): string | undefined {
+    const link = this.#session.lastLink;
+    return link && addressText(link.address);
+  }
+
+  /** A stream that exists already. This asks the server nothing. */
+  stream(name: string): Stream {
+    return new Stream(this.#session, this.#publisher, name);
+  }
+
+  /** Creates the stream, or changes it if the version is higher. */
+  async ensureStream(name: string, spec: StreamSpec = {}): Promise<Stream> {
+    checkName("stream", name);
+    const ok = await ensure(this.#session, spec, (stream) => ({ kind: "stream", name, stream }));
+    ok.streamId = ok.streamId?.slice();
+    return new Stream(this.#session, this.#publisher, name, ok);
+  }
+
+  /** Each exchange has its own topics. */
+  async ensureExchange(name: string, spec: wire.ExchangeSpec & EnsureOptions = {}) {
+    return ensure(this.#session, spec, (exchange) => ({ kind: "exchange", name, exchange }));
+  }
+
+  /** Waits until all publishes so far have ended. Their own promises say how. */
+  flush({ signal }: Abortable = {}): Promise<void> {
+    return abortable(this.#publisher.flush(), signal);
+  }
+
+  /**
+   * Publishes to a topic: to all who subscribe now, at most once. Resolves when the message is on
+   * its way; the data must not change until then.
+   */
+  send(topic: string, data: Data, options: SendOptions = {}): Promise<void> {
+    return send(this.#session, topic, data, options);
+  }
+
+  /** In a matcher, `*` stands for one word and `#` for any number. Resolves once in effect. */
+  subscribe(matchers: string | string[], options: SubscribeOptions = {}): Opening<Subscription> {
+    return opening(() => {
+      const subscription = new Subscription(this.#session, matchers, options);
+      return subscription.start(options.signal, () => subscription.open());
+    });
+  }
+
+  /**
+   * Subscribes, and answers requests in the background with what the handler returns, up to 64 at a
+   * time. The client's `onError` gets its exceptions, and the reason if the server ends it.
+   */
+  async respond(
+    matchers: string | string[], handler: Responder, options: SubscribeOptions & RunOptions = {},
+  ): Promise<Subscription> {
+    const concurrency = positive("concurrency", options.concurrency, 64);
+    const subscription = await this.subscribe(matchers, options);
+    subscription.run(handler, { concurrency }).catch((error: unknown) => {
+      if (!options.signal?.aborted) this.#session.report(error);
+    });
+    return subscription;
+  }
+
+  /** Resolves to the first reply. Fails at once with NO_RESPONDERS if nobody subscribes. */
+  async request(topic: string, data: Data, options: RequestOptions = {}): Promise<TopicMessage> {
+    for await (const reply of this.requestMany(topic, data, { ...options, maxReplies: 1 })) {
+      return reply;
+    }
+    throw new RailgunError(Code.TIMEOUT, "the client was closed before the reply came");
+  }
+
+  /** The replies of many responders: up to `maxReplies` (default: 1,000), within `timeoutMs`. */
+  requestMany(
+    topic: string, data: Data, options: RequestOptions & { maxReplies?: number } = {},
+  ): Opening<Replies> {
+    return opening(() => {
+      const replies = new Replies(this.#session);
+      const maxReplies = positive("maxReplies", options.maxReplies, 1000);
+      return replies.start(options.signal, () => replies.open(topic, data, options, maxReplies));
+    });
+  }
+
+  /**
+   * Waits for open publishes and commits, sends the acknowledgements, and disconnects. Loops end.
+   * May be called more than once, and never fails.
+   */
+  close(): Promise<void> {
+    return this.#session.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

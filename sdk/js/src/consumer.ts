@@ -1,0 +1,457 @@
+// A member of a group. Must never show a message that the server has taken back, or acknowledge
+// one: it may belong to another consumer by now.
+import { Channel } from "./channel.js";
+import { Committer, type Output } from "./commit.js";
+import { Code, RailgunError, checkName, errorOf, notify, positive, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Link } from "./link.js";
+import { Message, type NackOptions, addOffset, rangesOf } from "./message.js";
+import { type Start, decodeBatch, wireStart } from "./records.js";
+import type { Abortable, Session } from "./session.js";
+import type { RunOptions } from "./source.js";
+
+/**
+ * - shared: the messages are divided among the members.
+ * - exclusive: one member is active. An ack includes all earlier messages, and a nack brings back
+ *   all later ones.
+ * - relaxed: one member is active, and each message is acknowledged by itself.
+ * - keyed: like shared, but a message comes only when the earlier ones with its key are done.
+ */
+export type GroupMode = "shared" | "exclusive" | "relaxed" | "keyed";
+
+export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
+  if (mode === "exclusive") return { mode, order: "strict" };
+  return mode === "relaxed" ? { mode: "exclusive", order: mode } : { mode };
+}
+
+export interface ConsumerEvent {
+  /** "up" and "down": it is attached, or no longer. The others: docs/reference/protocol.md. */
+  type: "up" | "down" | Exclude<wire.GroupEvent["type"], undefined>;
+  range?: wire.OffsetRange;
+  epoch?: bigint;
+  detail?: string;
+}
+
+export interface ConsumeOptions extends Abortable {
+  /** It is created if it does not exist. Without a name, the group exists only in memory. */
+  group?: string;
+  /** These three are only for a new group. With `strict`, another mode or filter is an error. */
+  mode?: GroupMode;
+  filter?: string;
+  start?: Start;
+  strict?: boolean;
+  /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */
+  onGap?: "error" | "first" | "latest";
+  /** The name of this consumer, for people. */
+  name?: string;
+  /** How many messages are delivered ahead. Default: 4,096, with at most 4 MiB. */
+  prefetch?: number;
+  prefetchBytes?: number;
+  /** In an exclusive group, the member with the highest one becomes active next. */
+  priority?: number;
+  /** Keep a new group only in memory, until 5 s after its last member has left. */
+  ephemeral?: boolean;
+  /** Allows `commit`. Then an ack never includes earlier messages. */
+  transactional?: boolean;
+  onEvent?: (event: ConsumerEvent) => void;
+}
+
+const RANGES_IN_FRAME = 1024;
+const ALL = 1n << 64n;
+const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
+
+/**
+ * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
+ * back what is not acknowledged, and that does not count as a failure.
+ */
+export class Consumer extends Channel<Message> {
+  /** @internal */
+  protected readonly prefetch: { messages: number; bytes: number };
+  readonly #stream: string;
+  readonly #options: ConsumeOptions;
+  readonly #committer: Committer;
+  #group: string | undefined;
+  #streamId: Uint8Array | undefined;
+  #spec: wire.GroupSpec = {};
+  #epoch: bigint | undefined;
+  #isActive = false;
+  #comeback: wire.Comeback = {};
+  /** Taken by the program, in this order, and not acknowledged yet. */
+  readonly #held = new Set<Message>();
+  /** Not sent yet. */
+  #acks: Required<wire.OffsetRange>[] = [];
+  #nacks: wire.Nack[] = [];
+  /** Strict order: a nack is sent, and its "rewound" has not come yet. */
+  #isRewinding = false;
+  #draining: Promise<void> | undefined;
+  #isMoving = false;
+  #extendAt = 0;
+  #seeks = 0;
+  #highest = 0n;
+  /** The queue may have a copy of a message that the program has. */
+  #hasCopies = false;
+  /** Where a lost in-memory group continues, and the acknowledged ranges above, by their first. */
+  #resume = 0n;
+  readonly #above = new Map<bigint, bigint>();
+
+  /** @internal */
+  constructor(session: Session, stream: string, options: ConsumeOptions) {
+    super(session);
+    this.#stream = stream;
+    this.#group = options.group === undefined ? undefined : checkName("group", options.group);
+    this.#options = { ...options, ephemeral: options.ephemeral || !this.#group };
+    this.prefetch = {
+      messages: positive("prefetch", options.prefetch, 4096),
+      bytes: positive("prefetchBytes", options.prefetchBytes, 4 << 20),
+    };
+    this.#committer = new Committer(session, {
+      route: () => {
+        this.#flush();
+        return this.link && { link: this.link, channel: this.number, epoch: this.#epoch };
+      },
+      isStrict: () => this.#isStrict,
+      changed: () => this.changed(),
+      giveBack: (messages, nack) => {
+        for (const message of messages) this.#nack(message, nack);
+      },
+      done: (messages) => {
+        for (const message of messages) this.#settle(message, "acked");
+      },
+    });
+  }
+
+  /** The name of the group, also if the server has chosen it. */
+  get group(): string {
+    return this.#group ?? "";
+  }
+
+  get #isStrict(): boolean {
+    return this.#spec.mode === "exclusive" && this.#spec.order !== "relaxed";
+  }
+
+  /**
+   * Calls the handler for each message. Acknowledges it when the handler returns, and nacks
+   * it if the handler throws; the client's `onError` gets the exception. Ends when the consumer
+   * does, after the handlers. In an exclusive group with strict order, one handler runs at a time.
+   */
+  run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
+    return this.work(async (message) => {
+      try {
+        await handler(message);
+        message.ack();
+      } catch (error) {
+        message.nack({ reason: error instanceof Error ? error.message : undefined });
+        this.session.report(error);
+      }
+    }, this.#isStrict ? {} : options);
+  }
+
+  /**
+   * Acknowledges messages and publishes outputs in one step: both happen exactly once, or neither.
+   * Never repeat it: if it has not happened, the messages come again.
+   */
+  async commit(messages: Message | Iterable<Message>, outputs: Iterable<Output> = []) {
+    const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
+    if (!this.#options.transactional) throw usage("commit needs the option transactional");
+    if (inputs.length === 0 || inputs.some((input) => input?.consumer !== this)) {
+      throw usage("commit needs at least one message, and only messages of this consumer");
+    }
+    this.session.checkOpen();
+    await this.#committer.commit(inputs.sort(byOffset), outputs);
+  }
+
+  /**
+   * Leaves the group gently: loops end, and messages that you have taken can still be acknowledged.
+   * Resolves when they are, or after `timeoutMs` (default: the group's, 30 s).
+   */
+  async drain(timeoutMs?: number): Promise<void> {
+    const drainMs = positive("timeoutMs", timeoutMs, this.#spec.drainTimeoutMs || 30000);
+    this.finish({});
+    await this.#beginDrain(drainMs);
+    await this.close();
+  }
+
+  /** @internal Handlers that are running may still acknowledge. */
+  protected override abort(error: unknown): void {
+    this.finish({ error });
+    void this.drain();
+  }
+
+  /** @internal */
+  leave(drainMs: number): void {
+    this.#isMoving = this.link !== undefined;
+    void this.#beginDrain(drainMs);
+  }
+
+  #beginDrain(drainMs: number): Promise<void> | undefined {
+    if (!this.link || this.#draining) return this.#draining;
+    this.#draining = this.cancel({ drain: true, drainMs: Math.min(drainMs, 600000) }, drainMs);
+    this.#returnQueue();
+    return this.#draining;
+  }
+
+  #returnQueue(): void {
+    for (const range of rangesOf(this.takeAll())) {
+      this.#nacks.push({ range, delayMs: 0, noCount: true });
+    }
+    this.#flush();
+  }
+
+  /** @internal */
+  protected async release(): Promise<void> {
+    await this.#committer.flush();
+    this.#isRewinding = false;
+    this.#flush();
+    await this.cancel({});
+  }
+
+  // --- the channel ---
+
+  /** @internal */
+  streams(): string[] {
+    return [this.#stream];
+  }
+
+  /** @internal */
+  protected request(): wire.Frame {
+    const { mode, filter, strict, priority, ephemeral, transactional, ...options } = this.#options;
+    const hasSpec = mode !== undefined || filter !== undefined;
+    return { consume: {
+      stream: this.#stream, streamId: this.#streamId, group: this.#group,
+      consumer: options.name ?? this.session.options.name,
+      start: wireStart(this.#resume || options.start),
+      onGap: this.#resume ? "first" : options.onGap,
+      spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
+      comeback: this.wasAttached ? this.#comeback : undefined,
+      credit: this.prefetch, takesSkips: true, priority, ephemeral, transactional,
+    } };
+  }
+
+  /** @internal */
+  protected attached({ consumeOk: ok = {} }: wire.Frame, link: Link): void {
+    if ((this.#options.transactional && !ok.transactional)
+      || (this.#options.filter && !link.hello.takesFilters)) {
+      throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
+    }
+    this.#spec = ok.spec ?? {};
+    this.#streamId ??= ok.streamId?.slice();
+    this.#group ??= ok.group;
+    this.#resumeAfter(ok.floor ?? 0n);
+    notify(this.#options.onEvent, { type: "up" });
+  }
+
+  /** @internal */
+  protected detached(error: RailgunError, cancel?: wire.Cancel): void {
+    if (cancel?.code === Code.EPHEMERAL_LOST) this.#resumeAfter(cancel.lastOffset ?? 0n);
+    if (this.#epoch) {
+      this.#comeback = { epoch: this.#isActive ? this.#epoch : 0n, planned: this.#isMoving };
+    }
+    this.#takenBack(0n, ALL);
+    this.#epoch = this.#draining = undefined;
+    this.#isActive = this.#isMoving = this.#isRewinding = false;
+    if (!this.end) notify(this.#options.onEvent, { type: "down", detail: error.cause });
+  }
+
+  /** @internal */
+  protected received({ deliver, groupEvent }: wire.Frame): void {
+    if (groupEvent) this.#event(groupEvent);
+    if (!deliver) return;
+    const messages = decodeBatch(deliver, () => new Message(this, this.number, deliver.epoch));
+    if (this.queued + messages.length > this.prefetch.messages) {
+      throw new RailgunError(Code.CREDIT_VIOLATION, "the server has delivered beyond its credit");
+    }
+    const again = (deliver.redelivered ?? []).sort((a, b) => Number(b.first! - a.first!));
+    this.#hasCopies &&= this.queued > 0;
+    for (const message of messages) {
+      while (again.length > 0 && again[again.length - 1].last! < message.offset) again.pop();
+      const range = again.at(-1);
+      if (range && range.first! <= message.offset) {
+        message.attempt = range.attempt ?? 1;
+        message.failed = range.failed ?? 0;
+      }
+      if (message.offset > this.#highest) this.#highest = message.offset;
+      else this.#hasCopies = true;
+      this.queue.push(message);
+    }
+    if (this.#draining) this.#returnQueue();
+    this.changed();
+  }
+
+  #event({ type, range, epoch, count, detail }: wire.GroupEvent): void {
+    if (type === "active") this.#epoch = epoch;
+    if (type === "active" || type === "standby") this.#isActive = type === "active";
+    if (type === "seek") this.#seeks++;
+    if (type === "ack_wait") {
+      this.#spec.ackWaitMs = count;
+      this.#extendAt = 0;
+    } else if (type === "deadline" && range) {
+      this.#takenBack(range.first ?? 0n, range.last ?? 0n);
+    } else if (type === "rewound" || type === "standby" || type === "seek"
+      || (type === "active" && this.#isRewinding)) { // the leader was lost before it answered
+      this.#takenBack(type === "rewound" ? range?.first ?? 0n : 0n, ALL);
+      this.#isRewinding = false;
+      this.#flush();
+      this.changed();
+    }
+    if (type) notify(this.#options.onEvent, { type, range, epoch, detail });
+  }
+
+  #dropQueued(isDropped: (message: Message) => boolean): void {
+    for (const message of this.takeAll()) {
+      if (isDropped(message)) this.use(1, message.size);
+      else this.queue.push(message);
+    }
+  }
+
+  #takenBack(first: bigint, last: bigint): void {
+    const isIn = ({ offset }: Message) => offset >= first && offset <= last;
+    this.#dropQueued(isIn);
+    for (const message of this.#held) if (isIn(message)) this.#settle(message, "lost");
+    if (last !== ALL) return;
+    this.#nacks = this.#nacks.filter((nack) => nack.range!.first! < first);
+    this.#acks = this.#acks.filter((range) => range.first < first);
+    for (const range of this.#acks) if (range.last >= first) range.last = first - 1n;
+  }
+
+  /** @internal */
+  protected poll(): Message | undefined {
+    if (this.end || this.#isRewinding || this.#committer.holdsBack) return undefined;
+    const message = this.#nacks.length > 0 && this.#isStrict ? undefined : this.shift();
+    if (message) {
+      this.#held.add(message);
+      this.use(1, message.size);
+    }
+    return message;
+  }
+
+  /** @internal */
+  override pump(): void {
+    super.pump();
+    this.#committer.pump();
+    const waitMs = this.#spec.ackWaitMs;
+    if (!waitMs || !this.link || performance.now() < this.#extendAt) return;
+    this.#extendAt = performance.now() + waitMs / 4;
+    const ranges = rangesOf([...this.#held, ...this.queue.slice(this.queue.length - this.queued)]);
+    while (ranges.length > 0) {
+      const extend = { ranges: ranges.splice(0, RANGES_IN_FRAME) };
+      this.link.send({ channel: this.number, extend });
+    }
+  }
+
+  /** @internal */
+  override isBusy(): boolean {
+    return super.isBusy() || this.#committer.isBusy;
+  }
+
+  // --- acknowledging ---
+
+  #settle(message: Message, state: Message["state"]): void {
+    message.state = state;
+    this.#held.delete(message);
+  }
+
+  /** @internal */
+  ack(message: Message): void {
+    if (message.state !== "held") return;
+    if (this.#isStrict && !this.#options.transactional) {
+      for (const earlier of this.#held) {
+        if (earlier === message) break;
+        this.#settle(earlier, "acked");
+        addOffset(this.#acks, earlier.offset);
+      }
+    }
+    if (this.#acks.length === 0 || this.#isStrict) this.session.clock.later(this.#flush);
+    this.#settle(message, "acked");
+    addOffset(this.#acks, message.offset);
+  }
+
+  /** @internal */
+  nack(message: Message, options: NackOptions): void {
+    const { delayMs, reject, uncounted, reason } = options;
+    if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER)) {
+      throw usage("delayMs must be a number, and not negative");
+    }
+    if (message.state !== "held") return;
+    this.#nack(message, {
+      delayMs: delayMs && Math.ceil(delayMs), reject: Boolean(reject), noCount: Boolean(uncounted),
+      reason: reason && String(reason).slice(0, 256).replaceAll("\0", " "),
+    });
+  }
+
+  #nack(message: Message, nack: wire.Nack): void {
+    if (message.state !== "held" && message.state !== "committing") return;
+    this.#settle(message, "nacked");
+    this.#nacks.push({ range: { first: message.offset, last: message.offset }, ...nack });
+    if (this.#isStrict) { // the later ones come again, too; to acknowledge one would include this
+      for (const later of this.#held) {
+        if (later.offset > message.offset && later.state === "held") this.#settle(later, "lost");
+      }
+    }
+    this.session.clock.later(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    const { link, number: channel } = this;
+    if (!link || (this.#isRewinding && !this.#draining)) return;
+    const send = (ack: wire.Ack) => {
+      link.send({ channel, ack: { ...ack, epoch: this.#epoch } });
+      link.unconfirmed = true;
+    };
+    if (this.#resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
+    while (this.#acks.length > 0) send({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
+    this.#isRewinding ||= this.#isStrict && this.#nacks.length > 0;
+    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
+  };
+
+  #resumeAfter(offset: bigint): void {
+    if (this.#options.ephemeral && offset >= this.#resume) this.#resume = offset + 1n;
+  }
+
+  #noteAcked(first: bigint, last: bigint): void {
+    this.#above.set(first, last);
+    for (let end; (end = this.#above.get(this.#resume));) {
+      this.#above.delete(this.#resume);
+      this.#resume = end + 1n;
+    }
+    if (this.#above.size > RANGES_IN_FRAME) this.#above.delete(this.#above.keys().next().value!);
+  }
+
+  /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */
+  async confirm(message: Message, options?: NackOptions): Promise<void> {
+    const { link, number: channel, session } = this;
+    const { offset, state } = message;
+    const seeks = this.#seeks;
+    const isAckedHere = state === "acked" && message.channel === channel;
+    if (!link || (state !== "held" && (options || !isAckedHere))) {
+      const isFenced = link && this.#spec.mode === "exclusive" && !this.#isActive;
+      throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
+        `offset ${offset} was given back or taken back, and is delivered again`);
+    }
+    const ack: wire.Ack = { sync: true, epoch: this.#epoch };
+    if (options) {
+      this.nack(message, options);
+      ack.nacks = this.#nacks.splice(-1);
+    } else {
+      this.ack(message);
+      ack.ranges = [{ first: offset, last: offset }];
+    }
+    this.#flush();
+    this.#isRewinding ||= this.#isStrict && options !== undefined;
+    await new Promise<void>((resolve, reject) => {
+      link.ask({ channel, ack }, session.clock.deadline(session.timeoutMs), (answer) => {
+        if (answer instanceof RailgunError) return reject(answer);
+        const code = answer.ackOk?.results?.find((result) => result.code !== Code.ALREADY)?.code;
+        const isSame = this.number === channel && this.#seeks === seeks;
+        if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
+          message.state = "held";
+          this.#held.add(message);
+          this.#isRewinding = false;
+          this.changed();
+        } else if (isSame && !code && (!options || options.reject) && this.#hasCopies) {
+          this.#dropQueued((copy) => copy.offset === offset);
+        }
+        return code ? reject(errorOf({ code })) : resolve();
+      });
+    });
+  }
+}

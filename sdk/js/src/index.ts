@@ -1,0 +1,18 @@
+// What both entry points export, besides `connect`.
+export type { Client } from "./client.js";
+export type { Data } from "./codec.js";
+export type { Output } from "./commit.js";
+export type { ConsumeOptions, Consumer, ConsumerEvent, GroupMode } from "./consumer.js";
+export { Code, RailgunError } from "./errors.js";
+export type { EnsureOk, GroupInfo, StreamInfo } from "./generated/wire.js";
+export type { Message, NackOptions } from "./message.js";
+export type { Conditions, Published } from "./publisher.js";
+export type { ReadOptions, Reader } from "./reader.js";
+export type { HeadersInput, NewRecord, RecordOptions, Start, StoredRecord } from "./records.js";
+export type { Abortable, ConnectOptions } from "./session.js";
+export type { NextOptions, Opening, RunOptions } from "./source.js";
+export type { EnsureOptions, GroupSpec, PublishOptions, Stream, StreamSpec } from "./stream.js";
+export type {
+  Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
+  SubscriptionEvent, TopicMessage,
+} from "./topics.js";

@@ -1,0 +1,70 @@
+// A record as a consumer gets it.
+import type { Consumer } from "./consumer.js";
+import type { OffsetRange } from "./generated/wire.js";
+import { StoredRecord } from "./records.js";
+
+export interface NackOptions {
+  /** Deliver it again after this time. Default: the group's back-off. */
+  delayMs?: number;
+  /** Make it a dead letter instead. */
+  reject?: boolean;
+  /** This is not a failure. */
+  uncounted?: boolean;
+  /** For people; kept with a dead letter. */
+  reason?: string;
+}
+
+export class Message extends StoredRecord {
+  /** The number of this delivery, from 1, and how many earlier ones have failed. */
+  attempt = 1;
+  failed = 0;
+  /** In exclusive groups: pass it to systems that must reject a former owner. */
+  readonly epoch: bigint | undefined;
+  /** @internal "lost": the server has taken it back. */
+  state: "held" | "committing" | "acked" | "nacked" | "lost" = "held";
+  /** @internal */
+  readonly channel: number;
+  readonly #consumer: Consumer;
+
+  /** @internal */
+  constructor(consumer: Consumer, channel: number, epoch: bigint | undefined) {
+    super();
+    this.#consumer = consumer;
+    this.channel = channel;
+    this.epoch = epoch;
+  }
+
+  /** @internal */
+  get consumer(): Consumer {
+    return this.#consumer;
+  }
+
+  /** It is done. This is sent in the background; if it is lost, the message comes again. */
+  ack(): void;
+  /** Resolves when the acknowledgement is durable. Then the message never comes again. */
+  ack(options: { sync: true }): Promise<void>;
+  ack(options?: { sync: true }): Promise<void> | void {
+    return options?.sync ? this.#consumer.confirm(this) : this.#consumer.ack(this);
+  }
+
+  /** Resolves when the nack is durable. After DELAY_FULL or BAD_CONFIG you keep the message. */
+  nack(options: NackOptions & { sync: true }): Promise<void>;
+  /** Gives it back. Only the first `ack` or `nack` of a message counts. */
+  nack(options?: NackOptions): void;
+  nack(options: NackOptions & { sync?: true } = {}): Promise<void> | void {
+    const consumer = this.#consumer;
+    return options.sync ? consumer.confirm(this, options) : consumer.nack(this, options);
+  }
+}
+
+export function addOffset(ranges: Required<OffsetRange>[], offset: bigint): void {
+  const range = ranges.at(-1);
+  if (range && range.last + 1n === offset) range.last = offset;
+  else ranges.push({ first: offset, last: offset });
+}
+
+export function rangesOf(messages: Message[]): Required<OffsetRange>[] {
+  const ranges: Required<OffsetRange>[] = [];
+  for (const message of messages) addOffset(ranges, message.offset);
+  return ranges;
+}

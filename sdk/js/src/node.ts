@@ -1,0 +1,104 @@
+// The entry point for Node.js: TCP, TLS and Unix sockets.
+import { X509Certificate, createHash, randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import net from "node:net";
+import tls from "node:tls";
+import { Client } from "./client.js";
+import { Code, RailgunError, usage } from "./errors.js";
+import type { Platform } from "./link.js";
+import { type Login, parseLogin } from "./login.js";
+import type { ConnectOptions } from "./session.js";
+
+export * from "./index.js";
+
+/**
+ * Connects to the first node that answers. `server` is "host:port[,host:port...]", a connection
+ * string ("railgun://..."), or "file:PATH" of a file with one. Default: the environment variable
+ * RAILGUN_SERVER, else this machine.
+ */
+export async function connect(server?: string, options: ConnectOptions = {}): Promise<Client> {
+  const text = server ?? (process.env.RAILGUN_SERVER || "127.0.0.1:7470");
+  if (typeof text !== "string") throw usage("connect takes the server as a string, then options");
+  return Client.connect({
+    login: () => parseLogin(text.startsWith("file:") ? readLoginFile(text.slice(5)) : text.trim()),
+    dial,
+    soon: (task) => void setImmediate(task),
+    random: () => randomBytes(8).readBigUInt64LE(),
+  }, options);
+}
+
+function readLoginFile(path: string): string {
+  let bytes;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    throw new RailgunError(Code.IO, `cannot read ${path}: ${(error as Error).message}`);
+  }
+  // The string is ASCII. So this reads UTF-8, UTF-16 and UTF-32, with or without a BOM.
+  const line = bytes.toString("latin1").replaceAll("\0", "").replace(/^[\x80-\xff]+/, "").trim();
+  if (/^railgun:\/\/.*$/.test(line)) return line;
+  throw usage(`${path} must have one line: the connection string`);
+}
+
+function pinOf(certificate: X509Certificate): string {
+  const key = certificate.publicKey.export({ type: "spki", format: "der" });
+  const bits = BigInt(`0x${createHash("sha256").update(key).digest("hex")}`) << 4n;
+  return bits.toString(32).padStart(52, "0")
+    .replace(/./g, (digit) => "abcdefghijklmnopqrstuvwxyz234567"[parseInt(digit, 32)]);
+}
+
+function hasPin(socket: tls.TLSSocket, pin: string): boolean {
+  const { raw, issuerCertificate } = socket.getPeerCertificate(true);
+  if (!raw || !issuerCertificate?.raw) return false;
+  const own = new X509Certificate(raw);
+  const authority = new X509Certificate(issuerCertificate.raw);
+  const isCurrent = ({ validFrom, validTo }: X509Certificate) =>
+    Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
+  return pinOf(authority) === pin && own.verify(authority.publicKey) && isCurrent(own)
+    && isCurrent(authority) && own.checkHost(`${pin}.railgun.internal`) !== undefined;
+}
+
+/** With ca=system, a node may have the certificate of any host in the connection string. */
+function distrust(socket: tls.TLSSocket, host: string, { ca, addresses }: Login) {
+  if (ca !== "system") return hasPin(socket, ca!) ? undefined : "it does not have the pin in ca=";
+  if (!socket.authorized) return String(socket.authorizationError);
+  const certificate = socket.getPeerCertificate();
+  const isFor = (name: string) => !tls.checkServerIdentity(name, certificate);
+  return isFor(host) || addresses.some((it) => isFor(it.host)) ? undefined : "wrong host";
+}
+
+const dial: Platform["dial"] = ({ host, port }, login, events) => {
+  const plain = port === 0 ? net.connect(host)
+    : net.connect({ host, port, noDelay: true, autoSelectFamily: true });
+  let socket = plain;
+  if (login.ca === undefined) {
+    plain.once("connect", events.open);
+  } else {
+    const name = net.isIP(host) || port === 0 ? undefined : host;
+    const secure = socket = tls.connect({
+      socket: plain, minVersion: "TLSv1.3", ALPNProtocols: ["rgp/1"],
+      servername: login.ca === "system" ? name : `${login.ca}.railgun.internal`,
+      rejectUnauthorized: false, checkServerIdentity: () => undefined, // `distrust` decides
+    }, () => {
+      const why = distrust(secure, host, login);
+      if (why === undefined) return events.open();
+      events.close(new RailgunError(Code.AUTH_FAILED, `the certificate is refused: ${why}`));
+    });
+  }
+  const fail = (error: NodeJS.ErrnoException) =>
+    events.close(new RailgunError(Code.CLOSED, error.message || error.code));
+  plain.on("error", fail);
+  socket.unref().on("error", fail).on("drain", events.drain)
+    .on("data", (it) => events.data(new Uint8Array(it.buffer, it.byteOffset, it.length)))
+    .on("close", () => events.close(new RailgunError(Code.CLOSED, "the server has closed")));
+  return {
+    write: (bytes) => socket.write(bytes),
+    backlog: () => socket.writableLength,
+    close() {
+      // Discard what is not sent yet. If a cut link is mended, it would arrive after newer data.
+      if (port !== 0 && !login.ca && plain.readyState === "open") plain.resetAndDestroy();
+      socket.destroy();
+      plain.destroy();
+    },
+  };
+};

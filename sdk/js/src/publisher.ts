@@ -1,0 +1,322 @@
+// Collects records into batches and sends them, for each stream in order, as far as the server's
+// window allows. Repeats a batch only if the stream stores it once. Gives each record one result.
+import { type Data, Writer, encodeFrame } from "./codec.js";
+import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Link } from "./link.js";
+import { type NewRecord, type RecordOptions, encodeRecord } from "./records.js";
+import type { Part, Session } from "./session.js";
+
+/** Conditions of a publish. If one does not hold, nothing is stored. */
+export interface Conditions {
+  /** One of these. Otherwise the error is WRONG_OFFSET, with `details.nextOffset`. */
+  expect?: { nextOffset: bigint | number } | { lastId: Data } | "noRecords" | "someRecords";
+  /** Must equal the stream's fence, else FENCED. */
+  fence?: Data;
+  /** The name must still belong to this stream, else STREAM_CHANGED. */
+  streamId?: Uint8Array;
+}
+
+export interface Published {
+  /** Of the first record, or of its original if it is a duplicate. */
+  offset: bigint;
+  /** How many records were stored now. The others are duplicates. */
+  count: number;
+  timeUs: number;
+}
+
+const BATCH_BYTES = 128 << 10;
+const BATCH_RECORDS = 1024;
+/** With so many batches of a stream in flight, the next one grows until it is full. */
+const SENT_FREELY = 2;
+/** `room` waits while a stream has so many bytes unconfirmed. */
+const WINDOW_BYTES = 4 << 20;
+/** About the memory that a record takes besides its bytes. */
+const RECORD_OVERHEAD = 200;
+/** More than the fields of a Publish need, but for its name and conditions. */
+const HEAD_BYTES = 128;
+/** A cluster knows the number of a publish for an hour. Rely on it for half of that. */
+const NUMBERS_MS = 1800000;
+/** The server checks message IDs before these, so they also tell about an earlier copy. */
+const AFTER_IDS: number[] = [
+  Code.WRONG_OFFSET, Code.DEDUP_FULL, Code.DUPLICATE_ID, Code.DUPLICATE_MISMATCH,
+];
+
+class Batch {
+  readonly records = new Writer();
+  count = 0;
+  withId = 0;
+  isFull = false;
+  /** For each record, its promise's `resolve` and `reject`; or one pair if the batch is atomic. */
+  readonly settlers: ((value: never) => void)[] = [];
+  head: wire.Publish = { atomic: false };
+  headBytes = HEAD_BYTES;
+  /** When it was first sent with its number. */
+  numberedAt = -Infinity;
+  /** It was sent before, and may be stored. */
+  isUnsure = false;
+
+  /** With `streamId`, message IDs allow a repeat: no other stream can get the batch then. */
+  constructor(readonly number: number, readonly deadline: number, readonly streamId?: Uint8Array) {}
+}
+
+/** The batches of one stream that have no result yet. */
+class Lane {
+  /** Not sent; in order. */
+  readonly queue: Batch[] = [];
+  readonly sent = new Set<Batch>();
+  sentBytes = 0;
+  bytes = 0;
+  /** While the stream stores batches, those that wait behind them are not late. */
+  deadline = 0;
+  readonly waiters = new Set<() => boolean>();
+
+  constructor(readonly stream: string) {}
+
+  get oldest(): number {
+    const [first] = this.sent;
+    return Math.min(first?.number ?? Infinity, this.queue[0]?.number ?? Infinity);
+  }
+}
+
+function wireExpect(expect: Conditions["expect"]): wire.Expect | undefined {
+  if (expect === undefined) return undefined;
+  if (expect === "noRecords") return { noStream: true };
+  if (expect === "someRecords") return { streamExists: true };
+  if (Object.values(expect ?? {}).filter((value) => value != null).length === 1) {
+    return expect as wire.Expect;
+  }
+  throw usage('expect must be { nextOffset }, { lastId }, "noRecords" or "someRecords"');
+}
+
+export class Publisher implements Part {
+  readonly #lanes = new Map<string, Lane>();
+  readonly #producer: bigint;
+  readonly #bufferBytes: number;
+  #lastNumber = 0;
+  #hello: wire.HelloOk = {};
+
+  constructor(private readonly session: Session) {
+    this.#producer = session.platform.random();
+    this.#bufferBytes = positive("bufferBytes", session.options.bufferBytes, 256 << 20);
+    session.parts.add(this);
+  }
+
+  #lane(stream: string): Lane {
+    this.session.checkOpen();
+    let lane = this.#lanes.get(stream);
+    if (!lane) this.#lanes.set(stream, lane = new Lane(stream));
+    if (lane.bytes >= this.#bufferBytes) {
+      throw new RailgunError(Code.AGAIN, `the records for ${stream} that wait exceed bufferBytes`);
+    }
+    return lane;
+  }
+
+  #newBatch(streamId: Uint8Array | undefined): Batch {
+    const { clock, timeoutMs } = this.session;
+    return new Batch(++this.#lastNumber, clock.deadline(timeoutMs), streamId);
+  }
+
+  #add(batch: Batch, payload: Data, options: RecordOptions | undefined): void {
+    const before = batch.records.size;
+    const limit = this.#hello.recordMax || 1 << 20;
+    encodeRecord(batch.records, payload, options);
+    if (batch.records.size - before > limit + 5) { // the server checks the exact limit
+      batch.records.size = before;
+      throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
+    }
+    batch.count++;
+    if (options?.id != null) batch.withId++;
+  }
+
+  /** `streamId` is that of the stream when it was ensured. */
+  publish(
+    stream: string, streamId: Uint8Array | undefined, payload: Data, options?: RecordOptions,
+  ): Promise<bigint> {
+    return new Promise<bigint>((resolve, reject) => {
+      const lane = this.#lane(stream);
+      const limit = Math.min(BATCH_BYTES, (this.#hello.batchMax || Infinity) / 4,
+        (this.session.link?.rate ?? Infinity) / 4);
+      let batch = lane.queue.at(-1);
+      let before = batch?.records.size ?? 0;
+      if (batch && !batch.isFull) this.#add(batch, payload, options);
+      if (!batch || batch.isFull || batch.records.size > 2 * limit) {
+        if (batch && !batch.isFull) { // a large record gets a batch of its own
+          batch.records.size = before;
+          batch.count--;
+          batch.withId -= Number(options?.id != null);
+          batch.isFull = true;
+        }
+        this.#add(batch = this.#newBatch(streamId), payload, options);
+        before = 0;
+        lane.queue.push(batch);
+        this.session.clock.later(this.pump);
+      }
+      batch.settlers.push(resolve, reject);
+      lane.bytes += batch.records.size - before + RECORD_OVERHEAD;
+      if (batch.records.size >= limit
+        || batch.count >= Math.min(BATCH_RECORDS, this.#hello.batchRecordsMax || Infinity)) {
+        batch.isFull = true;
+        this.#pumpLane(lane);
+      }
+    });
+  }
+
+  publishBatch(
+    stream: string, streamId: Uint8Array | undefined, records: NewRecord[], conditions: Conditions,
+  ): Promise<Published> {
+    return new Promise((resolve, reject) => {
+      const lane = this.#lane(stream);
+      const batch = this.#newBatch(streamId);
+      if (records.length === 0) throw usage("a batch needs at least one record");
+      for (const record of records) this.#add(batch, record.payload, record);
+      const { expect, fence } = conditions;
+      batch.head = {
+        expect: wireExpect(expect), fence: fence as Uint8Array, streamId: conditions.streamId,
+      };
+      batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
+      batch.isFull = true;
+      batch.settlers.push(resolve, reject);
+      if (lane.queue.length > 0) lane.queue[lane.queue.length - 1].isFull = true;
+      lane.queue.push(batch);
+      lane.bytes += batch.records.size + batch.count * RECORD_OVERHEAD;
+      this.session.clock.later(this.pump);
+    });
+  }
+
+  readonly pump = (): void => {
+    this.#hello = this.session.link?.hello ?? this.#hello;
+    for (const lane of this.#lanes.values()) {
+      this.#pumpLane(lane);
+      for (const isOver of lane.waiters) if (isOver()) lane.waiters.delete(isOver);
+      if (lane.bytes === 0) this.#lanes.delete(lane.stream);
+    }
+  };
+
+  #pumpLane(lane: Lane): void {
+    const { link, clock } = this.session;
+    for (let batch; (batch = lane.queue.at(0));) {
+      const size = batch.records.size + batch.headBytes + lane.stream.length;
+      const deadline = Math.max(batch.deadline, lane.deadline);
+      let error: RailgunError | undefined;
+      if (clock.now >= deadline) {
+        error = this.session.notSent();
+      } else if (!link) {
+        return;
+      } else if (size > Math.min(link.frameMax, link.hello.publishWindow || Infinity)) {
+        error = new RailgunError(Code.TOO_LARGE, "the batch is larger than the server's frames");
+      } else if (batch.isUnsure && !this.#mayRepeat(batch, link)) {
+        error = new RailgunError(Code.TIMEOUT, "this node could store it a second time");
+      } else if (!link.fitsWindow(size) || (!batch.isFull && lane.sent.size >= SENT_FREELY)
+        // A stream that does not answer leaves a part of the window to the others.
+        || (lane.sent.size > 0 && lane.sentBytes / 3 + link.unanswered >= link.window)
+        || lane.sent.size >= 4096) {
+        return;
+      }
+      lane.queue.shift();
+      if (error) this.#finish(lane, batch, error);
+      else this.#send(lane, batch, link!, size, deadline);
+    }
+  }
+
+  #isKnownByNumber(batch: Batch, link: Link): boolean {
+    return link.hello.takesNumbers === true && Date.now() - batch.numberedAt < NUMBERS_MS;
+  }
+
+  #mayRepeat(batch: Batch, link: Link): boolean {
+    return this.#isKnownByNumber(batch, link)
+      || (batch.withId === batch.count && batch.streamId !== undefined);
+  }
+
+  #send(lane: Lane, batch: Batch, link: Link, size: number, deadline: number): void {
+    const publish: wire.Publish = { stream: lane.stream, ...batch.head };
+    batch.isFull = true;
+    lane.sent.add(batch);
+    lane.sentBytes += size;
+    if (link.hello.takesNumbers) {
+      publish.producer = this.#producer;
+      publish.number = batch.number;
+      publish.oldest = lane.oldest;
+      if (!batch.isUnsure) batch.numberedAt = Date.now();
+    }
+    if (batch.isUnsure) publish.again = true;
+    if (batch.isUnsure && !this.#isKnownByNumber(batch, link)) {
+      publish.streamId ??= batch.streamId;
+      publish.needsDedup = true;
+    }
+    publish.batch = batch.records.view();
+    link.ask({ publish }, deadline, (answer) => {
+      lane.sent.delete(batch);
+      lane.sentBytes -= size;
+      if (link.error && this.#mayRepeat(batch, link)) {
+        batch.isUnsure = true;
+        const later = lane.queue.findIndex((other) => other.number > batch.number);
+        lane.queue.splice(later < 0 ? lane.queue.length : later, 0, batch);
+      } else {
+        this.#finish(lane, batch, answer instanceof RailgunError ? answer : answer.publishOk);
+      }
+      this.session.clock.later(this.pump);
+    }, size);
+  }
+
+  #finish(lane: Lane, batch: Batch, ok: wire.PublishOk | RailgunError | undefined): void {
+    const settlers = batch.settlers as ((value: unknown) => void)[];
+    lane.bytes -= batch.records.size + batch.count * RECORD_OVERHEAD;
+    if (!ok || ok instanceof RailgunError
+      || (ok.count ?? 0) + (ok.exceptions?.length ?? 0) !== batch.count) {
+      let error = ok instanceof RailgunError ? ok : new RailgunError(Code.TIMEOUT,
+        "the server's answer does not fit the publish");
+      if (batch.isUnsure && !error.outcomeUnknown && !AFTER_IDS.includes(error.code)) {
+        error = new RailgunError(Code.TIMEOUT, `the connection was lost; then: ${error.cause}`);
+      }
+      for (let i = 1; i < settlers.length; i += 2) settlers[i](error);
+      return;
+    }
+    lane.deadline = this.session.clock.deadline(this.session.timeoutMs);
+    const exceptions = new Map(ok.exceptions?.map((result) => [result.record ?? 0, result]));
+    let offset = ok.baseOffset ?? 0n;
+    if (batch.head.atomic !== false) {
+      const first = exceptions.get(0);
+      const timeUs = first?.tsUs ?? ok.tsUs ?? 0;
+      return settlers[0]({ offset: first?.offset ?? offset, count: ok.count ?? 0, timeUs });
+    }
+    for (let i = 0; i < batch.count; i++) {
+      const exception = exceptions.get(i);
+      if (!exception) settlers[2 * i](offset++);
+      else if (exception.code === Code.DUPLICATE) settlers[2 * i](exception.offset);
+      else settlers[2 * i + 1](errorOf({ ...exception, record: undefined }));
+    }
+  }
+
+  #until(lane: Lane, isOver: () => boolean): Promise<void> {
+    this.session.clock.later(this.pump);
+    return new Promise((resolve) => lane.waiters.add(() => isOver() && (resolve(), true)));
+  }
+
+  /** A promise if the publisher should wait before it adds more. */
+  room(stream: string): Promise<void> | undefined {
+    const lane = this.#lanes.get(stream);
+    const limit = Math.min(WINDOW_BYTES, this.#bufferBytes);
+    return lane && lane.bytes >= limit ? this.#until(lane, () => lane.bytes <= limit / 2)
+      : this.session.clock.breath();
+  }
+
+  /** Without a stream: all streams. */
+  async flush(stream?: string): Promise<void> {
+    const last = this.#lastNumber;
+    const lanes = stream ? [this.#lanes.get(stream)] : [...this.#lanes.values()];
+    await Promise.all(lanes.map(async (it) => it && this.#until(it, () => it.oldest > last)));
+  }
+
+  isBusy(): boolean {
+    return this.#lanes.size > 0;
+  }
+
+  streams(): Iterable<string> {
+    return this.#lanes.keys();
+  }
+
+  close(): Promise<void> {
+    return this.flush();
+  }
+}

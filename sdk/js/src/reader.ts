@@ -1,0 +1,141 @@
+// Reads a stream in pages, without a group. Stays with the stream that it has read first.
+import type { Data } from "./codec.js";
+import { Code, RailgunError } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import { type Start, StoredRecord, decodeBatch, wireStart } from "./records.js";
+import type { Abortable, Session } from "./session.js";
+import { Source } from "./source.js";
+
+export interface ReadOptions extends Abortable {
+  /** Default: "first". */
+  start?: Start;
+  /** Wait for new records. Otherwise reading ends where the stream has ended when it began. */
+  follow?: boolean;
+  /** Matchers of keys, with commas between them: "eu.*.paid,us.#". */
+  filter?: string;
+  /** Only records with exactly this key. */
+  key?: Data;
+  /** Only the newest record of each key. */
+  lastPerKey?: boolean;
+  /** If you continue at a saved offset: the `streamId` that you saved with it. */
+  streamId?: Uint8Array;
+}
+
+const WAIT_MS = 1000;
+/** About thirty reads can wait in the server. One more would hold up the whole connection. */
+const WAITING_MAX = 24;
+const waiting = new WeakMap<Session, { count: number }>();
+
+export async function readPage(session: Session, read: wire.Read, signal?: AbortSignal) {
+  const page = await session.call({ read }, "readOk", { signal, waitMs: read.waitMs });
+  if ((read.filter || read.key !== undefined || read.lastPerKey) && !page.filtered) {
+    throw new RailgunError(Code.UNSUPPORTED, "the server is too old to read by key");
+  }
+  return { ...page, records: decodeBatch(page, () => new StoredRecord()) };
+}
+
+/**
+ * If the stream is replaced by another with its name, the reader fails with STREAM_CHANGED. After
+ * CORRUPT, `next` continues behind the damaged records; after other errors it tries again.
+ */
+export class Reader extends Source<StoredRecord> {
+  readonly #read: wire.Read;
+  readonly #follows: boolean;
+  readonly #closed = new AbortController();
+  /** The offset before which it ends. */
+  #stopAt: bigint | undefined;
+  #isAtEnd = false;
+  #isFetching = false;
+  #failure: { error: unknown } | undefined;
+
+  /** @internal */
+  constructor(session: Session, stream: string, options: ReadOptions) {
+    super(session);
+    const { filter, key, lastPerKey, streamId } = options;
+    const start = wireStart(options.start);
+    this.#read = { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId };
+    this.#follows = options.follow === true;
+  }
+
+  /** The ID of the stream. A name may be given to another stream, an ID never. */
+  get streamId(): Uint8Array | undefined {
+    return this.#read.streamId;
+  }
+
+  /** @internal */
+  async open(): Promise<void> {
+    await this.#fetch().catch((error: unknown) => {
+      if (!this.#passDamage(error)) throw error;
+      this.#failure = { error };
+    });
+  }
+
+  #passDamage(error: unknown): boolean {
+    const details = error instanceof RailgunError && error.code === Code.CORRUPT && error.details;
+    if (!details || !details.range?.last) return false;
+    this.#read.start = { at: "offset", offset: details.range.last + 1n };
+    this.#read.streamId ??= details.streamId;
+    return true;
+  }
+
+  async #fetch(): Promise<void> {
+    const { session } = this;
+    const slots = waiting.get(session) ?? { count: 0 };
+    const waitMs = this.#isAtEnd && slots.count < WAITING_MAX ? WAIT_MS : undefined;
+    waiting.set(session, slots);
+    if (waitMs) slots.count++;
+    else if (this.#isAtEnd) await session.clock.sleep(100);
+    const page = await readPage(session, { ...this.#read, waitMs }, this.#closed.signal)
+      .finally(() => {
+        if (waitMs && this.end) void session.clock.sleep(waitMs).then(() => slots.count--);
+        else if (waitMs) slots.count--;
+      });
+    const { nextOffset = 0n, endOffset = 0n } = page;
+    this.#read.start = { at: "offset", offset: nextOffset };
+    this.#read.streamId ??= page.streamId?.slice();
+    this.#isAtEnd = nextOffset >= endOffset;
+    // With lastPerKey, a key that changes meanwhile is only found behind the first end.
+    if (!this.#follows && (this.#stopAt === undefined || this.#read.lastPerKey)) {
+      this.#stopAt = endOffset;
+    }
+    if (this.end) return;
+    const stopAt = this.#stopAt;
+    for (const record of page.records) {
+      if (stopAt === undefined || record.offset < stopAt) this.queue.push(record);
+    }
+    if (stopAt !== undefined && nextOffset >= stopAt) this.finish({});
+  }
+
+  async #fetchMore(): Promise<void> {
+    this.#isFetching = true;
+    try {
+      await this.#fetch();
+    } catch (error) {
+      const isPause = error instanceof RailgunError && (error.temporary || error.outcomeUnknown)
+        && error.code !== Code.CORRUPT && error.code !== Code.TIER_UNAVAILABLE;
+      this.#passDamage(error);
+      if (isPause) await this.session.clock.sleep(100);
+      else if (!this.end) this.#failure = { error };
+    }
+    this.#isFetching = false;
+    this.changed();
+  }
+
+  /** @internal */
+  protected poll(): StoredRecord | undefined {
+    const failure = this.#failure;
+    if (failure && this.queued === 0) {
+      this.#failure = undefined;
+      throw failure.error;
+    }
+    if (!this.end && !failure && !this.#isFetching && this.queued === 0) void this.#fetchMore();
+    return this.shift();
+  }
+
+  /** @internal */
+  protected async release(): Promise<void> {
+    this.#failure = undefined;
+    this.takeAll();
+    this.#closed.abort(this.end?.error ?? new RailgunError(Code.CLOSED, "the reader is closed"));
+  }
+}

@@ -1,0 +1,147 @@
+// Records as programs give and get them, and their batches. These are coded by hand, for speed.
+import { type Data, EMPTY, Reader, type Writer, decode, encode, textOf } from "./codec.js";
+import { malformed, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+
+/** An object, or pairs of name and value, in which a name may be repeated. */
+export type HeadersInput = Record<string, Data> | Iterable<readonly [string, Data]>;
+
+export interface RecordOptions {
+  /** For filters, keyed groups and `get`. */
+  key?: Data;
+  /** A stream with `dedup` stores only one record with this message ID. At most 128 bytes. */
+  id?: Data;
+  headers?: HeadersInput;
+}
+
+export interface NewRecord extends RecordOptions {
+  payload: Data;
+}
+
+/** Where to begin: at an offset, at a time, or at the first of the `last` records. */
+export type Start = "first" | "latest" | bigint | number | Date | { last: number };
+
+export function wireStart(start: Start | undefined): wire.Start | undefined {
+  if (start === undefined) return undefined;
+  if (start === "first" || start === "latest") return { at: start };
+  if (start instanceof Date) return { at: "timestamp", tsUs: start.getTime() * 1000 };
+  // The codec takes a number for a bigint, and checks it.
+  if (typeof start === "bigint" || typeof start === "number") {
+    return { at: "offset", offset: start as bigint };
+  }
+  if (start?.last !== undefined) return { at: "last_n", offset: start.last as unknown as bigint };
+  throw usage('start must be "first", "latest", an offset, a Date or { last: n }');
+}
+
+export function wireHeaders(headers: HeadersInput | undefined): wire.Header[] | undefined {
+  if (headers === undefined) return undefined;
+  if (typeof headers !== "object" || headers === null) throw usage("headers must be an object");
+  const pairs = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
+  return pairs.map(([name, value]) => ({ name, value: value as Uint8Array }));
+}
+
+export function newRecord(item: Data | NewRecord): NewRecord {
+  return typeof item === "object" && item !== null && "payload" in item ? item : { payload: item };
+}
+
+/** Appends a record to a batch. After an error, the batch is as before. */
+export function encodeRecord(out: Writer, payload: Data, options: RecordOptions | undefined): void {
+  const before = out.size;
+  try {
+    const start = out.begin(1);
+    out.data(1, payload, "the payload (JSON.stringify makes one of an object)");
+    if (options?.id != null) out.data(2, options.id, "the ID");
+    if (options?.key != null) out.data(3, options.key, "the key");
+    if (options?.headers != null) encode(out, "Record", { headers: wireHeaders(options.headers) });
+    out.end(start);
+  } catch (error) {
+    out.size = before;
+    throw error;
+  }
+}
+
+/** What records and the messages of topics have in common. */
+export class Content {
+  /** A view of the bytes as they were received. Copy it if you keep few of many for long. */
+  payload: Uint8Array = EMPTY;
+  keyBytes: Uint8Array | undefined;
+  /** The headers in their order, with values as bytes. */
+  rawHeaders: readonly (readonly [name: string, value: Uint8Array])[] = NO_HEADERS;
+
+  get text(): string {
+    return textOf(this.payload);
+  }
+
+  json<T = unknown>(): T {
+    return JSON.parse(this.text.replace(/^\uFEFF/, "")) as T;
+  }
+
+  get key(): string | undefined {
+    return this.keyBytes && textOf(this.keyBytes);
+  }
+
+  /** The headers as text. If a name is repeated, the last value counts. */
+  get headers(): Record<string, string | undefined> {
+    return Object.fromEntries(this.rawHeaders.map(([name, value]) => [name, textOf(value)]));
+  }
+}
+const NO_HEADERS = Object.freeze([]);
+
+export const headerPair = ({ name = "", value = EMPTY }: wire.Header) => [name, value] as const;
+
+/** A record of a stream. */
+export class StoredRecord extends Content {
+  offset = 0n;
+  /** When the server stored it, in microseconds since 1970. */
+  timeUs = 0;
+  idBytes: Uint8Array | undefined;
+  /** @internal Its size in the batch. */
+  size = 0;
+
+  get id(): string | undefined {
+    return this.idBytes && textOf(this.idBytes);
+  }
+
+  get time(): Date {
+    return new Date(this.timeUs / 1000);
+  }
+}
+
+function decodeRecord(from: Reader, record: StoredRecord): void {
+  let headers: ReturnType<typeof headerPair>[] | undefined;
+  while (from.at < from.end) {
+    const tag = from.uint();
+    if (tag === 0x0a) record.payload = from.data();
+    else if (tag === 0x12) record.idBytes = from.data();
+    else if (tag === 0x1a) record.keyBytes = from.data();
+    else if (tag === 0x22) (headers ??= []).push(headerPair(decode(from.inner(), "Header")));
+    else from.skip(tag % 8);
+  }
+  if (headers) record.rawHeaders = headers;
+}
+
+export function decodeBatch<T extends StoredRecord>(
+  page: wire.Deliver | wire.ReadOk, create: () => T,
+): T[] {
+  const { times = [], skips } = page;
+  const from = new Reader(page.batch ?? EMPTY);
+  const records: T[] = [];
+  let offset = page.baseOffset ?? 0n;
+  let timeUs = 0;
+  for (let mark = 0, index = 0; from.at < from.end; index++) {
+    const record = create();
+    const start = from.at;
+    if (from.uint() !== 0x0a) throw malformed("a batch has a field that is no record");
+    decodeRecord(from.inner(), record);
+    while (mark < times.length && (times[mark].after ?? 0) <= index) {
+      timeUs = times[mark++].tsUs ?? 0;
+    }
+    if (skips) offset += skips[index] ?? 0n;
+    record.offset = offset++;
+    record.timeUs = timeUs;
+    record.size = from.at - start;
+    records.push(record);
+  }
+  if (records.length !== (page.count ?? 0)) throw malformed("a batch has the wrong count");
+  return records;
+}

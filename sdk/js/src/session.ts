@@ -1,0 +1,404 @@
+// Keeps a client connected: chooses the node, reconnects, and lets requests wait meanwhile. Tells
+// its parts (publishers, consumers, subscriptions) what happens to the connection.
+import { Clock } from "./clock.js";
+import {
+  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive,
+} from "./errors.js";
+import type { Frame, Hello } from "./generated/wire.js";
+import { Link, type Platform } from "./link.js";
+import { type Address, type Login, addressText, checkTokenIsSafe, parseAddress } from "./login.js";
+import { Scout } from "./scout.js";
+
+export interface Abortable {
+  /** Ends the wait with the signal's reason. What was started may still take effect. */
+  signal?: AbortSignal;
+}
+
+export interface ConnectOptions extends Abortable {
+  /** The name of your program, which the server shows. */
+  name?: string;
+  /** Instead of those in the connection string. */
+  token?: string;
+  namespace?: string;
+  /** For trying all addresses once. Default: 5,000. */
+  connectTimeoutMs?: number;
+  /** For each call, reconnects included. Default: 10,000. */
+  timeoutMs?: number;
+  /** The connection is lost after three silent intervals. Default: 10,000. */
+  heartbeatMs?: number;
+  /** A publish gets the error AGAIN while its stream has so much unconfirmed. Default: 256 MiB. */
+  bufferBytes?: number;
+  /** The connection is lost or made again. Also called once if the token is refused then. */
+  onState?: (state: { up: boolean; error?: RailgunError }) => void;
+  /** Gets the exceptions of handlers. Default: `console.error`. */
+  onError?: (error: unknown) => void;
+}
+
+export interface Part {
+  /** Send what can be sent, and end what is late. */
+  pump?(): void;
+  /** The node stops in `drainMs`. */
+  leave?(drainMs: number): void;
+  /** The connection has ended. Its open requests end after this. */
+  lost?(error: RailgunError): void;
+  /** Must the process stay alive for it? */
+  isBusy(): boolean;
+  streams?(): Iterable<string>;
+  /** The client closes. */
+  close(): Promise<void>;
+}
+
+interface Waiter {
+  deadline: number;
+  start(link: Link): void;
+  fail(error: unknown): void;
+}
+
+type Answer = Exclude<keyof Frame, "channel" | "corr">;
+const ADDRESSES_MAX = 32;
+const WAITERS_MAX = 1 << 18;
+const closed = () => new RailgunError(Code.CLOSED, "the client is closed");
+
+export class Session {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly parts = new Set<Part>();
+  /** Who gets the frames of each channel of this connection. */
+  readonly channels = new Map<number, (frame: Frame, size: number) => void>();
+  lastChannel = 0;
+  /** The connection, while new work may be started on it. */
+  link: Link | undefined;
+  addresses: Address[];
+  /** The address to try first. */
+  preferred: Address | undefined;
+  greetingMs = 0;
+  /** The number of calls that pause before another try. */
+  #pausing = 0;
+  #login: Login;
+  readonly #given: Address[];
+  readonly #connectMs: number;
+  readonly #heartbeatMs: number;
+  /** Also those that are being opened. */
+  readonly #links = new Set<Link>();
+  readonly #waiters = new Set<Waiter>();
+  readonly #scout = new Scout(this);
+  #leaving: { link: Link; deadline: number; reason: RailgunError } | undefined;
+  #cluster = "";
+  #upAt = 0;
+  #failures = 0;
+  #problem = "";
+  #closing: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(readonly platform: Platform, readonly options: ConnectOptions) {
+    this.timeoutMs = positive("timeoutMs", options.timeoutMs, 10000);
+    this.#connectMs = positive("connectTimeoutMs", options.connectTimeoutMs, 5000);
+    this.#heartbeatMs = positive("heartbeatMs", options.heartbeatMs, 10000);
+    this.#login = this.#readLogin();
+    this.addresses = this.#given = this.#login.addresses;
+    this.clock = new Clock(platform.soon, () => this.#tick());
+  }
+
+  #readLogin(): Login {
+    const login = this.platform.login();
+    const { token = login.token, namespace = login.namespace } = this.options;
+    return { ...login, token, namespace };
+  }
+
+  /** The connection, also while its node stops. */
+  get lastLink(): Link | undefined {
+    return this.link ?? this.#leaving?.link;
+  }
+
+  checkOpen(): void {
+    if (this.#closing) throw closed();
+  }
+
+  /** Why something could not be sent in time. */
+  notSent(): RailgunError {
+    if (this.#isClosed) return closed();
+    return this.link ? new RailgunError(Code.OVERLOADED, "the server has taken no more in time")
+      : new RailgunError(Code.CLOSED, `no node was reached in time: ${this.#problem}`);
+  }
+
+  report(error: unknown): void {
+    notify(this.options.onError ?? console.error, error);
+  }
+
+  streamsInUse(): string[] {
+    return [...this.parts].flatMap((part) => [...part.streams?.() ?? []]);
+  }
+
+  // --- connecting ---
+
+  async connect(): Promise<void> {
+    this.#pausing++;
+    try {
+      this.options.signal?.throwIfAborted();
+      await abortable(this.#tryAll(), this.options.signal);
+    } catch (error) {
+      this.#stop();
+      throw error;
+    } finally {
+      this.#pausing--;
+    }
+  }
+
+  /** `greeted` is called before any further frame is read. */
+  open(address: Address, waitMs: number, greeted: (link: Link) => void, streams?: string[]) {
+    return new Promise<Link>((resolve, reject) => {
+      if (this.#isClosed) throw closed();
+      const { token, namespace } = this.#login;
+      checkTokenIsSafe(this.#login, address);
+      const hello: Hello = {
+        versionMin: 1, versionMax: 1, client: this.options.name ?? "railgun.js", namespace, streams,
+        heartbeatMs: this.#heartbeatMs, dropsCopies: true,
+        auth: token ? { mechanism: "token", data: new TextEncoder().encode(token) } : undefined,
+      };
+      this.#links.add(new Link({
+        clock: this.clock,
+        greeted: (link) => {
+          const isForeign = !token && String(link.hello.cluster) !== this.#cluster;
+          if (isForeign && !this.#given.includes(address)) {
+            throw new RailgunError(Code.AUTH_FAILED, "a node of another cluster is here now");
+          }
+          resolve(link);
+          greeted(link);
+        },
+        received: (link, frame, size) => this.#received(link, frame, size),
+        freed: () => this.clock.later(this.#pump),
+        closed: (link, error) => {
+          reject(error);
+          this.#lost(link, error);
+        },
+      }, this.platform, address, this.#login, hello, this.clock.deadline(waitMs)));
+    });
+  }
+
+  async #tryAll(): Promise<void> {
+    const first = Math.max(this.addresses.indexOf(this.preferred!), 0);
+    const order = [...this.addresses.slice(first), ...this.addresses.slice(0, first)];
+    const end = this.clock.now + this.#connectMs;
+    const problems: string[] = [];
+    let code: number = Code.CLOSED;
+    this.preferred = undefined;
+    for (const [index, address] of order.entries()) {
+      const began = this.clock.now;
+      const share = Math.max((end - began) / Math.min(order.length - index, 5), 500);
+      try {
+        await this.open(address, share, (link) => this.#up(link, began));
+        return;
+      } catch (thrown) {
+        const error = thrown instanceof RailgunError ? thrown : malformed(String(thrown));
+        problems.push(`${addressText(address)}: ${error.cause}`);
+        // A refusal says more than that another node is down.
+        if (code !== Code.AUTH_FAILED && error.code !== Code.CLOSED) code = error.code;
+      }
+    }
+    this.#problem = problems.join("; ");
+    throw new RailgunError(code, this.#problem);
+  }
+
+  async #reconnect(): Promise<void> {
+    for (let isRefused = false; !this.#isClosed;) {
+      if (this.#failures++ > 0) await this.clock.backOff(this.#failures - 2, 2000);
+      try {
+        this.#login = this.#readLogin();
+      } catch {
+        // the last credential is kept
+      }
+      const error = await this.#tryAll().catch((thrown: RailgunError) => thrown);
+      if (!error) return;
+      if (error.code === Code.AUTH_FAILED && !isRefused) {
+        isRefused = true;
+        notify(this.options.onState, { up: false, error });
+      }
+    }
+  }
+
+  #up(link: Link, began: number): void {
+    if (this.#cluster) notify(this.options.onState, { up: true });
+    this.link = link;
+    this.#cluster = String(link.hello.cluster);
+    this.#upAt = this.clock.now;
+    this.greetingMs = this.#upAt - began;
+    this.#learn(link, link.hello.peers);
+    this.#pump();
+  }
+
+  #learn({ address }: Link, peers: string[] = []): void {
+    if (address.port === 0) return; // a client of the Unix socket has its rights only there
+    const all = new Map<string, Address>();
+    const named = peers.flatMap((peer) => parseAddress(peer) ?? []);
+    for (const each of [...this.#given, address, ...named, ...this.addresses]) {
+      if (!all.has(addressText(each))) all.set(addressText(each), each);
+    }
+    this.addresses = [...all.values()].slice(0, this.#given.length + ADDRESSES_MAX);
+  }
+
+  #received(link: Link, frame: Frame, size: number): void {
+    if (frame.channel) return this.channels.get(frame.channel)?.(frame, size);
+    if (frame.peers) {
+      this.#learn(link, frame.peers.peers);
+      if (frame.peers.cutOff && link === this.link) this.#scout.cutOff(link, frame.peers.cutOff);
+    } else if (frame.goAway) {
+      const { peers, deadlineMs = 0, reason } = frame.goAway;
+      this.#learn(link, peers);
+      // At its deadline, the server ends open requests itself. Wait for these results.
+      const waitMs = Math.min(deadlineMs, this.timeoutMs) + 1000;
+      this.leave(deadlineMs, waitMs, new RailgunError(Code.GOING_AWAY, reason));
+    }
+  }
+
+  /** Finishes what is open on this connection, and then moves to another node. */
+  leave(drainMs: number, waitMs: number, reason: RailgunError): void {
+    if (!this.link) return;
+    this.#leaving = { link: this.link, deadline: this.clock.deadline(waitMs), reason };
+    this.link = undefined;
+    this.#problem = reason.cause;
+    for (const part of this.parts) part.leave?.(Math.max(drainMs, 1));
+  }
+
+  #lost(link: Link, error: RailgunError): void {
+    this.#links.delete(link);
+    if (link !== this.lastLink) return;
+    this.link = this.#leaving = undefined;
+    this.#problem = `${addressText(link.address)}: ${error.cause}`;
+    for (const part of this.parts) part.lost?.(error);
+    this.channels.clear();
+    if (this.#isClosed) return;
+    notify(this.options.onState, { up: false, error });
+    const isBad = error.code === Code.GOING_AWAY || error.code === Code.HEARTBEAT_LOST;
+    const own = this.addresses.findIndex((each) => addressText(each) === addressText(link.address));
+    this.preferred ??= this.addresses[own + Number(isBad)];
+    if (this.clock.now - this.#upAt >= 1000) this.#failures = 0;
+    void this.#reconnect();
+  }
+
+  // --- work ---
+
+  readonly #pump = (): void => {
+    for (const waiter of this.#waiters) {
+      if (!this.link?.hasRoom) break;
+      this.#waiters.delete(waiter);
+      waiter.start(this.link);
+    }
+    for (const part of this.parts) part.pump?.();
+    const leaving = this.#leaving;
+    if (leaving) this.#confirm(leaving.link);
+    if (leaving && (!leaving.link.isWaiting || this.clock.now >= leaving.deadline)) {
+      leaving.link.close(leaving.reason);
+    }
+  };
+
+  /** The connection must stay until acknowledgements and topics' messages have arrived. */
+  #confirm(link: Link): void {
+    if (link.unconfirmed) link.ask({ ping: {} }, this.clock.deadline(this.timeoutMs), ignoreAnswer);
+    link.unconfirmed = false;
+  }
+
+  #tick(): boolean {
+    const { now } = this.clock;
+    for (const link of this.#links) link.tick(now);
+    for (const waiter of this.#waiters) {
+      if (now < waiter.deadline) continue;
+      this.#waiters.delete(waiter);
+      waiter.fail(this.notSent());
+    }
+    this.#pump();
+    if (this.link) this.#confirm(this.link);
+    if (this.link) this.#scout.tick(this.link, now, this.channels.size > 0);
+    return this.#pausing > 0 || this.#waiters.size > 0 || this.lastLink?.isWaiting === true
+      || [...this.parts].some((part) => part.isBusy());
+  }
+
+  /**
+   * Calls `start` when there is a connection with room: now if possible, and in the order of
+   * calling. Otherwise, or if `start` throws, calls `fail`. Returns a function that cancels both.
+   */
+  whenReady(deadline: number, start: Waiter["start"], fail: Waiter["fail"]): () => void {
+    const waiter = { deadline, fail, start: (link: Link) => {
+      try {
+        start(link);
+      } catch (error) {
+        fail(error);
+      }
+    } };
+    if (this.#isClosed) fail(closed());
+    else if (this.#waiters.size === 0 && this.link?.hasRoom) waiter.start(this.link);
+    else if (this.#waiters.size >= WAITERS_MAX) fail(new RailgunError(Code.AGAIN, "too many wait"));
+    else this.#waiters.add(waiter);
+    this.clock.wake();
+    return () => this.#waiters.delete(waiter);
+  }
+
+  #ask(frame: Frame, deadline: number, signal?: AbortSignal): Promise<Frame> {
+    let cancel = ignore;
+    let stopListening = ignore;
+    return new Promise<Frame>((resolve, reject) => {
+      signal?.throwIfAborted();
+      stopListening = onAbort(signal, () => reject(signal?.reason));
+      let forget = ignore;
+      const withdraw = this.whenReady(deadline, (link) => {
+        const corr = link.ask(frame, deadline,
+          (answer) => answer instanceof RailgunError ? reject(answer) : resolve(answer));
+        forget = () => link.forget(corr);
+      }, reject);
+      cancel = () => (withdraw(), forget());
+    }).finally(() => (cancel(), stopListening()));
+  }
+
+  /**
+   * Sends a request until it succeeds or its time is over. After an unknown outcome it is sent
+   * again unless `once` is set.
+   */
+  async call<K extends Answer>(
+    frame: Frame, answer: K, how: Abortable & { once?: boolean; waitMs?: number } = {},
+  ): Promise<NonNullable<Frame[K]>> {
+    const deadline = this.clock.deadline(this.timeoutMs + (how.waitMs ?? 0));
+    for (let attempt = 0; ; attempt++) {
+      this.checkOpen();
+      try {
+        const body = (await this.#ask(frame, deadline, how.signal))[answer];
+        if (body) return body;
+        throw malformed(`the answer is no ${answer}`);
+      } catch (error) {
+        if (!(error instanceof RailgunError) || error.code === Code.CORRUPT) throw error;
+        const mayRepeat = error.outcomeUnknown ? !how.once : error.temporary;
+        const pauseMs = error.details.retryAfterMs ?? 0;
+        if (!mayRepeat || this.clock.now + pauseMs + 500 >= deadline) throw error;
+        this.#pausing++;
+        await Promise.all([this.clock.sleep(pauseMs), this.clock.backOff(attempt, 500)]);
+        this.#pausing--;
+      }
+    }
+  }
+
+  // --- closing ---
+
+  close(): Promise<void> {
+    return this.#closing ??= (async () => {
+      await Promise.all([...this.parts].map((part) => part.close()));
+      const deadline = this.clock.deadline(this.timeoutMs);
+      // The Pong shows that all before it has arrived.
+      await new Promise<unknown>((resolve) => {
+        const ping = (link: Link) => link.ask({ ping: {} }, deadline, resolve);
+        if (this.#waiters.size > 0) this.whenReady(deadline, ping, resolve);
+        else if (this.lastLink) ping(this.lastLink);
+        else resolve(undefined);
+      });
+      this.#stop();
+    })();
+  }
+
+  #stop(): void {
+    this.#isClosed = true;
+    this.clock.stop();
+    for (const link of this.#links) link.close(closed());
+    for (const waiter of this.#waiters) waiter.fail(closed());
+    this.#waiters.clear();
+  }
+}
+
+/** Unlike with `ignore`, the link waits for the answer. */
+function ignoreAnswer(): void {}

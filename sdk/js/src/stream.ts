@@ -1,0 +1,181 @@
+// All that a program does with one stream.
+import type { Data } from "./codec.js";
+import { type ConsumeOptions, Consumer, type GroupMode, wireMode } from "./consumer.js";
+import { abortable, checkName, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Conditions, Published, Publisher } from "./publisher.js";
+import { type ReadOptions, Reader, readPage } from "./reader.js";
+import {
+  type NewRecord, type RecordOptions, type Start, type StoredRecord, newRecord, wireStart,
+} from "./records.js";
+import type { Abortable, Session } from "./session.js";
+import { type Opening, opening } from "./source.js";
+
+export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
+
+/** A field that is left out keeps its stored value. */
+export interface EnsureOptions extends Abortable {
+  /** Raise it to change what exists. Default: 1. */
+  version?: number;
+  /** Default: "update". "check" changes nothing; "warn" only reports a forbidden change. */
+  ensure?: wire.Ensure["mode"];
+  /** Allows lower limits that remove records. */
+  allowDataLoss?: boolean;
+}
+
+export interface StreamSpec extends EnsureOptions, wire.StreamSpec {}
+
+export interface GroupSpec extends EnsureOptions, Omit<wire.GroupSpec, "mode" | "order" | "start"> {
+  mode?: GroupMode;
+  start?: Start;
+}
+
+/** `what` makes the request from the fields that are not `EnsureOptions`. */
+export function ensure<T extends EnsureOptions>(
+  session: Session, spec: T, what: (fields: Omit<T, keyof EnsureOptions>) => wire.Ensure,
+): Promise<wire.EnsureOk> {
+  const { signal, version, ensure: mode, allowDataLoss, ...fields } = spec;
+  return session.call({ ensure: { ...what(fields), version, mode, allowDataLoss } }, "ensureOk",
+    { signal });
+}
+
+export class Stream {
+  readonly name: string;
+  /** What `ensureStream` has found or done. */
+  readonly ensured: wire.EnsureOk | undefined;
+  readonly #session: Session;
+  readonly #publisher: Publisher;
+
+  /** @internal */
+  constructor(session: Session, publisher: Publisher, name: string, ensured?: wire.EnsureOk) {
+    this.name = checkName("stream", name);
+    this.ensured = ensured;
+    this.#session = session;
+    this.#publisher = publisher;
+  }
+
+  /**
+   * Resolves to the record's offset, or that of its original, when it is durable. The data
+   * is copied at once. Records are stored in the order of the calls, and sent in batches. If you do
+   * not await each call, await `ready` between them.
+   *
+   * After a lost connection, a cluster gets it again and stores it once. So does a single node if
+   * the records have IDs, the stream has `dedup`, and this object is from `ensureStream`.
+   */
+  publish(data: Data, options?: PublishOptions): Promise<bigint> {
+    if (options) {
+      const { expect, fence, streamId, signal } = options;
+      if (signal?.aborted) return Promise.reject(signal.reason);
+      if (expect !== undefined || fence !== undefined || streamId !== undefined) {
+        return this.publishBatch([{ ...options, payload: data }], options).then((it) => it.offset);
+      }
+    }
+    return abortable(this.#publisher.publish(this.name, this.ensured?.streamId, data, options),
+      options?.signal);
+  }
+
+  /** Stores all records, at contiguous offsets, or none. At most 65,536 records and 4 MiB. */
+  async publishBatch(
+    records: Iterable<Data | NewRecord>, options: Conditions & Abortable = {},
+  ): Promise<Published> {
+    options.signal?.throwIfAborted();
+    const list = Array.from(checkList(records), newRecord);
+    return abortable(this.#publisher.publishBatch(this.name, this.ensured?.streamId, list, options),
+      options.signal);
+  }
+
+  /**
+   * Publishes any number of records in bounded memory, and resolves to their number. It stops at
+   * the first failure; some later records may be stored by then.
+   */
+  async publishAll(
+    records: Iterable<Data | NewRecord> | AsyncIterable<Data | NewRecord>, options: Abortable = {},
+  ): Promise<number> {
+    let count = 0;
+    let failure: { error: unknown } | undefined;
+    const fail = (error: unknown) => failure ??= { error };
+    for await (const item of checkList(records)) {
+      options.signal?.throwIfAborted();
+      if (failure) break;
+      const record = newRecord(item);
+      this.publish(record.payload, record).catch(fail);
+      count++;
+      const room = this.#publisher.room(this.name);
+      if (room) await abortable(room, options.signal);
+    }
+    await abortable(this.#publisher.flush(this.name), options.signal);
+    if (failure) throw failure.error;
+    return count;
+  }
+
+  /** Resolves when little of what was published is unconfirmed, which is usually at once. */
+  async ready(): Promise<void> {
+    return this.#publisher.room(this.name);
+  }
+
+  /** Reads records in order, without a group. */
+  read(options: ReadOptions = {}): Opening<Reader> {
+    return opening(() => {
+      const reader = new Reader(this.#session, this.name, options);
+      return reader.start(options.signal, () => reader.open());
+    });
+  }
+
+  /** The newest record with this key. */
+  async get(key: Data, { signal }: Abortable = {}): Promise<StoredRecord | undefined> {
+    if (key === undefined) throw usage("the key must be a string or bytes");
+    const read: wire.Read = { stream: this.name, key: key as Uint8Array, lastPerKey: true };
+    for (;;) {
+      const { records, nextOffset = 0n, endOffset = 0n, streamId } =
+        await readPage(this.#session, read, signal);
+      if (records.length > 0 || nextOffset >= endOffset) return records.at(-1);
+      Object.assign(read, { start: wireStart(nextOffset), streamId });
+    }
+  }
+
+  /** Joins a group. Messages that are not acknowledged come again. */
+  consume(options: ConsumeOptions = {}): Opening<Consumer> {
+    return opening(() => {
+      if (typeof options !== "object") throw usage('consume takes options: { group: "name" }');
+      const consumer = new Consumer(this.#session, this.name, options);
+      return consumer.start(options.signal, () => consumer.open());
+    });
+  }
+
+  async info(options: Abortable = {}): Promise<wire.StreamInfo> {
+    const describe = { kind: "stream", name: this.name } as const;
+    return (await this.#session.call({ describe }, "describeOk", options)).stream!;
+  }
+
+  /** The stream can be undeleted for a while, unless `now` is set. */
+  async delete({ now, signal }: Abortable & { now?: boolean } = {}): Promise<void> {
+    await this.#session.call({ delete: { kind: "stream", name: this.name, now } }, "deleteOk",
+      { signal, once: true });
+  }
+
+  /** Creates the group, or changes it if the version is higher. */
+  async ensureGroup(group: string, spec: GroupSpec = {}): Promise<wire.EnsureOk> {
+    return ensure(this.#session, spec, ({ mode, start, ...fields }) => ({
+      kind: "group", name: this.name, group: checkName("group", group),
+      groupSpec: { ...fields, ...wireMode(mode), start: wireStart(start) },
+    }));
+  }
+
+  async groupInfo(group: string, options: Abortable = {}): Promise<wire.GroupInfo> {
+    const describe = { kind: "group", name: this.name, group } as const;
+    return (await this.#session.call({ describe }, "describeOk", options)).group!;
+  }
+
+  /** Deletes the group and its position, not the records. */
+  async deleteGroup(group: string, { signal }: Abortable = {}): Promise<void> {
+    await this.#session.call({ delete: { kind: "group", name: this.name, group } }, "deleteOk",
+      { signal, once: true });
+  }
+}
+
+/** A string and bytes are iterable, too, but not meant so. */
+function checkList<T>(records: T): T {
+  if (typeof records === "object" && records !== null && !ArrayBuffer.isView(records)
+    && (Symbol.iterator in records || Symbol.asyncIterator in records)) return records;
+  throw usage("the records must be an array or another iterable");
+}

@@ -1,0 +1,289 @@
+// Ephemeral messages: topics, requests and replies. None is ever sent twice.
+import { Channel } from "./channel.js";
+import { type Data, EMPTY, Writer, encode, uintSize } from "./codec.js";
+import { Code, RailgunError, checkName, ignore, notify, positive, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Link } from "./link.js";
+import { Content, type HeadersInput, headerPair, wireHeaders } from "./records.js";
+import type { Abortable, Session } from "./session.js";
+import { type RunOptions, Source } from "./source.js";
+
+export interface SendOptions {
+  /** Default: that of the namespace. */
+  exchange?: string;
+  /** For groups with `stickyByKey`. */
+  key?: Data;
+  headers?: HeadersInput;
+}
+
+export interface RequestOptions extends SendOptions, Abortable {
+  /** How long to wait for replies. Default: 5,000. */
+  timeoutMs?: number;
+}
+
+export interface SubscriptionEvent {
+  /** Messages are lost between "down" and "up", and with "dropped" or "missed". */
+  type: "up" | "down" | "dropped" | "missed";
+  count?: number;
+  detail?: string;
+}
+
+export interface SubscribeOptions extends Abortable {
+  exchange?: string;
+  /** Each message goes to one member of this group. */
+  group?: string;
+  /** One member gets all messages of a key. Set it in all members. */
+  stickyByKey?: boolean;
+  /** What is dropped if this subscriber is too slow. Default: "drop_old". */
+  policy?: wire.EsSubscribe["policy"];
+  /** The size of the queue in the server. Default and maximum: 10,000 and 16 MiB. */
+  maxMessages?: number;
+  maxBytes?: number;
+  /** The size of the library's queue. Default: 4,096 messages, with at most 16 MiB. */
+  prefetch?: number;
+  /** For people. */
+  name?: string;
+  onEvent?: (event: SubscriptionEvent) => void;
+}
+
+function encodedSize(message: wire.EsMessage): number {
+  const out = new Writer();
+  encode(out, "EsMessage", message);
+  return out.size;
+}
+
+const sizeOf = (data: Data | undefined) => typeof data === "string" ? data.length * 3
+  : data?.byteLength ?? 0;
+
+/** Checks what the server would drop without an answer. */
+function wireMessage(link: Link, topic: string, payload: Data, options: SendOptions) {
+  if (typeof topic !== "string") throw usage("the topic must be a string");
+  if (topic !== "") checkName("topic", topic.replace(/^\$/, "_"));
+  if (payload === undefined) throw usage("the payload must be a string or bytes");
+  const { key } = options;
+  const headers = wireHeaders(options.headers);
+  const message = { topic, payload: payload as Uint8Array, key: key as Uint8Array, headers };
+  const limit = link.hello.recordMax || 1 << 20;
+  if (headers || key !== undefined || sizeOf(payload) + 300 > limit) {
+    const sizes = (headers ?? []).map((it) => encodedSize({ topic: it.name, key: it.value }));
+    if (encodedSize(message) > limit || encodedSize({ key: message.key }) > 131 || sizes.length > 32
+      || sizes.reduce((sum, size) => sum + size - 4, 0) > 16384) {
+      throw new RailgunError(Code.TOO_LARGE,
+        `a message may have ${limit} bytes, a key of 128, and 32 headers with 16 KiB in all`);
+    }
+  }
+  return message;
+}
+
+/** Resolves when the frame is handed to the connection. */
+function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Link): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const write = (to: Link) => {
+      to.send(frameFor(to));
+      to.unconfirmed = true;
+      resolve(session.clock.breath());
+    };
+    if (link?.hasRoom) write(link);
+    else session.whenReady(session.clock.deadline(session.timeoutMs), write, reject);
+  });
+}
+
+export async function send(session: Session, topic: string, data: Data, options: SendOptions) {
+  const { exchange } = options;
+  session.checkOpen();
+  if (exchange) checkName("exchange", exchange);
+  await post(session,
+    (link) => ({ esPublish: { exchange, messages: [wireMessage(link, topic, data, options)] } }));
+}
+
+/** A message of a topic, a request, or a reply. */
+export class TopicMessage extends Content {
+  readonly topic: string;
+  /** @internal The credit that it has used. */
+  size = 0;
+  readonly #session: Session;
+  readonly #message: wire.EsMessage;
+
+  /** @internal */
+  constructor(session: Session, message: wire.EsMessage) {
+    super();
+    this.#session = session;
+    this.#message = message;
+    this.topic = message.topic ?? "";
+    this.payload = message.payload ?? EMPTY;
+    this.keyBytes = message.key;
+    if (message.headers) this.rawHeaders = message.headers.map(headerPair);
+  }
+
+  /** @internal */
+  get wire(): wire.EsMessage {
+    return this.#message;
+  }
+
+  get isRequest(): boolean {
+    return Boolean(this.#message.replyTo?.length);
+  }
+
+  /** Resolves when the reply is on its way. It may still come too late. */
+  async reply(data: Data, options: { headers?: HeadersInput } = {}): Promise<void> {
+    const { replyTo } = this.#message;
+    if (!this.isRequest) throw usage("this message is no request");
+    await post(this.#session,
+      (link) => ({ reply: { replyTo, message: wireMessage(link, "", data, options) } }),
+      this.#session.lastLink);
+  }
+}
+
+/** After `close`, other members of its group get the messages that you have not taken. */
+export class Subscription extends Channel<TopicMessage> {
+  /** @internal */
+  protected readonly prefetch: { messages: number; bytes: number };
+  readonly #matchers: string[];
+  readonly #options: SubscribeOptions;
+  #queuedBytes = 0;
+  #isReleased = false;
+
+  /** @internal */
+  constructor(session: Session, matchers: string | string[], options: SubscribeOptions) {
+    super(session);
+    this.#matchers = typeof matchers === "string" ? [matchers] : [...matchers];
+    this.#options = { ...options };
+    this.prefetch = { messages: positive("prefetch", options.prefetch, 4096), bytes: 16 << 20 };
+  }
+
+  /**
+   * Calls the handler for each message, until the subscription ends. What it returns for a request
+   * is the reply; `undefined`: none. The client's `onError` gets its exceptions.
+   */
+  run(handler: Responder, options: RunOptions = {}): Promise<void> {
+    return this.work(async (message) => {
+      try {
+        const reply = await handler(message);
+        if (reply !== undefined && message.isRequest) await message.reply(reply);
+      } catch (error) {
+        this.session.report(error);
+      }
+    }, options);
+  }
+
+  /** @internal */
+  protected request(): wire.Frame {
+    const { exchange, group, stickyByKey, policy, maxMessages, maxBytes, name } = this.#options;
+    // Half of the credit may be missing while the queue is empty. The rest must hold a message.
+    this.prefetch.bytes = Math.max(16 << 20, 3 * (this.session.link?.hello.recordMax ?? 0));
+    const credit = { // what is queued from the last connection is granted when it is taken
+      messages: Math.max(this.prefetch.messages - this.queued, 0),
+      bytes: Math.max(this.prefetch.bytes - this.#queuedBytes, 1),
+    };
+    return { esSubscribe: {
+      exchange, matchers: this.#matchers, group, stickyByKey, policy, maxMessages, maxBytes, credit,
+      consumer: name ?? this.session.options.name,
+    } };
+  }
+
+  /** @internal */
+  protected attached(): void {
+    if (this.wasAttached) notify(this.#options.onEvent, { type: "up" });
+  }
+
+  /** @internal */
+  protected detached(error: RailgunError): void {
+    if (!this.end) notify(this.#options.onEvent, { type: "down", detail: error.cause });
+  }
+
+  /** @internal */
+  protected received({ esDeliver, groupEvent }: wire.Frame, size: number): void {
+    const { type, count, detail } = groupEvent ?? {};
+    if (type === "dropped" || type === "missed") {
+      notify(this.#options.onEvent, { type, count, detail });
+    }
+    const messages = esDeliver?.messages ?? [];
+    let bytes = size - 2 - uintSize(this.number); // the messages alone count in the credit
+    bytes -= uintSize(bytes - uintSize(bytes));
+    for (const [index, each] of messages.entries()) {
+      const message = new TopicMessage(this.session, each);
+      this.#queuedBytes += message.size = Math.floor((bytes + index) / messages.length);
+      this.queue.push(message);
+    }
+    this.changed();
+  }
+
+  /** @internal */
+  protected poll(): TopicMessage | undefined {
+    const message = this.#isReleased ? undefined : this.shift();
+    if (message) {
+      this.#queuedBytes -= message.size;
+      this.use(1, message.size);
+    }
+    return message;
+  }
+
+  /** @internal */
+  protected async release(): Promise<void> {
+    const { exchange, group } = this.#options;
+    this.#isReleased = true;
+    await this.cancel({});
+    const link = this.session.lastLink;
+    for (const message of this.takeAll()) {
+      if (!link || (!group && !message.isRequest)) continue;
+      link.send({ esReturn: { exchange, group, messages: [message.wire] } });
+      link.unconfirmed = true;
+    }
+  }
+}
+
+export type Responder = (message: TopicMessage) => Data | void | Promise<Data | void>;
+
+/** The replies to one request. They end after the last one, or when the time is over. */
+export class Replies extends Source<TopicMessage> {
+  #cancel = ignore;
+
+  /** @internal Resolves when the request is sent. */
+  open(topic: string, data: Data, options: RequestOptions, maxReplies: number): Promise<void> {
+    const { session } = this;
+    const { exchange } = options;
+    const timeoutMs = positive("timeoutMs", options.timeoutMs, 5000);
+    const deadline = session.clock.deadline(timeoutMs);
+    return new Promise((resolve, reject) => {
+      let withdraw = ignore;
+      this.#cancel = () => {
+        withdraw();
+        reject(this.end?.error ?? new RailgunError(Code.CLOSED, "the client is closed"));
+      };
+      withdraw = session.whenReady(deadline, (link) => {
+        const message = wireMessage(link, topic, data, options);
+        const corr = link.ask({ request: { exchange, timeoutMs, maxReplies, message } },
+          session.clock.deadline(timeoutMs + 1000), (answer) => this.#answered(answer));
+        this.#cancel = () => {
+          link.send({ requestCancel: { request: corr } });
+          link.forget(corr);
+        };
+        resolve();
+      }, reject);
+    });
+  }
+
+  #answered(answer: wire.Frame | RailgunError): void {
+    const result = "code" in answer ? undefined : answer.result;
+    const { code, detail, more, message = {}, replies } = result ?? {};
+    if (!more) {
+      this.#cancel = ignore;
+      this.session.parts.delete(this);
+    }
+    if (answer instanceof RailgunError) return this.finish({ error: answer });
+    if (!code) this.queue.push(new TopicMessage(this.session, message));
+    const isOver = code === Code.RS_TIMEOUT || code === Code.RESPONDER_LOST;
+    if (more) this.changed();
+    else this.finish(!code || (replies && isOver) ? {} : { error: new RailgunError(code, detail) });
+  }
+
+  /** @internal */
+  protected poll(): TopicMessage | undefined {
+    return this.shift();
+  }
+
+  /** @internal */
+  protected async release(): Promise<void> {
+    this.#cancel();
+  }
+}
