@@ -1,0 +1,20 @@
+/* brokers: the nodes that serve Kafka clients now, and where clients reach them. */
+#ifndef FRONTD_KAFKA_BROKERS_H
+#define FRONTD_KAFKA_BROKERS_H
+
+#include "frontd/kafka/call.h"
+
+struct kafka_broker {
+    int64_t id; /* the node's number */
+    struct span host;
+    int64_t port;
+    bool is_self;
+};
+
+/* The live brokers in the order of their numbers. This one is always among them. They are freed
+ * with the call. */
+const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
+/* The cluster's ID as text; freed with the call. */
+struct span kafka_cluster_id(struct kafka_call *call);
+
+#endif

@@ -1,0 +1,80 @@
+/* call: one request of a Kafka client. To add a kind of request, write a handler and list it in a
+ * table of struct kafka_api.
+ *
+ * The handler reads call->in, writes call->out, and calls kafka_reply, at once or later. It gets
+ * the request without its header. It need not read or write the tags at the very end. Before it
+ * changes anything, it checks in.is_bad; the reply to such a request closes the connection.
+ *
+ * As in Kafka, a request begins when the earlier ones of its connection have their replies. Only
+ * Produce requests overlap. The functions here only take notes, so they may be called anywhere:
+ * in an answer, in a timer, or for a call of another connection. */
+#ifndef FRONTD_KAFKA_CALL_H
+#define FRONTD_KAFKA_CALL_H
+
+#include "frontd/kafka/codec.h"
+#include "frontd/kafka/errors.h"
+#include "frontd/session/session.h"
+
+struct kafka;
+struct kafka_call;
+
+typedef void kafka_step_fn(struct kafka_call *call);
+
+struct kafka_api {
+    int16_t key;
+    int16_t version_min;
+    int16_t version_max;
+    int16_t flexible_since;
+    kafka_step_fn *handle;
+};
+
+/* Requests that another room handles. */
+struct kafka_part {
+    const struct kafka_api *apis;
+    size_t api_count;
+    void *state; /* becomes call->part */
+};
+
+struct kafka_call {
+    struct kafka *kafka;
+    struct frontd *frontd;
+    /* Has the user, the namespace and the client's address. A client that had to log in and did
+     * not has no rights: auth_may refuses all, and kafka_ask is answered with DENIED. */
+    struct session *session;
+    void *part;
+    struct span client_id; /* like all spans of `in`, valid until the call ends */
+    struct kafka_in in;
+    struct kafka_out out;
+    void *state; /* for the handler */
+    /* If set, it is called once before the call is freed: after the reply, or without a reply if
+     * the connection has closed. Whoever keeps a pointer to the call forgets it here. */
+    kafka_step_fn *on_end;
+};
+
+/* What the session said to a frame. The spans are valid only during the callback. */
+struct kafka_answer {
+    int error;          /* 0, or the code of an Error, such as ERR_NOT_FOUND */
+    struct span detail; /* of an Error, for people; else its data is NULL */
+    struct span body;   /* the message of client.proto */
+    struct span batch;  /* of a ReadOk */
+};
+typedef void kafka_answer_fn(struct kafka_call *call, void *ud, const struct kafka_answer *answer);
+
+/* Send a frame of client.proto as this connection's user. `type` is its number in Frame.body, and
+ * `body` is copied. Frames are passed on in order. `answer` is called once, and never from inside
+ * this function; it is not called after kafka_reply, or after the connection has closed. */
+void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
+               void *ud);
+/* Call `next` once, as soon as all frames of this call have their answers, also if there were none.
+ * It may ask again. */
+void kafka_then(struct kafka_call *call, kafka_step_fn *next);
+/* call->out is complete. The call is freed later in this turn: do not keep it. */
+void kafka_reply(struct kafka_call *call);
+
+/* Zeroed memory that is freed with the call. A negative count is taken as 0. */
+void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size);
+#define KAFKA_NEW(call, count, type) ((type *) kafka_new_array((call), (count), sizeof(type)))
+/* A copy that is freed with the call. Null stays null. */
+struct span kafka_keep(struct kafka_call *call, struct span bytes);
+
+#endif
