@@ -1,6 +1,7 @@
 /* client: what all parts of the library need: the time, the lock, waiting, waking the I/O thread,
  * and the first checks of public functions. */
 #include "client/base/client.h"
+#include "client/base/event_loop.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -134,6 +135,11 @@ void waiter_release(struct waiter *self)
 bool client_is_io_thread(const struct rg_client *self)
 {
     return pthread_equal(pthread_self(), self->thread) != 0;
+}
+
+void client_never_wait_for_room(struct rg_client *client)
+{
+    client->never_waits_for_room = true;
 }
 
 int client_check(const struct rg_client *self, const char *function)

@@ -334,6 +334,7 @@ struct rg_client {
     uint64_t wanted_us;
     bool is_woken; /* the I/O thread has more to do, so it must not sleep */
     bool is_led;   /* a caller, not the I/O thread, reads the socket: conn/direct_read.c */
+    bool never_waits_for_room; /* event_loop.h */
     bool is_closing;
     uint64_t close_deadline_us;
     bool is_stopped; /* the I/O thread has ended */

@@ -186,7 +186,7 @@ int outbox_wait_room(struct rg_client *client)
     struct outbox *self = &client->outbox;
     uint64_t until_us = 0;
     while (outbox_is_full(client) && !client->is_closing) {
-        if (client_is_io_thread(client)) {
+        if (client->never_waits_for_room || client_is_io_thread(client)) {
             return error_note(ERR_AGAIN, "the send buffer is full");
         }
         if (until_us == 0) {

@@ -315,6 +315,10 @@ int rg_commit_async(struct rg_consumer *consumer, const struct rg_txn *txn, rg_c
     client_lock(client);
     /* Half of the window, so that a target that is stuck leaves room for others. */
     while (commits->bytes > publish_window_bytes(client) / 2 && !client_is_io_thread(client)) {
+        if (client->never_waits_for_room) {
+            client_unlock(client);
+            return error_note(ERR_AGAIN, "the publish window is full");
+        }
         client->pub.blocked++;
         /* the loop checks the condition; each frame ends by its deadline */
         (void) cond_wait_until(&client->pub.room, &client->lock, client_now_us() + LOOK_US);

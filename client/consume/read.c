@@ -15,6 +15,7 @@
 #include "common/wire/scan.h"
 
 #include "client/base/client.h"
+#include "client/base/event_loop.h"
 #include "client/base/stream_pin.h"
 #include "client/base/batch_reader.h"
 #include "client/base/to_wire.h"
@@ -66,8 +67,10 @@ struct rg_reader {
     unsigned ask_count;
     uint32_t page_records; /* records to ask for */
     uint32_t page_bytes_max;
-    unsigned whole_pages; /* complete pages since page_records was changed */
-    uint32_t last_count;  /* records in the previous page */
+    unsigned whole_pages;   /* complete pages since page_records was changed */
+    uint32_t last_count;    /* records in the previous page */
+    void (*wake)(void *ud); /* may be NULL */
+    void *wake_ud;
     struct waiter waiter; /* signalled when one of the following fields changes */
     struct list pages;
     size_t page_count;
@@ -233,6 +236,17 @@ static void reader_answered(struct call *call)
     }
     reader_go_ahead(self); /* the server works while the caller uses this page */
     (void) pthread_cond_signal(&self->waiter.cond);
+    if (self->wake != NULL) {
+        self->wake(self->wake_ud);
+    }
+}
+
+void reader_set_wakeup(struct rg_reader *reader, void (*wake)(void *ud), void *ud)
+{
+    client_lock(reader->client);
+    reader->wake = wake;
+    reader->wake_ud = ud;
+    client_unlock(reader->client);
 }
 
 /* Request the page at `from`. Lock held. */

@@ -389,6 +389,36 @@ void pack_note_refusal(const struct pack *pack)
     }
 }
 
+void pack_note_failure(const struct rg_client *client, const struct pack *pack)
+{
+    int code = pack->result;
+    if (pack->answer.owner != NULL) {
+        (void) error_note_body(code, pack->answer.bytes);
+    } else if (code == ERR_TIMEOUT) {
+        (void) error_note(code, "no answer came: it may be stored or not");
+    } else if (code == ERR_CLOSED) {
+        (void) error_note(code, "no server could be reached: %s", client->last_detail);
+    } else {
+        (void) error_note(code, "%s", rg_error_text(code));
+    }
+}
+
+/* Note why this record was refused. `rest` is what earlier records have left of the answer. */
+static void refusal_note(struct span *rest, uint32_t record, int code)
+{
+    struct pb_field field;
+    struct hot_result one;
+    struct span why = span_of(rg_error_text(code));
+    while (pb_next(rest, &field) == 1) {
+        if (field.number == PUBLISH_OK__EXCEPTIONS && hot_result_read(field.bytes, &one) == 0 &&
+            one.record == record) {
+            why = one.detail.size > 0 ? one.detail : why;
+            break;
+        }
+    }
+    (void) error_note(code, "%.*s", (int) why.size, (const char *) why.data);
+}
+
 /* Returns the code of a result. A duplicate counts as stored. */
 static int result_code(const struct rg_record_result *result)
 {
@@ -398,9 +428,13 @@ static int result_code(const struct rg_record_result *result)
 static void pack_complete_mixed(struct pack *pack, int *first_error)
 {
     struct rg_record_result *results = mem_new_array(pack->count, sizeof(*results));
+    struct span rest = pack->answer.bytes;
     pack_results(pack, results);
     for (uint32_t i = 0; i < pack->count; i++) {
         int code = result_code(&results[i]);
+        if (code < 0) {
+            refusal_note(&rest, i, code);
+        }
         if (*first_error == 0) {
             *first_error = code;
         }
@@ -432,6 +466,7 @@ static int pack_complete(struct pack *pack)
     if (pack->kind == PACK_BATCH) {
         if (is_mixed) {
             first_error = pack_mixed_result(pack, &pack->published.base_offset);
+            pack_note_refusal(pack);
         }
         if (pack->batch_done != NULL) {
             pack->batch_done(pack->ud, first_error, &pack->published);
@@ -466,6 +501,9 @@ void publish_call_back(struct rg_client *client)
     list_take_all(&done, &self->done);
     while ((node = list_pop_front(&done)) != NULL) {
         struct pack *pack = pack_of(node);
+        if (pack->result < 0) {
+            pack_note_failure(client, pack); /* for the completions */
+        }
         client_unlock(client);
         int error = pack_complete(pack);
         client_lock(client);

@@ -30,7 +30,7 @@ int publish_wait_room(struct rg_client *client, struct span stream)
         if (client->is_closing) {
             break;
         }
-        if (client_is_io_thread(client)) {
+        if (client->never_waits_for_room || client_is_io_thread(client)) {
             return error_note(ERR_AGAIN, "the publish window is full");
         }
         self->blocked++;

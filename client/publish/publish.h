@@ -160,6 +160,8 @@ void pack_give(struct rg_client *client, struct pack *pack);
 void pack_results(const struct pack *pack, struct rg_record_result *results);
 /* Note for rg_last_error why the first refused record was refused. */
 void pack_note_refusal(const struct pack *pack);
+/* Note for rg_last_error why the whole pack has failed. Lock held. */
+void pack_note_failure(const struct rg_client *client, const struct pack *pack);
 /* Returns the first error of the pack's records, and the offset of its first record. */
 int pack_mixed_result(const struct pack *pack, uint64_t *ret_offset);
 /* Append a message. Returns 0, or an error, noted for rg_last_error. */

@@ -109,14 +109,8 @@ static int pack_result(const struct rg_client *client, struct pack *pack,
         if (result < 0) {
             pack_note_refusal(pack);
         }
-    } else if (result < 0 && pack->answer.owner != NULL) {
-        (void) error_note_body(result, pack->answer.bytes);
-    } else if (result == ERR_TIMEOUT) {
-        (void) error_note(result, "no answer came: it may be stored or not");
-    } else if (result == ERR_CLOSED) {
-        (void) error_note(result, "no server could be reached: %s", client->last_detail);
     } else if (result < 0) {
-        (void) error_note(result, "%s", rg_error_text(result));
+        pack_note_failure(client, pack);
     }
     bool has_more = result == ERR_WRONG_OFFSET || result == ERR_DUPLICATE_ID ||
                     result == ERR_DUPLICATE_MISMATCH || result == ERR_DEDUP_FULL;

@@ -20,6 +20,8 @@ struct rg_subscription {
     size_t queued_messages;
     size_t queued_bytes;
     bool is_full;
+    void (*wake)(void *ud); /* may be NULL */
+    void *wake_ud;
     struct arrival *taken; /* used by the thread that pulls, like the next fields */
     struct span rest;
 };

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 
+#include "client/base/event_loop.h"
 #include "client/topics/subscription.h"
 
 enum { PULL_BYTES_MAX = 16 << 20 };
@@ -51,6 +52,17 @@ void subscription_queue(struct rg_subscription *self, struct arrival *arrival)
         subscription_set_full(self, true);
     }
     (void) pthread_cond_broadcast(&self->channel.changed);
+    if (self->wake != NULL) {
+        self->wake(self->wake_ud);
+    }
+}
+
+void subscription_set_wakeup(struct rg_subscription *subscription, void (*wake)(void *ud), void *ud)
+{
+    client_lock(subscription->client);
+    subscription->wake = wake;
+    subscription->wake_ud = ud;
+    client_unlock(subscription->client);
 }
 
 static struct arrival *subscription_unqueue(struct rg_subscription *self)

@@ -1,0 +1,20 @@
+/* event_loop: lets a program that must not block, such as the Python library, use a client. Not
+ * part of the public API. For consumers, see client/consume/wakeup.h. */
+#ifndef CLIENT_BASE_EVENT_LOOP_H
+#define CLIENT_BASE_EVENT_LOOP_H
+
+struct rg_client;
+struct rg_reader;
+struct rg_subscription;
+
+/* From now on, a call that finds the window or the send buffer full returns RG_ERR_AGAIN at once
+ * and has no effect. Call it before other threads use the client. */
+void client_never_wait_for_room(struct rg_client *client);
+
+/* `wake` is called whenever rg_..._next may have a new result. It runs on any thread, with the
+ * client's lock held: it must not call the library. */
+void reader_set_wakeup(struct rg_reader *reader, void (*wake)(void *ud), void *ud);
+void subscription_set_wakeup(struct rg_subscription *subscription, void (*wake)(void *ud),
+                             void *ud);
+
+#endif
