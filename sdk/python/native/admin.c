@@ -1,0 +1,216 @@
+/* admin: the slow calls that ensure, describe and delete streams, groups and exchanges. */
+#include "sdk/python/native/native.h"
+
+/* The arguments of all these functions: link, name, and optionally a group and a dict. */
+struct target {
+    struct link *link;
+    const char *name, *group;
+    PyObject *given;
+};
+
+static bool target_from(PyObject *arguments, const char *format, struct target *ret)
+{
+    *ret = (struct target){0};
+    return PyArg_ParseTuple(arguments, format, link_type, &ret->link, &ret->name, &ret->group,
+                            &PyDict_Type, &ret->given);
+}
+
+static PyObject *leave(int result)
+{
+    link_leave();
+    return result < 0 ? fail(result) : Py_NewRef(Py_None);
+}
+
+#define STREAM(member) FIELD(rg_stream_spec, member)
+#define GROUP(member)  FIELD(rg_group_spec, member)
+#define INFO(member)   FIELD(rg_group_info, member)
+
+static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        STREAM(version),
+        STREAM(description),
+        STREAM(record_max_bytes),
+        STREAM(allow_data_loss),
+        STREAM(max_age_ms),
+        STREAM(max_bytes),
+        STREAM(max_records),
+        STREAM(retention),
+        STREAM(fence),
+        STREAM(delete_grace_ms),
+        STREAM(dedup),
+        STREAM(dedup_window_ms),
+        STREAM(dedup_max_ids),
+        STREAM(dedup_reject_duplicates),
+        {0},
+    };
+    struct rg_stream_spec spec = {0};
+    struct target to;
+    if (!target_from(arguments, "O!szO!", &to) || !fields_from(to.given, fields, &spec)) {
+        return NULL;
+    }
+    const struct rg_stream_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
+    return link_enter(to.link) ? leave(rg_stream_ensure(to.link->client, to.name, wanted, NULL))
+                               : NULL;
+}
+
+static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        GROUP(version),
+        GROUP(description),
+        GROUP(group_mode),
+        GROUP(start.at),
+        GROUP(start.value),
+        GROUP(max_in_flight),
+        GROUP(max_in_flight_member),
+        GROUP(ack_wait_ms),
+        GROUP(drain_timeout_ms),
+        GROUP(inactive_ttl_ms),
+        GROUP(dlq_stream),
+        GROUP(dlq_max_failed),
+        {0},
+    };
+    static const struct field key_fields[] = {FIELD(rg_group_keys, filter), {0}};
+    uint64_t delays[16];
+    struct rg_group_spec spec = {0};
+    struct rg_group_keys keys = {0};
+    struct target to;
+    if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &spec) ||
+        !fields_from(to.given, key_fields, &keys)) {
+        return NULL;
+    }
+    PyObject *backoff = PyDict_GetItemString(to.given, "backoff_ms");
+    for (Py_ssize_t i = 0; backoff != NULL && i < PyList_Size(backoff); i++) {
+        if (spec.backoff_count == sizeof(delays) / sizeof(delays[0])) {
+            return fail_with(RG_ERR_USAGE, "backoff: at most 16 delays", 0);
+        }
+        delays[spec.backoff_count++] = PyLong_AsUnsignedLongLong(PyList_GetItem(backoff, i));
+        spec.backoff_ms = delays;
+    }
+    const struct rg_group_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
+    if (PyErr_Occurred() || !link_enter(to.link)) {
+        return NULL;
+    }
+    return leave(rg_group_ensure_with(to.link->client, to.name, to.group, wanted,
+                                      keys.filter != NULL ? &keys : NULL, NULL));
+}
+
+static PyObject *ensure_exchange(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct target to;
+    return target_from(arguments, "O!s", &to) && link_enter(to.link)
+               ? leave(rg_exchange_ensure(to.link->client, to.name, NULL, NULL))
+               : NULL;
+}
+
+static PyObject *delete_exchange(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct target to;
+    return target_from(arguments, "O!s", &to) && link_enter(to.link)
+               ? leave(rg_exchange_delete(to.link->client, to.name))
+               : NULL;
+}
+
+static PyObject *delete_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct target to;
+    return target_from(arguments, "O!s", &to) && link_enter(to.link)
+               ? leave(rg_stream_delete(to.link->client, to.name))
+               : NULL;
+}
+
+static PyObject *delete_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct target to;
+    return target_from(arguments, "O!ss", &to) && link_enter(to.link)
+               ? leave(rg_group_delete(to.link->client, to.name, to.group))
+               : NULL;
+}
+
+static PyObject *seek_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {GROUP(start.at), GROUP(start.value), {0}};
+    struct rg_group_spec spec = {0};
+    struct target to;
+    if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &spec) ||
+        !link_enter(to.link)) {
+        return NULL;
+    }
+    return leave(rg_group_seek(to.link->client, to.name, to.group, spec.start, RG_GAP_ERROR, NULL));
+}
+
+static PyObject *stream_info(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct rg_stream_info info;
+    struct target to;
+    if (!target_from(arguments, "O!s", &to) || !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_stream_describe(to.link->client, to.name, &info);
+    link_leave();
+    if (result < 0) {
+        return fail(result);
+    }
+    return Py_BuildValue("KKKKIN", (unsigned long long) info.first_offset,
+                         (unsigned long long) info.next_offset, (unsigned long long) info.bytes,
+                         (unsigned long long) info.version, info.groups,
+                         bytes_to((struct rg_bytes){info.stream_id, sizeof(info.stream_id)}));
+}
+
+static PyObject *group_info(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        INFO(version),   INFO(floor),   INFO(next_offset),  INFO(lag),
+        INFO(in_flight), INFO(delayed), INFO(dead),         INFO(paused),
+        INFO(owner),     INFO(epoch),   INFO(member_count), {0},
+    };
+    struct rg_group_info info;
+    struct target to;
+    if (!target_from(arguments, "O!ss", &to) || !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_group_info(to.link->client, to.name, to.group, &info);
+    link_leave();
+    if (result < 0) {
+        return fail(result);
+    }
+    PyObject *dict = fields_to(fields, &info);
+    rg_group_info_free(&info);
+    return dict;
+}
+
+static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    const char *stream = NULL;
+    const char *key = NULL;
+    Py_ssize_t size = 0;
+    struct rg_record *record = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!ss#", link_type, &link, &stream, &key, &size) ||
+        !link_enter(link)) {
+        return NULL;
+    }
+    int result = rg_get(link->client, stream, (struct rg_bytes){key, (size_t) size}, &record);
+    if (record == NULL) {
+        return leave(result);
+    }
+    link_leave();
+    PyObject *copy = record_new(record, NULL);
+    rg_record_free(&record);
+    return copy;
+}
+
+PyMethodDef admin_functions[] = {
+    {"ensure_stream", ensure_stream, METH_VARARGS, NULL},
+    {"ensure_group", ensure_group, METH_VARARGS, NULL},
+    {"ensure_exchange", ensure_exchange, METH_VARARGS, NULL},
+    {"delete_stream", delete_stream, METH_VARARGS, NULL},
+    {"delete_group", delete_group, METH_VARARGS, NULL},
+    {"delete_exchange", delete_exchange, METH_VARARGS, NULL},
+    {"seek_group", seek_group, METH_VARARGS, NULL},
+    {"stream_info", stream_info, METH_VARARGS, NULL},
+    {"group_info", group_info, METH_VARARGS, NULL},
+    {"get", get, METH_VARARGS, NULL},
+    {0},
+};

@@ -1,0 +1,169 @@
+/* native: what the files of the extension module railgun._native share. railgun/_native.pyi
+ * describes the module as Python sees it.
+ *
+ * A *fast* function holds the GIL and never blocks. A *slow* one releases the GIL between
+ * link_enter and link_leave, and cannot be interrupted, so Python may run it in another thread.
+ * Callbacks of librailgun never take the GIL: they store their result and raise a flag.
+ * Nobody calls librailgun with the lock of a hub held. */
+#ifndef SDK_PYTHON_NATIVE_NATIVE_H
+#define SDK_PYTHON_NATIVE_NATIVE_H
+
+#define Py_LIMITED_API 0x030B0000
+#define PY_SSIZE_T_CLEAN
+#include <Python.h>
+
+#include <math.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/list.h"
+#include "common/base/mem.h"
+
+#include "client/railgun.h"
+
+/* Something that threads and tasks wait for. Guarded by the hub's lock. */
+struct flag {
+    bool is_raised;
+    bool is_watched; /* an event loop wants its address when it is raised */
+    unsigned sleepers;
+};
+
+/* Failures that the program has not seen: how many, and the first one. */
+struct losses {
+    uint64_t count;
+    int code;
+    char cause[512];
+};
+
+/* The state of a client that threads without the GIL use. */
+struct hub {
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    int event_fd; /* readable while `raised` has entries */
+    const struct flag **raised;
+    size_t raised_count, raised_capacity;
+    size_t busy;        /* slow calls, and sources that are being closed */
+    uint64_t pending;   /* records and commits without a result */
+    struct list failed; /* struct outcome: not seen yet, but the program has their receipts */
+    struct losses losses;
+    _Atomic bool has_losses;
+};
+
+/* These fields are guarded by the GIL. After is_closed is set, only the closing thread uses
+ * `client`, and `sources` stays as it is. */
+struct link {
+    PyObject ob_base;
+    struct hub *hub;
+    struct rg_client *client;
+    struct list sources;
+    unsigned process; /* the number of forks when it was made */
+    uint32_t timeout_ms;
+    uint64_t logged_us; /* when losses were last logged */
+    bool is_closed;
+};
+
+/* A consumer, a reader or a subscription. */
+struct source;
+struct source_object {
+    PyObject ob_base;
+    struct link *link;
+    PyObject *owner; /* keeps the client open */
+    struct source *source;
+};
+
+struct record {
+    PyObject ob_base;
+    unsigned long long offset, ts_us, epoch;
+    unsigned attempt, failed;
+    PyObject *payload, *key, *id;
+    PyObject *raw;                /* NULL: it has no headers */
+    struct source_object *source; /* only in a Message */
+    bool is_settled;
+};
+
+extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
+extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec;
+extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[];
+
+/* --- module.c --- */
+
+extern unsigned forks;
+/* Set railgun.Error. Both return NULL. */
+PyObject *fail_with(int code, const char *cause, uint64_t next_offset);
+PyObject *fail(int code); /* with the cause from rg_last_error */
+PyObject *log_loss(int code, const char *cause);
+PyObject *object_new(PyTypeObject *type); /* zeroed */
+void object_free(PyObject *self);
+
+/* --- link.c; functions that return bool have set an exception if it is false --- */
+
+bool link_is_ours(const struct link *self); /* was it made in this process? */
+bool link_is_open(const struct link *self);
+bool link_enter(struct link *self);
+void link_leave(void);
+void hub_lock(struct hub *self);
+void hub_unlock(struct hub *self);
+void hub_count_busy(struct hub *self, int change);
+void hub_add_loss(struct hub *self, int code, const char *cause); /* lock held */
+void flag_raise(struct hub *hub, struct flag *flag);              /* lock held */
+/* The methods `wait` and `watch` of receipts and sources. */
+PyObject *flag_wait(const struct link *link, struct flag *flag, PyObject *seconds);
+PyObject *flag_watch(const struct link *link, struct flag *flag);
+
+/* --- convert.c --- */
+
+/* Owns what converted arguments point to. Begins zeroed. */
+struct keep {
+    PyObject *objects;
+    void **blocks;
+    size_t count, capacity;
+};
+void *keep_array(struct keep *self, size_t count, size_t size);
+/* Returns a tuple with the items, which lives as long as `self`. */
+PyObject *keep_items(struct keep *self, PyObject *iterable);
+void keep_release(struct keep *self);
+/* The caller must keep `object` alive. None is allowed unless it is the payload. */
+bool bytes_from(struct keep *keep, PyObject *object, const char *name, struct rg_bytes *ret_bytes);
+const char *text_from(PyObject *object, const char *name);
+/* `parts`: payload, key, ID and headers. */
+bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message *ret_message);
+/* From an iterable of tuples with these parts. */
+const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
+PyObject *bytes_to(struct rg_bytes bytes);
+PyObject *text_to(const char *text);
+/* `raw` is bytes with an encoded Record, or with an EsMessage. */
+PyObject *headers_to(PyObject *raw, bool is_record);
+/* Returns (topic, payload, key, reply_to, headers). */
+PyObject *delivery_to(const struct rg_es_delivery *delivery);
+
+/* A member of a struct of librailgun, which is a key of a dict in Python. A table ends with {0}. */
+struct field {
+    const char *name;
+    size_t at, size;
+    enum { FIELD_NUMBER, FIELD_BOOL, FIELD_TEXT } kind;
+};
+/* clang-format off */
+#define FIELD(type, member)                                                                        \
+    {#member, offsetof(struct type, member), sizeof(((struct type *) 0)->member),                  \
+     _Generic(((struct type *) 0)->member, bool: FIELD_BOOL, char *: FIELD_TEXT,                   \
+              const char *: FIELD_TEXT, default: FIELD_NUMBER)}
+/* clang-format on */
+/* Missing keys and None leave a member as it is. Texts live as long as the dict. */
+bool fields_from(PyObject *dict, const struct field *fields, void *ret_struct);
+PyObject *fields_to(const struct field *fields, const void *data);
+
+/* --- record.c, source.c and publish.c --- */
+
+/* Returns a Message of this consumer, or a Record if `consumer` is NULL. */
+PyObject *record_new(const struct rg_record *record, struct source_object *consumer);
+/* Returns NULL and sets an exception if it is closed. */
+struct rg_consumer *source_consumer(const struct source_object *self);
+void sources_wake(struct link *link);
+void sources_close(struct link *link); /* without the GIL */
+void sources_free(struct link *link);
+/* Count the failures in hub->failed as losses. Lock held. */
+void outcomes_to_losses(struct hub *hub);
+
+#endif

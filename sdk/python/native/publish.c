@@ -1,0 +1,483 @@
+/* publish: starts publishes, commits, requests and replies, and owns their receipts. A function
+ * returns None if there is no room yet. Must never forget a failure that nobody has seen. */
+#include "sdk/python/native/native.h"
+
+#include "client/base/client.h"
+
+enum { LOG_PAUSE_US = 10 * 1000 * 1000 };
+
+/* A copy of a reply, followed by its bytes. */
+struct reply {
+    struct reply *older;
+    struct rg_es_delivery delivery;
+};
+
+/* Shared by a receipt and a callback; the later one frees it. Guarded by the hub's lock. */
+struct outcome {
+    struct hub *hub;
+    struct flag flag; /* it has its result */
+    struct list of_failed;
+    bool is_seen; /* a failure need not be reported otherwise */
+    bool is_dropped;
+    int code;
+    uint64_t offset, request;
+    char stream[NAME_SIZE_MAX + 1]; /* of a publish */
+    char *cause;
+    struct reply *replies;
+};
+
+struct receipt {
+    PyObject ob_base;
+    struct link *link;
+    struct outcome *outcome;
+};
+
+/* --- outcomes --- */
+
+static void outcome_free(struct outcome *self)
+{
+    if (self->code < 0 && !self->is_seen) {
+        hub_add_loss(self->hub, self->code, self->cause);
+    }
+    while (self->replies != NULL) {
+        struct reply *reply = self->replies;
+        self->replies = reply->older;
+        mem_free(reply);
+    }
+    list_remove(&self->of_failed);
+    mem_free(self->cause);
+    mem_free(self);
+}
+
+void outcomes_to_losses(struct hub *hub)
+{
+    struct list *node = NULL;
+    while ((node = list_pop_front(&hub->failed)) != NULL) {
+        struct outcome *outcome = LIST_ENTRY(node, struct outcome, of_failed);
+        if (!outcome->is_seen) {
+            hub_add_loss(hub, outcome->code, outcome->cause);
+        }
+        outcome->is_seen = true;
+    }
+}
+
+static void outcome_end(struct outcome *self, int code, uint64_t offset, const char *cause)
+{
+    struct hub *hub = self->hub;
+    hub_lock(hub);
+    self->code = code;
+    self->offset = offset;
+    hub->pending -= !self->is_seen;
+    if (code < 0) {
+        self->cause = mem_strdup(cause);
+        list_push_back(&hub->failed, &self->of_failed);
+    }
+    flag_raise(hub, &self->flag);
+    if (self->is_dropped) {
+        outcome_free(self);
+    }
+    hub_unlock(hub);
+}
+
+static void on_published(void *ud, int result, uint64_t offset)
+{
+    struct outcome *self = ud;
+    char cause[CLIENT_DETAIL_SIZE + sizeof(self->stream) + 16];
+    cause[0] = '\0';
+    if (result < 0) {
+        (void) snprintf(cause, sizeof(cause), "stream '%s': %s", self->stream, rg_last_error(NULL));
+    }
+    outcome_end(self, result, offset, cause);
+}
+
+static void on_batch_published(void *ud, int result, const struct rg_published *published)
+{
+    on_published(ud, result, result == 0 ? published->base_offset : 0);
+}
+
+static void on_committed(void *ud, int result)
+{
+    outcome_end(ud, result, 0, rg_last_error(NULL));
+}
+
+static void on_reply(void *ud, int result, bool more, const struct rg_es_delivery *delivery)
+{
+    struct outcome *self = ud;
+    if (delivery != NULL) { /* nobody else uses the replies before the flag is raised */
+        struct reply *reply = mem_new(sizeof(*reply) + delivery->raw.size);
+        const char *from = delivery->raw.data;
+        const char *to = memcpy(reply + 1, from, delivery->raw.size);
+        struct rg_es_delivery *copy = &reply->delivery;
+        struct rg_bytes *parts[] = {&copy->topic, &copy->payload, &copy->key, &copy->reply_to,
+                                    &copy->raw};
+        *reply = (struct reply){self->replies, *delivery};
+        for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+            parts[i]->data = parts[i]->size != 0 ? to + ((const char *) parts[i]->data - from) : to;
+        }
+        self->replies = reply;
+    }
+    if (!more) {
+        outcome_end(self, result, 0, rg_error_text(result));
+    }
+}
+
+/* --- the type Receipt --- */
+
+/* Tell a program that never flushes about its failures. */
+static bool losses_log(struct link *link)
+{
+    if (!link->hub->has_losses || client_now_us() < link->logged_us + LOG_PAUSE_US) {
+        return true;
+    }
+    link->logged_us = client_now_us();
+    hub_lock(link->hub);
+    struct losses losses = link->hub->losses;
+    hub_unlock(link->hub);
+    PyObject *result = log_loss(losses.code, losses.cause);
+    Py_XDECREF(result);
+    return result != NULL;
+}
+
+/* On success, the client is open, and the caller must call receipt_started. */
+static struct receipt *receipt_new(struct link *link, const char *stream)
+{
+    struct receipt *self = link_is_ours(link) && losses_log(link) && link_is_open(link)
+                               ? (struct receipt *) object_new(receipt_type)
+                               : NULL;
+    if (self != NULL) {
+        self->link = (struct link *) Py_NewRef((PyObject *) link);
+        self->outcome = MEM_NEW(struct outcome);
+        self->outcome->hub = link->hub;
+        memcpy(self->outcome->stream, stream, strnlen(stream, NAME_SIZE_MAX));
+        list_init(&self->outcome->of_failed);
+        hub_lock(link->hub);
+        link->hub->pending++;
+        hub_unlock(link->hub);
+    }
+    return self;
+}
+
+static PyObject *receipt_started(struct receipt *self, int result)
+{
+    if (result == 0) {
+        return (PyObject *) self;
+    }
+    outcome_end(self->outcome, 0, 0, NULL);
+    Py_DECREF(self);
+    return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
+}
+
+static void receipt_dealloc(PyObject *object)
+{
+    struct receipt *self = (struct receipt *) object;
+    if (self->link->process == forks) {
+        hub_lock(self->link->hub);
+        self->outcome->is_dropped = true;
+        if (self->outcome->flag.is_raised) {
+            outcome_free(self->outcome);
+        }
+        hub_unlock(self->link->hub);
+    }
+    Py_DECREF(self->link);
+    object_free(object);
+}
+
+/* Returns whether it has its result. */
+static bool receipt_set_seen(struct receipt *self)
+{
+    struct outcome *outcome = self->outcome;
+    hub_lock(outcome->hub);
+    bool is_done = outcome->flag.is_raised;
+    outcome->hub->pending -= !is_done && !outcome->is_seen;
+    outcome->is_seen = true;
+    hub_unlock(outcome->hub);
+    return is_done;
+}
+
+static PyObject *receipt_abandon(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct receipt *self = (struct receipt *) object;
+    if (self->link->process == forks && !receipt_set_seen(self) && self->outcome->request != 0 &&
+        !self->link->is_closed) {
+        rg_request_cancel(self->link->client, self->outcome->request);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *receipt_result(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct receipt *self = (struct receipt *) object;
+    const struct outcome *outcome = self->outcome;
+    if (!link_is_ours(self->link)) {
+        return NULL;
+    }
+    if (!receipt_set_seen(self)) {
+        return fail_with(RG_ERR_TIMEOUT, "there is no result yet", 0);
+    }
+    if (outcome->replies == NULL) {
+        return outcome->code < 0 ? fail_with(outcome->code, outcome->cause, 0)
+                                 : PyLong_FromUnsignedLongLong(outcome->offset);
+    }
+    PyObject *list = PyList_New(0);
+    for (const struct reply *at = outcome->replies; list != NULL && at != NULL; at = at->older) {
+        PyObject *reply = delivery_to(&at->delivery);
+        if (reply == NULL || PyList_Append(list, reply) < 0) {
+            Py_CLEAR(list);
+        }
+        Py_XDECREF(reply);
+    }
+    return list;
+}
+
+static PyObject *receipt_wait(PyObject *object, PyObject *seconds)
+{
+    struct receipt *self = (struct receipt *) object;
+    return flag_wait(self->link, &self->outcome->flag, seconds);
+}
+
+static PyObject *receipt_watch(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct receipt *self = (struct receipt *) object;
+    return flag_watch(self->link, &self->outcome->flag);
+}
+
+static PyMethodDef methods[] = {
+    {"result", receipt_result, METH_NOARGS, NULL},
+    {"abandon", receipt_abandon, METH_NOARGS, NULL},
+    {"wait", receipt_wait, METH_O, NULL},
+    {"watch", receipt_watch, METH_NOARGS, NULL},
+    {0},
+};
+static PyType_Slot slots[] = {{Py_tp_dealloc, receipt_dealloc}, {Py_tp_methods, methods}, {0}};
+PyType_Spec receipt_spec = {"railgun._native.Receipt", sizeof(struct receipt), 0,
+                            Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};
+
+/* --- streams --- */
+
+static PyObject *publish(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    const char *stream = NULL;
+    PyObject *parts[4];
+    struct keep keep = {0};
+    struct rg_message message;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
+    if (PyArg_ParseTuple(arguments, "O!sOOOO", link_type, &link, &stream, &parts[0], &parts[1],
+                         &parts[2], &parts[3]) &&
+        message_from(&keep, parts, &message) && (receipt = receipt_new(link, stream)) != NULL) {
+        started = receipt_started(receipt, rg_publish_async(link->client, stream, &message,
+                                                            on_published, receipt->outcome));
+    }
+    keep_release(&keep);
+    return started;
+}
+
+static PyObject *publish_batch(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    const char *stream = NULL;
+    PyObject *records = NULL;
+    struct keep keep = {0};
+    const struct rg_message *messages = NULL;
+    size_t count = 0;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
+    if (PyArg_ParseTuple(arguments, "O!sO", link_type, &link, &stream, &records) &&
+        (messages = messages_from(&keep, records, &count)) != NULL &&
+        (receipt = receipt_new(link, stream)) != NULL) {
+        started =
+            receipt_started(receipt, rg_publish_batch_async(link->client, stream, messages, count,
+                                                            on_batch_published, receipt->outcome));
+    }
+    keep_release(&keep);
+    return started;
+}
+
+static PyObject *publish_expecting(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_expect, what), FIELD(rg_expect, next_offset), {0}};
+    struct link *link = NULL;
+    const char *stream = NULL;
+    PyObject *records, *given, *last_id, *fence;
+    struct keep keep = {0};
+    struct rg_expect expect = {0};
+    struct rg_published published = {0};
+    const struct rg_message *messages = NULL;
+    size_t count = 0;
+    PyObject *offset = NULL;
+    if (PyArg_ParseTuple(arguments, "O!sOO!OO", link_type, &link, &stream, &records, &PyDict_Type,
+                         &given, &last_id, &fence) &&
+        fields_from(given, fields, &expect) &&
+        bytes_from(&keep, last_id, "expect_last_id", &expect.last_id) &&
+        bytes_from(&keep, fence, "fence", &expect.fence) &&
+        (messages = messages_from(&keep, records, &count)) != NULL && link_enter(link)) {
+        int result = rg_publish_batch(link->client, stream, messages, count, &expect, &published);
+        link_leave();
+        offset = result == 0 ? PyLong_FromUnsignedLongLong(published.base_offset)
+                             : fail_with(result, rg_last_error(NULL), published.next_offset);
+    }
+    keep_release(&keep);
+    return offset;
+}
+
+static bool txn_from(struct keep *keep, const struct source_object *source, PyObject *messages,
+                     PyObject *outputs, struct rg_txn *ret_txn)
+{
+    size_t offset_count = (size_t) PyTuple_Size(messages);
+    size_t output_count = (size_t) PyTuple_Size(outputs);
+    uint64_t *offsets = keep_array(keep, offset_count, sizeof(*offsets));
+    struct rg_output *items = keep_array(keep, output_count, sizeof(*items));
+    *ret_txn = (struct rg_txn){offsets, offset_count, items, output_count};
+    for (size_t i = 0; i < output_count; i++) {
+        PyObject *records = NULL;
+        if (!PyArg_ParseTuple(PyTuple_GetItem(outputs, (Py_ssize_t) i), "sO", &items[i].stream,
+                              &records) ||
+            (items[i].messages = messages_from(keep, records, &items[i].count)) == NULL) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < offset_count; i++) {
+        const struct record *message = (struct record *) PyTuple_GetItem(messages, (Py_ssize_t) i);
+        if (message->ob_base.ob_type != message_type || message->source != source) {
+            return fail_with(RG_ERR_USAGE, "commit: not a message of this consumer", 0);
+        }
+        if (message->is_settled) {
+            return fail_with(RG_ERR_STALE_DELIVERY, "it is acknowledged or given back already", 0);
+        }
+        offsets[i] = message->offset;
+    }
+    return true;
+}
+
+static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct source_object *source = NULL;
+    PyObject *messages, *outputs;
+    struct keep keep = {0};
+    struct rg_txn txn;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
+    if (PyArg_ParseTuple(arguments, "O!O!O!", source_type, &source, &PyTuple_Type, &messages,
+                         &PyTuple_Type, &outputs) &&
+        txn_from(&keep, source, messages, outputs, &txn) &&
+        (receipt = receipt_new(source->link, "")) != NULL) {
+        struct rg_consumer *consumer = source_consumer(source);
+        int result = consumer != NULL
+                         ? rg_commit_async(consumer, &txn, on_committed, receipt->outcome)
+                         : RG_ERR_AGAIN;
+        for (size_t i = 0; i < txn.offset_count; i++) { /* after other errors, they come again */
+            ((struct record *) PyTuple_GetItem(messages, (Py_ssize_t) i))->is_settled |=
+                result != RG_ERR_AGAIN && result != RG_ERR_USAGE;
+        }
+        started = receipt_started(receipt, result);
+        if (consumer == NULL) {
+            Py_CLEAR(started);
+        }
+    }
+    keep_release(&keep);
+    return started;
+}
+
+/* --- topics --- */
+
+static bool topic_message_from(struct keep *keep, PyObject *parts[4], struct rg_es_message *ret)
+{
+    struct rg_message message;
+    parts[2] = Py_None;
+    if (!message_from(keep, parts, &message)) {
+        return false;
+    }
+    *ret = (struct rg_es_message){ret->topic, message.payload, message.key, message.headers,
+                                  message.header_count};
+    return true;
+}
+
+static PyObject *queued(int result)
+{
+    return result == 0              ? Py_NewRef(Py_True)
+           : result == RG_ERR_AGAIN ? Py_NewRef(Py_None)
+                                    : fail(result);
+}
+
+static PyObject *send_message(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    const char *exchange = NULL;
+    PyObject *parts[4];
+    struct keep keep = {0};
+    struct rg_es_message message = {0};
+    PyObject *result = NULL;
+    if (PyArg_ParseTuple(arguments, "O!zsOOO", link_type, &link, &exchange, &message.topic,
+                         &parts[0], &parts[1], &parts[3]) &&
+        topic_message_from(&keep, parts, &message) && link_is_open(link)) {
+        result = queued(rg_es_publish_batch(link->client, exchange, &message, 1));
+    }
+    keep_release(&keep);
+    return result;
+}
+
+static PyObject *request(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_request_options, exchange),
+        FIELD(rg_request_options, timeout_ms),
+        FIELD(rg_request_options, max_replies),
+        {0},
+    };
+    struct link *link = NULL;
+    PyObject *given, *parts[4];
+    struct keep keep = {0};
+    struct rg_request_options options = {0};
+    struct rg_es_message message = {0};
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
+    if (PyArg_ParseTuple(arguments, "O!O!sOOO", link_type, &link, &PyDict_Type, &given,
+                         &message.topic, &parts[0], &parts[1], &parts[3]) &&
+        fields_from(given, fields, &options) && topic_message_from(&keep, parts, &message) &&
+        (receipt = receipt_new(link, "")) != NULL) {
+        (void) receipt_set_seen(receipt); /* a request that fails loses nothing */
+        started = receipt_started(receipt,
+                                  rg_request_async(link->client, &message, &options, on_reply,
+                                                   receipt->outcome, &receipt->outcome->request));
+    }
+    keep_release(&keep);
+    return started;
+}
+
+/* Slow if it has headers. */
+static PyObject *reply(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    PyObject *to, *parts[4] = {NULL, Py_None};
+    struct keep keep = {0};
+    struct rg_bytes reply_to;
+    struct rg_es_message message = {0};
+    PyObject *result = NULL;
+    if (PyArg_ParseTuple(arguments, "O!OOO", link_type, &link, &to, &parts[0], &parts[3]) &&
+        bytes_from(&keep, to, "reply_to", &reply_to) &&
+        topic_message_from(&keep, parts, &message) && link_is_open(link)) {
+        int code = 0;
+        if (message.header_count == 0) {
+            code = rg_reply(link->client, reply_to, message.payload.data, message.payload.size);
+        } else if (link_enter(link)) {
+            code = rg_reply_message(link->client, reply_to, &message);
+            link_leave();
+        }
+        result = queued(code == RG_ERR_RS_CLOSED ? 0 : code); /* too late: as without headers */
+    }
+    keep_release(&keep);
+    return result;
+}
+
+PyMethodDef publish_functions[] = {
+    {"publish", publish, METH_VARARGS, NULL},
+    {"publish_batch", publish_batch, METH_VARARGS, NULL},
+    {"publish_expecting", publish_expecting, METH_VARARGS, NULL},
+    {"commit", commit, METH_VARARGS, NULL},
+    {"send", send_message, METH_VARARGS, NULL},
+    {"request", request, METH_VARARGS, NULL},
+    {"reply", reply, METH_VARARGS, NULL},
+    {0},
+};

@@ -1,0 +1,195 @@
+/* record: the types Record and Message. They own copies of their bytes. */
+#include "sdk/python/native/native.h"
+
+#include <structmember.h>
+
+enum { DELAY_SECONDS_MAX = 7 * 24 * 3600 };
+
+PyObject *record_new(const struct rg_record *record, struct source_object *consumer)
+{
+    struct rg_header header;
+    size_t cursor = 0;
+    struct record *self =
+        (struct record *) object_new(consumer != NULL ? message_type : record_type);
+    if (self == NULL) {
+        return NULL;
+    }
+    self->offset = record->offset;
+    self->ts_us = record->ts_us;
+    self->epoch = record->epoch;
+    self->attempt = record->attempt;
+    self->failed = record->failed;
+    self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
+    if ((self->payload = bytes_to(record->payload)) == NULL ||
+        (self->key = bytes_to(record->key)) == NULL || (self->id = bytes_to(record->id)) == NULL ||
+        (rg_record_header(record, &cursor, &header) &&
+         (self->raw = bytes_to(record->raw)) == NULL)) {
+        Py_CLEAR(self);
+    }
+    return (PyObject *) self;
+}
+
+static void record_dealloc(PyObject *object)
+{
+    struct record *self = (struct record *) object;
+    Py_XDECREF(self->payload);
+    Py_XDECREF(self->key);
+    Py_XDECREF(self->id);
+    Py_XDECREF(self->raw);
+    Py_XDECREF((PyObject *) self->source);
+    object_free(object);
+}
+
+static PyObject *record_repr(PyObject *object)
+{
+    const struct record *self = (struct record *) object;
+    return PyUnicode_FromFormat("<railgun.%s offset=%llu key=%.60R payload=%.60R>",
+                                self->source != NULL ? "Message" : "Record", self->offset,
+                                self->key, self->payload);
+}
+
+static PyObject *record_text(PyObject *object, void *Py_UNUSED(closure))
+{
+    return PyUnicode_FromEncodedObject(((struct record *) object)->payload, "utf-8", "strict");
+}
+
+static PyObject *record_headers(PyObject *object, void *Py_UNUSED(closure))
+{
+    return headers_to(((struct record *) object)->raw, true);
+}
+
+static PyObject *record_timestamp(PyObject *object, void *Py_UNUSED(closure))
+{
+    return PyFloat_FromDouble((double) ((struct record *) object)->ts_us / 1e6);
+}
+
+/* `nack` NULL: acknowledge. Only the first call counts: a later one could hit a new delivery. */
+static PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
+{
+    struct record *self = (struct record *) object;
+    if (self->is_settled) {
+        Py_RETURN_NONE;
+    }
+    struct rg_consumer *consumer = source_consumer(self->source);
+    if (consumer == NULL) {
+        return NULL;
+    }
+    int result = nack != NULL ? rg_nack_with(consumer, self->offset, self->offset, nack)
+                              : rg_ack(consumer, self->offset, self->offset);
+    self->is_settled = result == 0;
+    return result == 0 ? Py_NewRef(Py_None) : fail(result);
+}
+
+static PyObject *message_ack(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    return message_settle(object, NULL);
+}
+
+static PyObject *message_nack(PyObject *object, PyObject *arguments, PyObject *keywords)
+{
+    static char delay_[] = "delay", reason_[] = "reason", reject_[] = "reject", count_[] = "count";
+    static char *names[] = {delay_, reason_, reject_, count_, NULL};
+    struct rg_nack nack = {.delay_ms = RG_BACKOFF};
+    PyObject *delay = Py_None;
+    int reject = 0;
+    int count = 1;
+    if (!PyArg_ParseTupleAndKeywords(arguments, keywords, "|O$zpp:nack", names, &delay,
+                                     &nack.reason, &reject, &count)) {
+        return NULL;
+    }
+    if (delay != Py_None) {
+        double seconds = PyFloat_AsDouble(delay);
+        if (!(seconds >= 0 && seconds <= DELAY_SECONDS_MAX)) {
+            return PyErr_Occurred() ? NULL : fail_with(RG_ERR_USAGE, "delay: from 0 to 7 days", 0);
+        }
+        nack.delay_ms = (uint64_t) ceil(seconds * 1000);
+    }
+    nack.reject = reject;
+    nack.uncounted = !count;
+    return message_settle(object, &nack);
+}
+
+static PyObject *message_enter(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    return Py_NewRef(object);
+}
+
+static PyObject *message_exit(PyObject *object, PyObject *arguments)
+{
+    PyObject *type = NULL;
+    PyObject *error = NULL;
+    PyObject *traceback = NULL;
+    char reason[1024] = "";
+    if (!PyArg_ParseTuple(arguments, "OOO", &type, &error, &traceback)) {
+        return NULL;
+    }
+    if (type == Py_None) {
+        return message_settle(object, NULL);
+    }
+    PyObject *text = PyUnicode_FromFormat("%.200R", error);
+    const char *utf8 = text != NULL ? PyUnicode_AsUTF8AndSize(text, NULL) : NULL;
+    (void) snprintf(reason, sizeof(reason), "%s", utf8 != NULL ? utf8 : ""); /* fits */
+    Py_XDECREF(text);
+    PyErr_Clear();
+    /* Ctrl-C and a cancelled task are not the fault of the message. */
+    bool is_failure = PyErr_GivenExceptionMatches(type, PyExc_Exception);
+    Py_XDECREF(message_settle(
+        object,
+        &(struct rg_nack){.delay_ms = RG_BACKOFF, .uncounted = !is_failure, .reason = reason}));
+    PyErr_Clear(); /* the message comes again anyway, and the first error matters more */
+    Py_RETURN_NONE;
+}
+
+#define MEMBER(name, type, text)                                                                   \
+    {                                                                                              \
+#name, type, offsetof(struct record, name), READONLY, text                                 \
+    }
+
+static PyMemberDef record_members[] = {
+    MEMBER(offset, T_ULONGLONG, "Its position in the stream, from 1."),
+    MEMBER(payload, T_OBJECT_EX, "The data, as bytes."),
+    MEMBER(key, T_OBJECT_EX, "Bytes; empty if it has none."),
+    MEMBER(id, T_OBJECT_EX, "The message ID, as bytes; empty if it has none."),
+    {0},
+};
+static PyGetSetDef record_properties[] = {
+    {"text", record_text, NULL, "The payload, decoded as UTF-8.", NULL},
+    {"headers", record_headers, NULL, "A list of (name, value). A name may repeat.", NULL},
+    {"timestamp", record_timestamp, NULL, "When it was stored, in seconds since 1970.", NULL},
+    {0},
+};
+static PyType_Slot record_slots[] = {
+    {Py_tp_dealloc, record_dealloc},
+    {Py_tp_repr, record_repr},
+    {Py_tp_members, record_members},
+    {Py_tp_getset, record_properties},
+    {0},
+};
+PyType_Spec record_spec = {"railgun.Record", sizeof(struct record), 0,
+                           Py_TPFLAGS_BASETYPE | Py_TPFLAGS_DISALLOW_INSTANTIATION, record_slots};
+
+static PyMemberDef message_members[] = {
+    MEMBER(attempt, T_UINT, "The number of deliveries to the group so far, from 1."),
+    MEMBER(failed, T_UINT, "How many of these deliveries failed."),
+    MEMBER(epoch, T_ULONGLONG, "In an exclusive group, it rises with each new owner."),
+    {0},
+};
+static PyMethodDef message_methods[] = {
+    {"ack", message_ack, METH_NOARGS,
+     "ack($self)\n--\n\nAcknowledge it in the background. See also Consumer.ack_sync."},
+    {"nack", (PyCFunction) (void (*)(void)) message_nack, METH_VARARGS | METH_KEYWORDS,
+     "nack($self, delay=None, *, reason=None, reject=False, count=True)\n--\n\n"
+     "Give it back, to come again after `delay` seconds (None: the group's back-off).\n"
+     "`reject` makes it a dead letter at once. With count=False, this is no failure."},
+    {"__enter__", message_enter, METH_NOARGS, NULL},
+    {"__exit__", message_exit, METH_VARARGS, "Acknowledge it, or nack it after an exception."},
+    {0},
+};
+static PyType_Slot message_slots[] = {
+    {Py_tp_dealloc, record_dealloc},
+    {Py_tp_members, message_members},
+    {Py_tp_methods, message_methods},
+    {0},
+};
+PyType_Spec message_spec = {"railgun.Message", sizeof(struct record), 0,
+                            Py_TPFLAGS_DISALLOW_INSTANTIATION, message_slots};

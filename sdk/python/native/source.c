@@ -1,0 +1,485 @@
+/* source: consumers, readers and subscriptions. Takes their messages one by one with the GIL held,
+ * so that threads may share them. Must never keep messages: librailgun limits what waits. */
+#include "sdk/python/native/native.h"
+
+#include "client/base/event_loop.h"
+#include "client/consume/wakeup.h"
+
+enum {
+    EVENTS_MAX = 256,  /* more events replace the oldest ones */
+    TOPIC_EVENT = 100, /* added to the type of a subscription's event */
+    /* A full queue of a subscription would stop all answers to its client. So its credit stays at
+     * half of the queue, as far as the sizes of recent messages tell. */
+    CREDIT_MIN = 8,
+    CREDIT_MAX = 2048,
+    CREDIT_BYTES = 8 << 20,
+};
+
+struct event {
+    struct list node;
+    int type, code;
+    unsigned long long first, last, count;
+    char detail[256];
+};
+
+struct source {
+    struct hub *hub;
+    struct list of_link;
+    pthread_rwlock_t use; /* slow calls read, closing writes */
+    struct rg_consumer *consumer;
+    struct rg_reader *reader;
+    struct rg_subscription *subscription;
+    /* guarded by the GIL: */
+    bool is_closed;
+    size_t credit, recent_size;
+    /* guarded by the hub's lock: */
+    struct flag flag; /* `take` may have something new */
+    struct list events;
+    _Atomic size_t event_count;
+};
+
+/* --- callbacks --- */
+
+static void source_wake(void *ud)
+{
+    struct source *self = ud;
+    hub_lock(self->hub);
+    flag_raise(self->hub, &self->flag);
+    hub_unlock(self->hub);
+}
+
+static struct event *event_pop(struct source *self)
+{
+    struct list *node = list_pop_front(&self->events);
+    self->event_count -= node != NULL;
+    return node != NULL ? LIST_ENTRY(node, struct event, node) : NULL;
+}
+
+static void event_push(struct source *self, struct event event, const char *detail)
+{
+    (void) snprintf(event.detail, sizeof(event.detail), "%s", detail != NULL ? detail : "");
+    struct event *copy = mem_copy(&event, sizeof(event));
+    hub_lock(self->hub);
+    list_push_back(&self->events, &copy->node);
+    if (++self->event_count > EVENTS_MAX) {
+        mem_free(event_pop(self));
+    }
+    flag_raise(self->hub, &self->flag);
+    hub_unlock(self->hub);
+}
+
+static void on_group_event(void *ud, struct rg_consumer *Py_UNUSED(consumer),
+                           const struct rg_event *event)
+{
+    uint64_t count = event->last != 0 ? event->last - event->first + 1 : 0;
+    event_push(ud,
+               (struct event){{0}, event->type, event->code, event->first, event->last, count, ""},
+               event->detail);
+}
+
+static void on_topic_event(void *ud, struct rg_subscription *Py_UNUSED(subscription),
+                           const struct rg_es_event *event)
+{
+    int type = TOPIC_EVENT + (int) event->type;
+    event_push(ud, (struct event){.type = type, .code = event->code, .count = event->count},
+               event->detail);
+}
+
+/* --- closing --- */
+
+/* Without the GIL. */
+static void source_shut(struct source *self)
+{
+    (void) pthread_rwlock_wrlock(&self->use);
+    rg_consumer_close(&self->consumer);
+    rg_reader_close(&self->reader);
+    rg_subscription_close(&self->subscription);
+    (void) pthread_rwlock_unlock(&self->use);
+}
+
+static void source_free(struct source *self)
+{
+    while (self->event_count != 0) {
+        mem_free(event_pop(self));
+    }
+    mem_free(self);
+}
+
+static void *source_end(void *ud)
+{
+    struct hub *hub = ((struct source *) ud)->hub;
+    source_shut(ud);
+    source_free(ud);
+    hub_count_busy(hub, -1);
+    return NULL;
+}
+
+void sources_wake(struct link *link)
+{
+    LIST_FOREACH (&link->sources, node) {
+        source_wake(LIST_ENTRY(node, struct source, of_link));
+    }
+}
+
+void sources_close(struct link *link)
+{
+    LIST_FOREACH (&link->sources, node) {
+        source_shut(LIST_ENTRY(node, struct source, of_link));
+    }
+}
+
+void sources_free(struct link *link)
+{
+    struct list *node = NULL;
+    while ((node = list_pop_front(&link->sources)) != NULL) {
+        source_free(LIST_ENTRY(node, struct source, of_link));
+    }
+}
+
+static void source_dealloc(PyObject *object)
+{
+    struct source_object *self = (struct source_object *) object;
+    struct source *source = self->source;
+    pthread_t thread;
+    if (self->link->process == forks && !self->link->is_closed) {
+        list_remove(&source->of_link);
+        hub_count_busy(source->hub, 1);
+        /* leaving waits for the server, which the garbage collector must not do */
+        if ((source->consumer != NULL || source->subscription != NULL) &&
+            pthread_create(&thread, NULL, source_end, source) == 0) {
+            (void) pthread_detach(thread); /* cannot fail */
+        } else {
+            (void) source_end(source);
+        }
+    }
+    Py_DECREF(self->owner);
+    Py_DECREF(self->link);
+    object_free(object);
+}
+
+static PyObject *source_close(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    if (self->link->process == forks && !self->link->is_closed) {
+        self->source->is_closed = true;
+        source_wake(self->source);
+        (void) link_enter(self->link); /* cannot fail: it is open */
+        source_shut(self->source);
+        link_leave();
+    }
+    Py_RETURN_NONE;
+}
+
+/* --- opening --- */
+
+/* On success, the caller must call source_opened. */
+static struct source_object *source_opening(struct link *link, PyObject *owner)
+{
+    struct source_object *self =
+        link_is_open(link) ? (struct source_object *) object_new(source_type) : NULL;
+    if (self != NULL) {
+        self->link = (struct link *) Py_NewRef((PyObject *) link);
+        self->owner = Py_NewRef(owner);
+        self->source = MEM_NEW(struct source);
+        self->source->hub = link->hub;
+        (void) pthread_rwlock_init(&self->source->use, NULL); /* cannot fail */
+        list_init(&self->source->events);
+        list_push_back(&link->sources, &self->source->of_link);
+        (void) link_enter(link); /* cannot fail: it is open */
+    }
+    return self;
+}
+
+static PyObject *source_opened(struct source_object *self, int result)
+{
+    link_leave();
+    if (result < 0) {
+        Py_DECREF(self);
+        return fail(result);
+    }
+    return (PyObject *) self;
+}
+
+static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_consume_options, consumer),
+        FIELD(rg_consume_options, start.at),
+        FIELD(rg_consume_options, start.value),
+        FIELD(rg_consume_options, on_gap),
+        FIELD(rg_consume_options, prefetch_messages),
+        FIELD(rg_consume_options, prefetch_bytes),
+        FIELD(rg_consume_options, mode),
+        FIELD(rg_consume_options, strict),
+        FIELD(rg_consume_options, priority),
+        FIELD(rg_consume_options, ephemeral),
+        {0},
+    };
+    struct rg_consume_options options = {.on_event = on_group_event};
+    struct source_object *self = NULL;
+    struct link *link = NULL;
+    PyObject *owner, *given;
+    const char *stream, *group, *filter;
+    int is_transactional = 0;
+    if (!PyArg_ParseTuple(arguments, "O!OszzpO!", link_type, &link, &owner, &stream, &group,
+                          &filter, &is_transactional, &PyDict_Type, &given) ||
+        !fields_from(given, fields, &options) || (self = source_opening(link, owner)) == NULL) {
+        return NULL;
+    }
+    options.ud = self->source;
+    int result =
+        rg_consume_with(link->client, stream, group, &options, filter,
+                        is_transactional ? RG_CONSUME_TRANSACTIONAL : 0, &self->source->consumer);
+    consumer_set_wakeup(self->source->consumer, source_wake, self->source);
+    return source_opened(self, result);
+}
+
+static PyObject *open_reader(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        {"start.at", offsetof(struct rg_start, at), sizeof(enum rg_start_at), FIELD_NUMBER},
+        {"start.value", offsetof(struct rg_start, value), sizeof(uint64_t), FIELD_NUMBER},
+        {0},
+    };
+    struct rg_read_options options = {0};
+    struct rg_start start = {0};
+    struct source_object *self = NULL;
+    struct link *link = NULL;
+    PyObject *owner, *given;
+    const char *stream = NULL;
+    Py_ssize_t key_size = 0;
+    int last_per_key = 0;
+    if (!PyArg_ParseTuple(arguments, "O!Oszz#pO!", link_type, &link, &owner, &stream,
+                          &options.filter, &options.key.data, &key_size, &last_per_key,
+                          &PyDict_Type, &given) ||
+        !fields_from(given, fields, &start) || (self = source_opening(link, owner)) == NULL) {
+        return NULL;
+    }
+    options.key.size = (size_t) key_size;
+    options.last_per_key = last_per_key;
+    int result = rg_reader_open_with(link->client, stream, start, &options, &self->source->reader);
+    if (result == 0) {
+        reader_set_wakeup(self->source->reader, source_wake, self->source);
+    }
+    return source_opened(self, result);
+}
+
+static PyObject *open_subscription(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_subscribe_options, exchange),
+        FIELD(rg_subscribe_options, group),
+        FIELD(rg_subscribe_options, name),
+        FIELD(rg_subscribe_options, policy),
+        FIELD(rg_subscribe_options, max_messages),
+        FIELD(rg_subscribe_options, sticky_by_key),
+        {0},
+    };
+    struct rg_subscribe_options options = {.on_event = on_topic_event,
+                                           .credit_messages = CREDIT_MIN};
+    struct source_object *self = NULL;
+    struct link *link = NULL;
+    struct keep keep = {0};
+    PyObject *owner, *matchers, *given;
+    if (!PyArg_ParseTuple(arguments, "O!OO!O!", link_type, &link, &owner, &PyTuple_Type, &matchers,
+                          &PyDict_Type, &given)) {
+        return NULL;
+    }
+    bool is_valid = fields_from(given, fields, &options);
+    options.matcher_count = (size_t) PyTuple_Size(matchers);
+    const char **texts = keep_array(&keep, options.matcher_count, sizeof(*texts));
+    options.matchers = texts;
+    for (Py_ssize_t i = 0; is_valid && i < PyTuple_Size(matchers); i++) {
+        is_valid = (texts[i] = text_from(PyTuple_GetItem(matchers, i), "a matcher")) != NULL;
+    }
+    PyObject *opened = NULL;
+    if (is_valid && (self = source_opening(link, owner)) != NULL) {
+        options.ud = self->source;
+        self->source->credit = CREDIT_MIN;
+        int result = rg_subscribe(link->client, &options, &self->source->subscription);
+        if (result == 0) {
+            subscription_set_wakeup(self->source->subscription, source_wake, self->source);
+        }
+        opened = source_opened(self, result);
+    }
+    keep_release(&keep);
+    return opened;
+}
+
+/* --- taking --- */
+
+static bool source_is_open(const struct source_object *self)
+{
+    return link_is_open(self->link) &&
+           (!self->source->is_closed ||
+            fail_with(RG_ERR_CLOSED, "the consumer, reader or subscription is closed", 0));
+}
+
+struct rg_consumer *source_consumer(const struct source_object *self)
+{
+    if (source_is_open(self) && self->source->consumer == NULL) {
+        PyErr_SetString(PyExc_TypeError, "not a consumer");
+    }
+    return PyErr_Occurred() ? NULL : self->source->consumer;
+}
+
+static void credit_renew(struct source *self, size_t size)
+{
+    size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
+    self->recent_size = size > faded ? size : faded;
+    size_t wanted = CREDIT_BYTES / (self->recent_size + 1);
+    wanted = wanted < CREDIT_MIN ? CREDIT_MIN : wanted > CREDIT_MAX ? CREDIT_MAX : wanted;
+    self->credit -= self->credit != 0;
+    if (self->credit <= wanted / 2) {
+        /* fails only if the subscription is closed */
+        (void) rg_subscription_grant(self->subscription, wanted - self->credit);
+        self->credit = wanted;
+    }
+}
+
+static PyObject *source_next(struct source_object *self)
+{
+    struct source *source = self->source;
+    struct rg_record record;
+    struct rg_es_delivery delivery;
+    int result = source->consumer != NULL ? rg_consumer_next(source->consumer, 0, &record)
+                 : source->reader != NULL
+                     ? rg_reader_next(source->reader, 0, &record)
+                     : rg_subscription_next(source->subscription, 0, &delivery);
+    if (result < 0) {
+        return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
+    }
+    if (source->consumer != NULL || source->reader != NULL) {
+        return record_new(&record, source->consumer != NULL ? self : NULL);
+    }
+    credit_renew(source, delivery.raw.size);
+    return delivery_to(&delivery);
+}
+
+static PyObject *source_take(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    struct source *source = self->source;
+    if (!source_is_open(self)) {
+        return NULL;
+    }
+    PyObject *item = source->event_count == 0 ? source_next(self) : Py_NewRef(Py_None);
+    if (item != Py_None) {
+        return item;
+    }
+    /* Lower the flag and look again, so that nothing can come unnoticed. */
+    hub_lock(source->hub);
+    bool has_events = source->flag.is_raised = source->event_count != 0;
+    hub_unlock(source->hub);
+    if (has_events) {
+        return item;
+    }
+    Py_DECREF(item);
+    item = source_next(self);
+    if (item != Py_None) {
+        source_wake(source); /* there may be more for other threads */
+    }
+    return item;
+}
+
+static PyObject *source_take_event(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    if (!link_is_ours(self->link)) {
+        return NULL;
+    }
+    hub_lock(self->source->hub);
+    struct event *event = event_pop(self->source);
+    hub_unlock(self->source->hub);
+    PyObject *result = event == NULL
+                           ? Py_NewRef(Py_None)
+                           : Py_BuildValue("iiKKKN", event->type, -event->code, event->first,
+                                           event->last, event->count, text_to(event->detail));
+    mem_free(event);
+    return result;
+}
+
+static PyObject *source_wait(PyObject *object, PyObject *seconds)
+{
+    struct source_object *self = (struct source_object *) object;
+    return flag_wait(self->link, &self->source->flag, seconds);
+}
+
+static PyObject *source_watch(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    return flag_watch(self->link, &self->source->flag);
+}
+
+/* --- only for readers, or only for consumers --- */
+
+static PyObject *source_position(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    if (!source_is_open(self)) {
+        return NULL;
+    }
+    return Py_BuildValue("KK", (unsigned long long) rg_reader_offset(self->source->reader),
+                         (unsigned long long) rg_reader_end(self->source->reader));
+}
+
+static PyObject *source_group(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    const struct rg_consumer *consumer = source_consumer((struct source_object *) object);
+    return consumer != NULL ? text_to(rg_consumer_group(consumer)) : NULL;
+}
+
+static PyObject *source_drain(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    struct rg_record record;
+    if (self->link->process == forks && !self->link->is_closed && !self->source->is_closed) {
+        /* Neither can fail in a way that matters. The second gives back the current delivery. */
+        (void) rg_consumer_drain(self->source->consumer, 0);
+        (void) rg_consumer_next(self->source->consumer, 0, &record);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct record *message = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!", message_type, &message) ||
+        !source_is_open(message->source) || !link_enter(message->source->link)) {
+        return NULL;
+    }
+    struct source *source = message->source->source;
+    (void) pthread_rwlock_rdlock(&source->use);
+    bool is_open = source->consumer != NULL;
+    int result = is_open ? rg_ack_sync(source->consumer, message->offset, message->offset) : 0;
+    (void) pthread_rwlock_unlock(&source->use);
+    link_leave();
+    if (!is_open) {
+        return fail_with(RG_ERR_CLOSED, "the consumer is closed", 0);
+    }
+    message->is_settled = message->is_settled || result == 0;
+    return result == 0 ? Py_NewRef(Py_None) : fail(result);
+}
+
+PyMethodDef source_functions[] = {
+    {"open_consumer", open_consumer, METH_VARARGS, NULL},
+    {"open_reader", open_reader, METH_VARARGS, NULL},
+    {"open_subscription", open_subscription, METH_VARARGS, NULL},
+    {"ack_sync", ack_sync, METH_VARARGS, NULL},
+    {0},
+};
+
+static PyMethodDef methods[] = {
+    {"take", source_take, METH_NOARGS, NULL},
+    {"take_event", source_take_event, METH_NOARGS, NULL},
+    {"wait", source_wait, METH_O, NULL},
+    {"watch", source_watch, METH_NOARGS, NULL},
+    {"position", source_position, METH_NOARGS, NULL},
+    {"group", source_group, METH_NOARGS, NULL},
+    {"drain", source_drain, METH_NOARGS, NULL},
+    {"close", source_close, METH_NOARGS, NULL},
+    {0},
+};
+static PyType_Slot slots[] = {{Py_tp_dealloc, source_dealloc}, {Py_tp_methods, methods}, {0}};
+PyType_Spec source_spec = {"railgun._native.Source", sizeof(struct source_object), 0,
+                           Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};

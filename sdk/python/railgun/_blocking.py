@@ -1,0 +1,245 @@
+"""The blocking classes. Each wraps the class of railgun.aio, whose coroutines never suspend with a
+blocking session. Only the calls for each record are written again, for speed."""
+import functools
+import inspect
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+
+from . import _native, _sources, aio
+from ._errors import Error
+from ._native import Message, Record
+from ._opening import with_first
+from ._session import Session, clear_frames
+from ._values import Data, Headers, Seconds
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R")
+S = TypeVar("S", bound="Source[Any]")
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("a blocking call has suspended")
+
+
+def blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]
+             ) -> Callable[Concatenate[Any, P], T]:
+    return wrapping(method, lambda result: result)
+
+
+def wrapping(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
+             wrap: Callable[[T], R]) -> Callable[Concatenate[Any, P], R]:
+    @functools.wraps(method)
+    def call(self: Any, /, *arguments: P.args, **keywords: P.kwargs) -> R:
+        return wrap(run(method(self._inner, *arguments, **keywords)))
+    return call
+
+
+def plain(handler: Callable[[Any], T]) -> Callable[[Any], T]:
+    if inspect.iscoroutinefunction(handler):
+        raise TypeError("an async handler needs railgun.aio")
+    return handler
+
+
+class Receipt:
+    """The result of a publish or a commit in the background."""
+    __slots__ = ("_inner",)
+
+    def __init__(self, inner: aio.Receipt) -> None:
+        self._inner = inner
+
+    def done(self) -> bool:
+        """Whether the result has come."""
+        return self._inner.done()
+
+    result = blocking(aio.Receipt.result)
+
+
+class Delivery(_sources.Delivered):
+    """A message of a topic."""
+    __slots__ = ()
+
+    def reply(self, payload: Data, *, headers: Headers | None = None) -> None:
+        """Answers a request. A reply that comes too late is dropped."""
+        run(aio.Delivery.reply(self, payload, headers=headers))
+
+
+class Source(Generic[T]):
+    def __init__(self, inner: _sources.Source[Any]) -> None:
+        self._inner = inner
+        self._take: Callable[[], T | None] = inner._take
+
+    def __repr__(self) -> str:
+        return repr(self._inner)
+
+    def receive(self, timeout: Seconds | None = None) -> T | None:
+        """Returns the next one, or None if `timeout` has passed or no more will come."""
+        return run(self._inner.receive(timeout))
+
+    def __iter__(self: S) -> S:
+        return self
+
+    def __next__(self) -> T:
+        try:
+            try:
+                item = self._take()
+            except Error as error:
+                item = run(self._inner._next(error))
+            else:
+                item = run(self._inner._next()) if item is None else item
+        except BaseException as interrupt:
+            clear_frames(interrupt)
+            del self
+            raise
+        if item is None:
+            raise StopIteration
+        return item
+
+    close = blocking(aio.Reader.close)
+
+    def __enter__(self: S) -> S:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        run(self._inner._close(error))
+
+
+class Reader(Source[Record]):
+    """The records of a stream, in order. After a CORRUPT error, it goes on behind the damage."""
+    _inner: aio.Reader
+
+    @property
+    def offset(self) -> int:
+        """Where a new reader would go on."""
+        return self._inner.offset
+
+
+class Consumer(Source[Message]):
+    """A member of a group. If the program drops it, it leaves the group as with `drain`."""
+    _inner: aio.Consumer
+
+    @property
+    def group(self) -> str:
+        """The name of the group, also if the server has chosen it."""
+        return self._inner.group
+
+    def drain(self) -> None:
+        """Takes no more messages; loops end when those taken are acknowledged. Does not wait, so
+        a signal handler may call it."""
+        self._inner.drain()
+
+    def run(self, handler: Callable[[Message], object]) -> None:
+        """Calls the handler for each message, and acknowledges it. If the handler raises an
+        exception, logs it and goes on; the message comes again after the group's back-off."""
+        try:
+            run(self._inner.run(plain(handler)))
+        except BaseException as interrupt:
+            clear_frames(interrupt)
+            del self
+            raise
+
+    ack_sync = blocking(aio.Consumer.ack_sync)
+    commit = blocking(aio.Consumer.commit)
+    commit_async = wrapping(aio.Consumer.commit_async, Receipt)
+
+
+class Subscription(Source[Delivery]):
+    """The messages of topics, at most once. If it is too slow, the server drops some."""
+    _inner: aio.Subscription
+
+    def __init__(self, inner: Any) -> None:
+        inner._take = _sources.deliveries(inner._session, inner._source, Delivery)
+        super().__init__(inner)
+
+    def run(self, handler: Callable[[Delivery], Data | None]) -> None:
+        """Calls the handler for each message. What it returns, unless None, is the reply to a
+        request. If it raises an exception, logs it and goes on; the requester gets no reply."""
+        try:
+            run(self._inner.run(plain(handler)))
+        except BaseException as interrupt:
+            clear_frames(interrupt)
+            del self
+            raise
+
+
+class Stream:
+    """A stream, by its name."""
+
+    def __init__(self, inner: aio.Stream) -> None:
+        self._inner = inner
+        self._session = inner._session
+        self.name = inner.name
+
+    def __repr__(self) -> str:
+        return repr(self._inner)
+
+    publish = blocking(aio.Stream.publish)
+
+    def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
+                      headers: Headers | None = None) -> Receipt:
+        """Queues the record, in order with others, and waits only while the window is full.
+
+        The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
+        session = self._session
+        receipt = _native.publish(session.link, self.name, payload, key, id, headers)
+        if receipt is None:
+            return Receipt(run(self._inner.publish_async(payload, key=key, id=id, headers=headers)))
+        return Receipt(aio.Receipt(session, receipt))
+
+    publish_batch = blocking(aio.Stream.publish_batch)
+    get = blocking(aio.Stream.get)
+    read = wrapping(aio.Stream.read, Reader)
+    consume = wrapping(aio.Stream.consume, Consumer)
+    ensure_group = blocking(aio.Stream.ensure_group)
+    group_info = blocking(aio.Stream.group_info)
+    seek_group = blocking(aio.Stream.seek_group)
+    delete_group = blocking(aio.Stream.delete_group)
+    info = blocking(aio.Stream.info)
+    delete = blocking(aio.Stream.delete)
+
+
+class Client:
+    """One connection, which moves to another node by itself. Threads may share it."""
+
+    def __init__(self, inner: aio.Client) -> None:
+        self._inner = inner
+
+    @property
+    def address(self) -> str:
+        """Of the node, such as "127.0.0.1:7470"; empty while there is no connection."""
+        return self._inner.address
+
+    def stream(self, name: str) -> Stream:
+        """Returns a stream that exists already, without asking the server."""
+        return Stream(self._inner.stream(name))
+
+    ensure_stream = wrapping(aio.Client.ensure_stream, Stream)
+    ensure_exchange = blocking(aio.Client.ensure_exchange)
+    delete_exchange = blocking(aio.Client.delete_exchange)
+    send = blocking(aio.Client.send)
+    subscribe = wrapping(aio.Client.subscribe, Subscription)
+    request = blocking(aio.Client.request)
+    request_many = blocking(aio.Client.request_many)
+    flush = blocking(aio.Client.flush)
+    close = blocking(aio.Client.close)
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        run(self._inner._session.close(error))
+
+
+def connecting(function: Callable[P, Coroutine[Any, Any, aio.Client]]) -> Callable[P, Client]:
+    @functools.wraps(function)
+    def call(*arguments: P.args, **keywords: P.kwargs) -> Client:
+        return Client(run(function(*arguments, **keywords)))
+    return call
+
+
+connect = connecting(with_first(aio._connect, Session))

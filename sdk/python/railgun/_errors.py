@@ -1,0 +1,78 @@
+"""The exceptions. The extension module calls error_of and log_loss."""
+import builtins
+import logging
+import threading
+
+from . import _native
+
+log = logging.getLogger("railgun")
+is_exiting = False
+
+TIMEOUT, CORRUPT, AGAIN, CLOSED, USAGE = 408, 514, 601, 602, 607
+
+
+class Error(Exception):
+    """An error of Railgun. `adminctl explain CODE` says more about it."""
+    code: int  # such as 412
+    name: str  # such as "WRONG_OFFSET"
+    cause: str
+    remedy: str
+    retryable: bool  # can the same call succeed later?
+
+    def __init__(self, code: int, cause: str = "") -> None:
+        super().__init__()
+        self.args = (code, cause)
+        self.code = code
+        self.name, meaning, self.remedy, self.retryable = _native.explain(code)
+        self.cause = cause or meaning
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.code}): {self.cause}. Remedy: {self.remedy}"
+
+
+class ClosedError(Error, ConnectionError):
+    """No server could be reached, or the object is closed. Nothing was sent."""
+
+
+class TimeoutError(Error, builtins.TimeoutError):
+    """No answer came in time. The call may have had its effect or not."""
+
+
+class NotFoundError(Error):
+    """There is no such stream, group or exchange."""
+
+
+class DeniedError(Error):
+    """The token is not valid, or lacks a permission."""
+
+
+class NoRespondersError(Error):
+    """Nobody subscribes to the topic of the request."""
+
+
+class UsageError(Error, ValueError):
+    """An argument is not valid."""
+
+
+class WrongOffsetError(Error):
+    """An expectation does not hold, so nothing was stored."""
+    next_offset = 0  # of the stream
+
+
+CLASSES: dict[int, type[Error]] = {
+    400: UsageError, 401: DeniedError, 402: DeniedError, 403: DeniedError, 404: NotFoundError,
+    TIMEOUT: TimeoutError, 412: WrongOffsetError, 428: NotFoundError, 447: NotFoundError,
+    503: NoRespondersError, 504: TimeoutError, CLOSED: ClosedError, USAGE: UsageError}
+
+
+def error_of(code: int, cause: str, next_offset: int = 0) -> BaseException:
+    if code == CLOSED and is_exiting and threading.current_thread().daemon:
+        return SystemExit()  # the thread ends with the program, without a traceback
+    error = CLASSES.get(code, Error)(code, cause)
+    if isinstance(error, WrongOffsetError):
+        error.next_offset = next_offset
+    return error
+
+
+def log_loss(code: int, cause: str, _: int) -> None:
+    log.error("railgun: a publish or commit in the background has failed: %s", Error(code, cause))

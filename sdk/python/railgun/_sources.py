@@ -1,0 +1,335 @@
+"""Consumers, readers and subscriptions for asyncio. The blocking ones wrap them."""
+import inspect
+import logging
+import math
+import time
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+
+from . import _native
+from ._errors import CLOSED, CORRUPT, TIMEOUT, USAGE, Error, UsageError, error_of, log
+from ._native import Message, Record
+from ._session import Session, patience, submit
+from ._values import (EVENTS, WARNINGS, Data, Event, Headers, Records, Seconds, records_of,
+                      seconds_of)
+
+T = TypeVar("T")
+S = TypeVar("S", bound="Source[Any]")
+OnEvent = Callable[[Event], object]
+RETRY_SECONDS = 0.1
+
+
+class Receipt:
+    """The result of a publish or a commit in the background. Await it, or its `result`."""
+    __slots__ = ("_session", "_receipt")
+
+    def __init__(self, session: Session, receipt: _native.Receipt) -> None:
+        self._session = session
+        self._receipt = receipt
+
+    def done(self) -> bool:
+        """Whether the result has come."""
+        return self._receipt.wait(0)
+
+    async def result(self, timeout: Seconds | None = None) -> int:
+        """Waits until it is on stable storage, and returns the offset (0 for a commit).
+
+        If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""
+        if not await self._session.wait(self._receipt, seconds_of("timeout", timeout)):
+            raise error_of(TIMEOUT, "there is no result yet")
+        offset: int = self._receipt.result()
+        return offset
+
+    def __await__(self) -> Generator[Any, None, int]:
+        return self.result().__await__()
+
+
+@dataclass(slots=True)
+class Reply:
+    """The answer to a request."""
+    payload: bytes
+    headers: list[tuple[str, bytes]]
+
+    @property
+    def text(self) -> str:
+        return self.payload.decode()
+
+
+@dataclass(slots=True)
+class Delivered(Reply):
+    topic: str
+    key: bytes
+    _reply_to: bytes = field(repr=False)
+    _session: Session = field(repr=False)
+
+    @property
+    def is_request(self) -> bool:
+        return bool(self._reply_to)
+
+
+class Delivery(Delivered):
+    """A message of a topic."""
+    __slots__ = ()
+
+    async def reply(self: Delivered, payload: Data, *, headers: Headers | None = None) -> None:
+        """Answers a request. A reply that comes too late is dropped."""
+        if not self._reply_to:
+            raise UsageError(USAGE, "this message is not a request")
+        session = self._session
+        arguments = session.link, self._reply_to, payload, headers
+        if not headers:
+            await session.start(None, lambda: _native.reply(*arguments))
+            return
+        while not await session.call(_native.reply, *arguments):  # with headers, it is slow
+            await session.sleep(RETRY_SECONDS)
+
+
+class Source(Generic[T]):
+    """What consumers, readers and subscriptions have in common."""
+    _longest_wait = math.inf
+
+    def __init__(self, session: Session, source: _native.Source, name: str,
+                 timeout: Seconds | None, on_event: OnEvent | None = None) -> None:
+        self._session = session
+        self._source = source
+        self._name = name
+        self._timeout = seconds_of("timeout", timeout)
+        self._on_event = on_event
+        self._take: Callable[[], T | None] = source.take
+        self._has_ended = False
+        self._is_closed = False
+
+    def __repr__(self) -> str:
+        return f"<railgun.{type(self).__name__} {self._name}>"
+
+    def _tell_events(self) -> None:
+        while values := self._source.take_event():
+            event = Event(EVENTS.get(values[0], "unknown"), *values[1:])
+            if self._on_event:
+                self._on_event(event)
+            else:
+                level = logging.WARNING if event.type in WARNINGS else logging.DEBUG
+                log.log(level, "railgun: %s: %s", self._name, event)
+
+    async def _recover(self, error: Error) -> None:
+        """Raises what the program must know."""
+        name, _, detail = error.cause.partition(": ")
+        if error.code != CLOSED or not name.isupper():
+            raise error
+        self._tell_events()
+        if name != "OK":  # the server has ended it
+            raise error_of(_native.code_of(name), detail) from None
+        self._has_ended = True
+
+    async def _receive(self, seconds: float) -> T | None:
+        end = time.monotonic() + seconds
+        is_late = False
+        while True:
+            try:
+                self._tell_events()
+                if (item := self._take()) is not None:
+                    return item
+            except Error as error:
+                await self._recover(error)
+            if self._has_ended or is_late:
+                return None
+            left = end - time.monotonic()
+            is_late = left <= 0
+            if not is_late:
+                await self._session.wait(self._source, min(left, self._longest_wait))
+
+    async def _next(self, error: Error | None = None) -> T | None:
+        """For loops, after _take has returned nothing or has raised this error."""
+        try:
+            if error:
+                await self._recover(error)
+            return await self._receive(self._timeout)
+        except Error:
+            if self._is_closed:  # by another thread or task, to end the loop
+                return None
+            raise
+
+    async def receive(self, timeout: Seconds | None = None) -> T | None:
+        """Returns the next one, or None if `timeout` has passed or no more will come."""
+        seconds = self._timeout if timeout is None else seconds_of("timeout", timeout)
+        if self._session.must_yield():
+            await self._session.sleep(0)
+        return await self._receive(seconds)
+
+    def __aiter__(self: S) -> S:
+        return self
+
+    async def __anext__(self) -> T:
+        if self._session.must_yield():
+            await self._session.sleep(0)
+        try:
+            item = self._take()
+        except Error as error:
+            item = await self._next(error)
+        else:
+            item = await self._next() if item is None else item
+        if item is None:
+            raise StopAsyncIteration
+        return item
+
+    async def _close(self, reason: BaseException | None) -> None:
+        self._is_closed = True
+        await self._session.finish(submit(self._source.close), patience(reason))
+
+    async def close(self) -> None:
+        """Ends it, and all loops over it. Other members get what is not acknowledged."""
+        await self._close(None)
+
+    async def __aenter__(self: S) -> S:
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._close(error)
+
+
+class Reader(Source[Record]):
+    """The records of a stream, in order. After a CORRUPT error, it goes on behind the damage."""
+    _longest_wait = 0.25  # a reader does not wake us while a new leader collects the keys
+
+    def __init__(self, session: Session, source: _native.Source, name: str,
+                 timeout: Seconds | None, follow: bool, last_per_key: bool) -> None:
+        super().__init__(session, source, name, timeout)
+        self._follows = follow
+        self._failing: tuple[int, float] = (-1, 0)  # at which offset, and since when
+        self._end = _End(source, last_per_key)
+        if not follow:
+            self._take = self._end.take
+
+    @property
+    def offset(self) -> int:
+        """Where a new reader would go on."""
+        return min(self._source.position()[0], self._end.overrun)
+
+    async def _recover(self, error: Error) -> None:
+        if isinstance(error, _Ended):
+            self._has_ended = True
+            return
+        offset = self.offset  # raises if it is closed
+        if self._failing[0] != offset:
+            self._failing = offset, time.monotonic()
+            log.debug("railgun: %s: %s", self._name, error)
+        is_over = not self._follows and time.monotonic() > self._failing[1] + self._session.timeout
+        if error.code == CORRUPT or not error.retryable or is_over:
+            raise error
+        await self._session.sleep(RETRY_SECONDS)
+
+
+class _Ended(Error):
+    pass
+
+
+class _End:
+    """Stops a reader where the stream ended when it was opened."""
+
+    def __init__(self, source: _native.Source, moves: bool) -> None:
+        self.source = source
+        # With last_per_key, the end moves: a key that changes meanwhile must not be missed.
+        self.end = 0 if moves else source.position()[1]  # 0: ask each time
+        self.overrun = 2**64  # a record behind the end that was taken
+
+    def take(self) -> Record | None:
+        offset, end = self.source.position()
+        if 0 < (self.end or end) <= offset:
+            raise _Ended(CLOSED)
+        record: Record | None = self.source.take()
+        if record is not None and 0 < self.end <= record.offset:
+            self.overrun = record.offset
+            raise _Ended(CLOSED)
+        if record is None and 0 < (self.end or end) <= self.source.position()[0]:
+            raise _Ended(CLOSED)
+        return record
+
+
+class Consumer(Source[Message]):
+    """A member of a group. If the program drops it, it leaves the group as with `drain`."""
+
+    def __del__(self) -> None:
+        self._source.drain()
+
+    @property
+    def group(self) -> str:
+        """The name of the group, also if the server has chosen it."""
+        return self._source.group()
+
+    def drain(self) -> None:
+        """Takes no more messages; loops end when those taken are acknowledged. Does not wait, so
+        a signal handler may call it."""
+        self._source.drain()
+
+    async def run(self, handler: Callable[[Message], object]) -> None:
+        """Calls the handler for each message, and acknowledges it. If the handler raises an
+        exception, logs it and goes on; the message comes again after the group's back-off."""
+        async for message in self:
+            try:
+                with message:
+                    await finished(handler(message))
+            except Exception:
+                if not self._is_closed:
+                    log.exception("railgun: %s: offset %d has failed", self._name, message.offset)
+
+    async def ack_sync(self, message: Message) -> None:
+        """Acknowledges the message, and waits until that and all earlier acks are durable."""
+        await self._session.call(_native.ack_sync, message)
+
+    async def _commit(self, messages: Message | Iterable[Message],
+                      outputs: Mapping[str, Records] | None) -> _native.Receipt:
+        inputs = (messages,) if isinstance(messages, Message) else tuple(messages)
+        parts = tuple((name, records_of(records)) for name, records in (outputs or {}).items())
+        return await self._session.start(self._source,
+                                         lambda: _native.commit(self._source, inputs, parts))
+
+    async def commit(self, messages: Message | Iterable[Message],
+                     outputs: Mapping[str, Records] | None = None) -> None:
+        """Acknowledges the messages and publishes the outputs, by stream: both exactly once, or
+        neither. Needs `transactional=True`. Never repeat it: after an error, go on, and the
+        messages come again unless it has happened."""
+        await self._session.result(await self._commit(messages, outputs))
+
+    async def commit_async(self, messages: Message | Iterable[Message],
+                           outputs: Mapping[str, Records] | None = None) -> Receipt:
+        """Like `commit`, in the background. Calls that are sent together may fail together."""
+        return Receipt(self._session, await self._commit(messages, outputs))
+
+
+D = TypeVar("D", bound=Delivered)
+
+
+def deliveries(session: Session, source: _native.Source, kind: type[D]) -> Callable[[], D | None]:
+    def take() -> D | None:
+        if (parts := source.take()) is None:
+            return None
+        topic, payload, key, reply_to, headers = parts
+        return kind(payload, headers, topic, key, reply_to, session)
+    return take
+
+
+class Subscription(Source[Delivery]):
+    """The messages of topics, at most once. If it is too slow, the server drops some."""
+
+    def __init__(self, session: Session, source: _native.Source, name: str,
+                 timeout: Seconds | None, on_event: OnEvent | None) -> None:
+        super().__init__(session, source, name, timeout, on_event)
+        self._take = deliveries(session, source, Delivery)
+
+    async def run(self,
+                  handler: Callable[[Delivery], Data | None | Awaitable[Data | None]]) -> None:
+        """Calls the handler for each message. What it returns, unless None, is the reply to a
+        request. If it raises an exception, logs it and goes on; the requester gets no reply."""
+        async for message in self:
+            try:
+                answer = await finished(handler(message))
+                if answer is not None and message.is_request:
+                    await Delivery.reply(message, answer)
+            except Exception:
+                log.exception("railgun: %s: a message of %s has failed", self._name, message.topic)
+
+
+async def finished(result: Any) -> Any:
+    """The result of a handler, which may be a coroutine function."""
+    return await result if result is not None and inspect.isawaitable(result) else result

@@ -1,0 +1,120 @@
+"""The types of arguments and results, and how arguments become the numbers of railgun.h."""
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal, NamedTuple
+
+from ._errors import USAGE, UsageError
+
+Data = str | bytes | bytearray | memoryview  # a str is sent as UTF-8
+Headers = Mapping[str, Data] | Sequence[tuple[str | bytes, Data]]
+Seconds = float | timedelta
+# An offset, or a time. A negative number -n means the last n records.
+Start = Literal["first", "latest"] | int | datetime
+Mode = Literal["shared", "exclusive", "relaxed", "keyed"]
+MODES = (None, "shared", "exclusive", "relaxed", "keyed")
+ZERO = 2**64 - 1  # in a specification, 0 would keep the stored value
+
+
+class NewRecord(NamedTuple):
+    """A record for a batch or a commit, if it has more than a payload."""
+    payload: Data
+    key: Data | None = None
+    id: Data | None = None
+    headers: Headers | None = None
+
+
+Records = Data | NewRecord | Iterable[Data | NewRecord]
+
+
+@dataclass(frozen=True)
+class StreamInfo:
+    first_offset: int
+    next_offset: int
+    size: int  # in bytes
+    version: int
+    groups: int
+    id: bytes  # unique for ever; the name may be used again
+
+
+@dataclass(frozen=True)
+class GroupInfo:
+    version: int
+    floor: int  # all offsets up to this one are acknowledged
+    next_offset: int  # the first that was never delivered
+    lag: int  # messages that are not acknowledged
+    in_flight: int
+    delayed: int
+    dead: int
+    paused: bool
+    owner: str  # the active member of an exclusive group
+    epoch: int
+    member_count: int
+
+
+@dataclass(frozen=True)
+class Event:
+    """Something that has happened to a consumer or a subscription."""
+    type: str  # one of EVENTS; railgun.h explains them
+    code: int  # of an error, or 0
+    first: int  # the offsets that it is about, or 0
+    last: int
+    count: int
+    detail: str
+
+
+EVENTS = dict(enumerate(("up", "down", "gap", "corrupt", "full", "closed", "active", "standby",
+                         "lost", "deadline", "paused", "resumed", "seek")))
+EVENTS |= enumerate(("up", "down", "dropped", "closed", "missed"), 100)
+WARNINGS = {"down", "gap", "corrupt", "full", "lost", "deadline", "paused", "dropped", "missed"}
+
+
+def seconds_of(name: str, time: Seconds | None) -> float:
+    """None is for ever."""
+    if time is None:
+        return math.inf
+    seconds = time.total_seconds() if isinstance(time, timedelta) else time
+    if not seconds >= 0:
+        raise UsageError(USAGE, f"{name} must be 0 or more seconds, not {time!r}")
+    return seconds
+
+
+def ms_of(name: str, time: Seconds | None) -> int | None:
+    return None if time is None else math.ceil(min(seconds_of(name, time), 1e15) * 1000)
+
+
+def timeout_of(name: str, time: Seconds) -> int:
+    """For a timeout of librailgun, where 0 would mean its default."""
+    return min(ms_of(name, time) or 1, 2**31)
+
+
+def limit_of(number: int | None) -> int | None:
+    return ZERO if number == 0 else number
+
+
+def choice_of(name: str, word: str | None, words: Sequence[str | None]) -> int | None:
+    if word is not None and word not in words:
+        raise UsageError(USAGE, f"{name} is {' or '.join(repr(w) for w in words if w)}, "
+                                f"not {word!r}")
+    return None if word is None else words.index(word)
+
+
+def start_of(start: Start | None) -> dict[str, int | None]:
+    if isinstance(start, datetime):
+        return {"start.at": 5, "start.value": max(round(start.timestamp() * 1e6), 1)}
+    if isinstance(start, int):
+        return {"start.at": 3 if start < 0 else 4 if start else 1, "start.value": abs(start)}
+    return {"start.at": choice_of("start", start, (None, "first", "latest"))}
+
+
+def given(fields: Mapping[str, object]) -> dict[str, object]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def records_of(records: Records) -> tuple[Data | NewRecord, ...]:
+    if isinstance(records, (str, bytes, bytearray, memoryview, NewRecord)):
+        return (records,)
+    if isinstance(records, Mapping):  # its keys would be taken for payloads
+        raise TypeError("records must be str, bytes, NewRecord or a list of these, not a mapping")
+    return tuple(records)

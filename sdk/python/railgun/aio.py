@@ -1,0 +1,310 @@
+"""Railgun for asyncio. A task may be cancelled at any time: it loses no message by that, and what
+it has begun to publish may be stored or not.
+
+    async with railgun.aio.connect() as client:
+        orders = await client.ensure_stream("orders")
+        await orders.publish("pear", key="fruit")
+        async for message in orders.consume(group="billing"):
+            await bill(message.text)
+            message.ack()
+"""
+import functools
+import os
+import sys
+from collections.abc import Sequence
+from typing import Literal
+
+from . import _native
+from ._errors import USAGE, UsageError
+from ._native import Record
+from ._opening import opening, with_first
+from ._session import AsyncSession, Session, take_losses
+from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
+from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
+                      StreamInfo, choice_of, given, limit_of, ms_of, records_of, seconds_of,
+                      start_of, timeout_of)
+
+__all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
+           "connect"]
+
+
+class Stream:
+    """A stream, by its name."""
+
+    def __init__(self, session: Session, name: str) -> None:
+        self._session = session
+        self.name = name
+
+    def __repr__(self) -> str:
+        return f"<railgun.Stream {self.name}>"
+
+    async def publish(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
+                      headers: Headers | None = None, expect_offset: int | None = None,
+                      expect_last_id: Data | None = None, fence: Data | None = None) -> int:
+        """Returns the record's offset when it is on stable storage.
+
+        In a stream with `dedup`, a known `id` is not stored again, and gives the first offset.
+        Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
+        one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one."""
+        if expect_offset is not None or expect_last_id is not None or fence is not None:
+            return await self.publish_batch(NewRecord(payload, key, id, headers), fence=fence,
+                                            expect_offset=expect_offset,
+                                            expect_last_id=expect_last_id)
+        session = self._session
+        offset: int = await session.result(await session.start(
+            self.name, lambda: _native.publish(session.link, self.name, payload, key, id, headers)))
+        return offset
+
+    async def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
+                            headers: Headers | None = None) -> Receipt:
+        """Queues the record, in order with others, and waits only while the window is full.
+
+        The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
+        session = self._session
+        arguments = session.link, self.name, payload, key, id, headers
+        receipt = None if session.lanes else _native.publish(*arguments)
+        if receipt is None:
+            receipt = await session.start(self.name, functools.partial(_native.publish, *arguments))
+        if session.must_yield():
+            await session.sleep(0)
+        return Receipt(session, receipt)
+
+    async def publish_batch(self, records: Records, *, expect_offset: int | None = None,
+                            expect_last_id: Data | None = None, fence: Data | None = None) -> int:
+        """Like `publish`, but stores all records, one after the other, or none. Returns the offset
+        of the first. At most 65,536 records and 4 MiB."""
+        session, batch = self._session, records_of(records)
+        if not batch or expect_offset is not None and expect_last_id is not None:
+            raise UsageError(USAGE, "give at least one record, and at most one expectation")
+        what = 1 if expect_offset is not None else 4 if expect_last_id is not None else 0
+        if what or fence is not None:
+            expect = {"what": what, "next_offset": expect_offset}
+            return await session.call(_native.publish_expecting, session.link, self.name, batch,
+                                      expect, expect_last_id, fence)
+        offset: int = await session.result(await session.start(
+            self.name, lambda: _native.publish_batch(session.link, self.name, batch)))
+        return offset
+
+    async def get(self, key: str | bytes) -> Record | None:
+        """Returns the newest record with this key."""
+        return await self._session.call(_native.get, self._session.link, self.name, key)
+
+    @opening
+    async def read(self, start: Start = "first", *, follow: bool = False, filter: str | None = None,
+                   key: str | bytes | None = None, last_per_key: bool = False,
+                   timeout: Seconds | None = None) -> Reader:
+        """Reads up to the present end of the stream; with `follow`, also what comes later.
+
+        `start`: "first", "latest", an offset, a datetime, or -n for the last n records.
+        `filter`: matchers for keys, such as "eu.*.paid,us.#".
+        `timeout`: a loop ends when nothing has come for so long."""
+        session = self._session
+        source = await session.call(_native.open_reader, session.link, session, self.name, filter,
+                                    key, last_per_key, start_of(start))
+        return Reader(session, source, self.name, timeout, follow, last_per_key)
+
+    @opening
+    async def consume(self, group: str | None = None, *, mode: Mode | None = None,
+                      start: Start | None = None, filter: str | None = None,
+                      transactional: bool = False, timeout: Seconds | None = None,
+                      prefetch: int = 4096, prefetch_bytes: int = 4 << 20, priority: int = 0,
+                      name: str | None = None, on_event: OnEvent | None = None) -> Consumer:
+        """Joins a group, which is created if need be. Without a name, it lives only in memory.
+
+        `mode`: members of a "shared" group divide the messages; those of a "keyed" one too, but
+        each key stays in order. In an "exclusive" group, the member with the highest `priority`
+        gets all, and an ack includes earlier messages, unless the mode is "relaxed".
+        If `mode` or `filter` is given, an existing group must have the same.
+        `start`: where a new group begins, as in `read`.
+        `timeout`: a loop ends when nothing has come for so long.
+        `prefetch`: messages held ahead, which no other member gets. Lower it for slow work.
+        `on_event`: called by the thread or task that receives. Without it, events are logged."""
+        session = self._session
+        seconds_of("timeout", timeout)
+        options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
+                   "strict": mode is not None or filter is not None, "priority": priority,
+                   "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
+        source = await session.call(_native.open_consumer, session.link, session, self.name, group,
+                                    filter, transactional, options)
+        return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event)
+
+    async def ensure_group(
+            self, group: str, *, version: int | None = None, description: str | None = None,
+            mode: Mode | None = None, start: Start | None = None, filter: str | None = None,
+            ack_wait: Seconds | None = None, backoff: Sequence[Seconds] | None = None,
+            max_in_flight: int | None = None, max_in_flight_member: int | None = None,
+            drain_timeout: Seconds | None = None, inactive_ttl: Seconds | None = None,
+            dlq_stream: str | None = None, dlq_max_failed: int | None = None) -> None:
+        """Like `Client.ensure_stream`, for a group."""
+        spec = given({
+            "version": version, "description": description, **start_of(start), "filter": filter,
+            "group_mode": choice_of("mode", mode, MODES), "max_in_flight": max_in_flight,
+            "max_in_flight_member": max_in_flight_member, "dlq_stream": dlq_stream,
+            "dlq_max_failed": limit_of(dlq_max_failed),
+            "ack_wait_ms": limit_of(ms_of("ack_wait", ack_wait)),
+            "backoff_ms": [ms_of("backoff", delay) for delay in backoff] if backoff else None,
+            "drain_timeout_ms": limit_of(ms_of("drain_timeout", drain_timeout)),
+            "inactive_ttl_ms": limit_of(ms_of("inactive_ttl", inactive_ttl))})
+        await self._session.call(_native.ensure_group, self._session.link, self.name, group, spec)
+
+    async def group_info(self, group: str) -> GroupInfo:
+        """Returns the position and the lag of a group."""
+        session = self._session
+        return GroupInfo(**await session.call(_native.group_info, session.link, self.name, group))
+
+    async def seek_group(self, group: str, to: Start) -> None:
+        """All before `to` counts as acknowledged, and all else is delivered (again)."""
+        session = self._session
+        await session.call(_native.seek_group, session.link, self.name, group, start_of(to))
+
+    async def delete_group(self, group: str) -> None:
+        """Deletes the group and its position, not the records."""
+        await self._session.call(_native.delete_group, self._session.link, self.name, group)
+
+    async def info(self) -> StreamInfo:
+        """Returns the offsets and the size of the stream."""
+        session = self._session
+        return StreamInfo(*await session.call(_native.stream_info, session.link, self.name))
+
+    async def delete(self) -> None:
+        """Deletes the stream. `adminctl stream undelete` restores it during its `delete_grace`."""
+        await self._session.call(_native.delete_stream, self._session.link, self.name)
+
+
+class Client:
+    """One connection, which moves to another node by itself."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+
+    @property
+    def address(self) -> str:
+        """Of the node, such as "127.0.0.1:7470"; empty while there is no connection."""
+        return self._session.link.address()
+
+    def stream(self, name: str) -> Stream:
+        """Returns a stream that exists already, without asking the server."""
+        return Stream(self._session, name)
+
+    async def ensure_stream(
+            self, name: str, *, version: int | None = None, description: str | None = None,
+            max_age: Seconds | None = None, max_bytes: int | None = None,
+            max_records: int | None = None, record_max_bytes: int | None = None,
+            retention: Literal["limits", "acked"] | None = None,
+            dedup: Literal["off", "optional", "required"] | None = None,
+            dedup_window: Seconds | None = None, dedup_max_ids: int | None = None,
+            dedup_reject: bool | None = None, fence: str | None = None,
+            delete_grace: Seconds | None = None, allow_data_loss: bool = False) -> Stream:
+        """Creates the stream unless it exists. To change one, give a higher `version`.
+
+        None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
+        Lower limits that would remove records need `allow_data_loss`."""
+        spec = given({
+            "version": version, "description": description, "max_bytes": limit_of(max_bytes),
+            "max_age_ms": limit_of(ms_of("max_age", max_age)), "max_records": limit_of(max_records),
+            "record_max_bytes": limit_of(record_max_bytes), "dedup_max_ids": dedup_max_ids,
+            "retention": choice_of("retention", retention, (None, "limits", "acked")),
+            "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required")),
+            "dedup_window_ms": limit_of(ms_of("dedup_window", dedup_window)),
+            "dedup_reject_duplicates": None if dedup_reject is None else 1 + bool(dedup_reject),
+            "delete_grace_ms": limit_of(ms_of("delete_grace", delete_grace)), "fence": fence,
+            "allow_data_loss": allow_data_loss or None})
+        await self._session.call(_native.ensure_stream, self._session.link, name, None, spec)
+        return self.stream(name)
+
+    async def ensure_exchange(self, name: str) -> None:
+        """Creates an exchange, which has topics of its own, unless it exists."""
+        await self._session.call(_native.ensure_exchange, self._session.link, name)
+
+    async def delete_exchange(self, name: str) -> None:
+        """Deletes an exchange. Its subscriptions end with NotFoundError."""
+        await self._session.call(_native.delete_exchange, self._session.link, name)
+
+    async def send(self, topic: str, payload: Data, *, key: Data | None = None,
+                   headers: Headers | None = None, exchange: str | None = None) -> None:
+        """Queues a message for those who subscribe to the topic now. It is not stored."""
+        link = self._session.link
+        await self._session.start(
+            None, lambda: _native.send(link, exchange, topic, payload, key, headers))
+        if self._session.must_yield():
+            await self._session.sleep(0)
+
+    @opening
+    async def subscribe(
+            self, *matchers: str, group: str | None = None, exchange: str | None = None,
+            timeout: Seconds | None = None, max_messages: int = 10_000,
+            policy: Literal["drop_old", "drop_new", "conflate", "disconnect"] = "drop_old",
+            sticky_by_key: bool = False, name: str | None = None,
+            on_event: OnEvent | None = None) -> Subscription:
+        """Subscribes to topics. In a matcher, `*` stands for one word and `#` for any number.
+
+        `group`: each message goes to one of its members; with `sticky_by_key`, by its key.
+        `policy`: what the server does when `max_messages` wait for this subscriber.
+        `timeout` and `on_event` are as in `Stream.consume`."""
+        session = self._session
+        policies = ("drop_old", "drop_new", "conflate", "disconnect")
+        options = {"exchange": exchange, "group": group, "name": name, "max_messages": max_messages,
+                   "policy": choice_of("policy", policy, policies), "sticky_by_key": sticky_by_key}
+        source = await session.call(_native.open_subscription, session.link, session, matchers,
+                                    options)
+        return Subscription(session, source, ",".join(matchers) or "#", timeout, on_event)
+
+    async def request(self, topic: str, payload: Data = b"", *, timeout: Seconds = 5,
+                      key: Data | None = None, headers: Headers | None = None,
+                      exchange: str | None = None) -> Reply:
+        """Returns the first reply, or raises NoRespondersError or TimeoutError."""
+        return (await self.request_many(topic, payload, max_replies=1, timeout=timeout, key=key,
+                                        headers=headers, exchange=exchange))[0]
+
+    async def request_many(self, topic: str, payload: Data = b"", *, max_replies: int,
+                           timeout: Seconds = 5, key: Data | None = None,
+                           headers: Headers | None = None,
+                           exchange: str | None = None) -> list[Reply]:
+        """Like `request`, but waits for `max_replies`. Returns fewer if the time is over."""
+        session = self._session
+        options = {"exchange": exchange, "max_replies": max_replies,
+                   "timeout_ms": timeout_of("timeout", timeout)}
+        replies = await session.result(await session.start(
+            None, lambda: _native.request(session.link, options, topic, payload, key, headers)))
+        return [Reply(data, pairs) for _, data, _, _, pairs in reversed(replies)]
+
+    async def flush(self) -> None:
+        """Waits until all that was published or committed so far is on stable storage. Raises
+        the first error that the program has not seen yet."""
+        link = self._session.link
+        await self._session.call(link.flush)
+        if error := take_losses(link, is_last=False):
+            raise error
+
+    async def close(self) -> None:
+        """Flushes, sends all acknowledgements, and closes all that was opened with the client."""
+        await self._session.close(None)
+
+    async def __aenter__(self) -> "Client":
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._session.close(error)
+
+
+async def _connect(kind: type[Session], server: str | None = None, *, name: str | None = None,
+                   namespace: str | None = None, timeout: Seconds = 10,
+                   connect_timeout: Seconds = 5, repeat_with_ids: bool = False) -> Client:
+    """Connects to `server`; without one to $RAILGUN_SERVER, else to this machine.
+
+    `server`: "host:port,host:port", a connection string ("railgun://...") for TLS and a token, or
+    "file:PATH" of a file that has one. `name`: of the program, for people.
+    `timeout`: how long a call may take, also while a node is replaced.
+    `repeat_with_ids`: repeat publishes with IDs after a lost answer, in streams with `dedup`."""
+    program = os.path.basename(sys.argv[0] if sys.argv else "").encode(errors="replace")[:200]
+    options = {"name": name or f"python {program.decode(errors='ignore')}", "namespace_": namespace,
+               "request_timeout_ms": timeout_of("timeout", timeout),
+               "connect_timeout_ms": timeout_of("connect_timeout", connect_timeout),
+               "repeat_with_ids": repeat_with_ids}
+    session = kind(server or os.environ.get("RAILGUN_SERVER") or "127.0.0.1:7470", given(options),
+                   seconds_of("timeout", timeout))
+    await session.call(session.connect)
+    return Client(session)
+
+
+connect = opening(with_first(_connect, AsyncSession))

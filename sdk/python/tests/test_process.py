@@ -1,0 +1,146 @@
+"""Whole programs: Ctrl-C, fork, ending without close, and memory."""
+import signal
+
+from conftest import WAIT, Node, Start
+
+from railgun import Stream
+
+
+def test_ctrl_c_ends_every_call_while_the_server_hangs(node: Node, stream: Stream,
+                                                       start: Start) -> None:
+    calls = ["railgun.connect(connect_timeout=WAIT)", "client.ensure_stream('x')", "stream.info()",
+             "stream.publish('x')", "stream.publish('x', expect_offset=9)", "stream.get('k')",
+             "stream.read()", "stream.consume()", "client.subscribe()", "next(consumer)",
+             "next(reader)", "next(subscription)", "client.request('t', timeout=WAIT)",
+             "consumer.ack_sync(one)", "consumer.commit(two)", "stream.publish_async('x').result()",
+             "client.flush()", "while True: stream.publish_async(bytes(500_000))",
+             "while True: client.send('t', bytes(500_000))", "consumer.close()", "client.close()"]
+    stream.publish_batch(["1", "2"])
+    program = start(f"""
+        consumer, subscription = stream.consume("g", transactional=True), client.subscribe("none")
+        one, two, reader = next(consumer), next(consumer), stream.read("latest", follow=True)
+        __import__("warnings").simplefilter("ignore")  # Ctrl-C may come before a coroutine starts
+        input("ready\\n")
+        for call in {calls}:
+            try:
+                print(call)
+                exec(call)
+            except KeyboardInterrupt:
+                print("interrupted")
+        os._exit(0)""")
+    assert program.line() == "ready"
+    with node.hung():
+        program.go_on()
+        for call in calls:
+            assert program.line() == call
+            program.interrupt()
+            assert program.line() == "interrupted"
+        assert program.end() == (0, "", "")
+
+
+def test_ctrl_c_ends_a_program_soon_and_names_what_is_unconfirmed(node: Node, start: Start) -> None:
+    body = "input('ready\\n'); stream.publish_async('x'); input('queued\\n')"
+    programs = [start(body), start(f"with client: {body}")]
+    assert [program.line() for program in programs] == ["ready"] * 2
+    with node.hung():
+        for program in programs:
+            program.go_on()
+            assert program.line() == "queued"
+            program.interrupt()
+        for status, _, errors in (program.end() for program in programs):
+            assert status == -signal.SIGINT
+            assert errors.count("1 of the calls in the background got no confirmation") == 1
+
+
+def test_an_interrupted_loop_leaves_its_group(stream: Stream, start: Start) -> None:
+    program = start("""
+        try:
+            for message in stream.consume("g", mode="exclusive"):
+                message.ack()
+                print("active")
+        except KeyboardInterrupt as error:
+            kept = error  # as a notebook does
+        stream.publish("2")
+        print(next(stream.consume("g")).text)""")
+    stream.publish("1")
+    assert program.line() == "active"
+    program.interrupt()
+    assert program.end()[:2] == (0, "2")
+
+
+def test_ending_without_close_sends_records_and_acks(stream: Stream, start: Start) -> None:
+    stream.publish("first")
+    assert start("""
+        import threading
+        idle = client.subscribe("none")
+        threading.Thread(target=list, args=[idle], daemon=True).start()
+        consumer = stream.consume("g")
+        next(consumer).ack()
+        for _ in range(5000):
+            stream.publish_async("x")
+            """).end() == (0, "", "")
+    assert (stream.info().next_offset, stream.group_info("g").floor) == (5002, 1)
+
+
+def test_ending_without_close_reports_failures(start: Start) -> None:
+    for code, status in (("client.stream('missing').publish_async('x')", 1),
+                         ("railgun.connect().stream('missing').publish_async('x')", 1),
+                         ("client.stream('missing').publish_async('x'); sys.exit(3)", 3)):
+        ended = start(code).end()
+        assert ended[0] == status and ended[2].count("ENSURE_FIRST") == 1
+
+
+def test_a_child_connects_again_and_leaves_its_parent_alone(stream: Stream, start: Start) -> None:
+    status, output, errors = start("""
+        import multiprocessing, warnings
+        warnings.simplefilter("ignore", DeprecationWarning)  # about fork in a process with threads
+        stream.publish("parent")
+        consumer = stream.consume("g")
+        message = next(consumer)
+        if os.fork() == 0:
+            for call in (message.ack, consumer.receive):
+                try:
+                    call()
+                except railgun.ClosedError as error:
+                    print("fork" in error.cause)
+            stream.publish_async("child")
+            sys.exit()
+        os.wait()
+        def work():
+            for _ in range(1000):
+                stream.publish_async("worker")
+        worker = multiprocessing.get_context("fork").Process(target=work)
+        worker.start()
+        worker.join()
+        consumer.ack_sync(message)
+        print(next(consumer).text)""").end()
+    assert (status, output.split(), errors) == (0, ["True", "True", "child"], "")
+    assert stream.info().next_offset == 1003
+
+
+def test_a_fast_publisher_and_a_slow_consumer_hold_bounded_memory(start: Start) -> None:
+    status, output, errors = start(f"""
+        def peak():
+            return int(open("/proc/self/status").read().split("VmHWM:")[1].split()[0]) >> 10
+        consumer, reader, before = stream.consume("g"), stream.read(follow=True), peak()
+        for _ in range(2000):
+            stream.publish_async(bytes(50_000))
+        client.flush()
+        for _ in range(2000):
+            consumer.receive({WAIT}).ack()
+            reader.receive({WAIT})
+        print(peak() - before)""").end()
+    assert (status, errors) == (0, "") and int(output) < 60  # MiB, of 100
+
+
+def test_dropped_clients_leave_nothing_behind(start: Start) -> None:
+    assert start("""
+        import gc, time
+        before = len(os.listdir("/proc/self/fd"))
+        for _ in range(20):
+            cycle = [railgun.connect()]
+            cycle += [cycle, cycle[0].subscribe(), cycle[0].stream(stream.name).consume()]
+        del cycle
+        while len(os.listdir("/proc/self/fd")) > before:
+            gc.collect()
+            time.sleep(0.01)""").end() == (0, "", "")
