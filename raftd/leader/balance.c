@@ -40,6 +40,7 @@ struct balance {
     uint32_t *streams; /* indexes */
     double gap;
     double shift;
+    bool is_stuck; /* no move is left that would close a whole gap */
 };
 
 struct move {
@@ -206,7 +207,11 @@ static void consider(struct balance *self, uint16_t source, uint16_t target, str
     double load = plan_load(plan, from);
     double difference = load - plan_load(plan, to);
     struct move moves[SAMPLE];
-    if (difference <= self->gap ||
+    /* Replicas stay in their zones, so the heaviest node may have nothing for the lightest. Zones
+     * must then be more even in themselves, or the loads would differ by up to two gaps. */
+    bool is_apart = self->is_stuck && from->zone == to->zone &&
+                    plan->nodes[self->order[self->count - 1].node].zone != to->zone;
+    if (difference <= (is_apart ? self->gap / 2 : self->gap) ||
         (best->stream != NULL && best->cost == 0 && load <= best->load)) {
         return;
     }
@@ -361,6 +366,10 @@ void balance_all(struct plan *plan)
     qsort(self.order, self.count, sizeof(self.order[0]), compare_loads);
     if (may_begin) {
         even_out(&self);
+        self.is_stuck = plan->moving == 0 && plan->again_ms == 0;
+        if (self.is_stuck) {
+            even_out(&self);
+        }
     } else if (has_full || is_uneven(&self, 0)) {
         plan_wait(plan,
                   plan->settings.is_balance_off ? PLAN_WAIT_BALANCE_OFF : PLAN_WAIT_REPLACEMENTS,

@@ -625,6 +625,21 @@ TEST_WITH(site, loads_that_differ_little_move_nothing)
     ck_assert_uint_eq(pass(site, MINUTE), 0);
 }
 
+TEST_WITH(site, the_lightest_node_is_filled_although_the_heaviest_is_in_another_zone)
+{
+    add_nodes(site, 9);
+    set_zones(site, "aaabbbccc");
+    /* The zones have 106, 97, 97; 103, 103, 94; and 100, 100, 100 replicas. */
+    add_streams(site, 100, "036", GB);
+    add_streams(site, 97, "147", GB);
+    add_streams(site, 94, "258", GB);
+    add_streams(site, 6, "048", GB);
+    add_streams(site, 3, "237", GB);
+    (void) settle(site);
+    ck_assert_uint_ge(site->results[5].replicas, 96);
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+}
+
 TEST_WITH(site, a_larger_disk_gets_more_replicas)
 {
     add_nodes(site, 8);
