@@ -140,6 +140,17 @@ struct record_extent {
     uint64_t header_bytes;
 };
 
+/* Earlier releases have stored any field with these numbers, so another type is no error. */
+static void record_read_extra(const struct pb_field *field, struct batch_record *record)
+{
+    if (field->type == PB_VARINT && field->number == RECORD__EVENT_MS) {
+        record->event_ms = field->value;
+        record->has_event_ms = true;
+    } else if (field->type == PB_VARINT && field->number == RECORD__IS_NULL) {
+        record->is_null = field->value != 0;
+    }
+}
+
 /* Read and check the fields of a record. Returns 0 or ERR_PROTOCOL. */
 static int record_read(struct span raw, struct batch_record *ret_record,
                        struct record_extent *ret_extent)
@@ -153,6 +164,7 @@ static int record_read(struct span raw, struct batch_record *ret_record,
 
     while ((result = pb_next(&raw, &field)) == 1) {
         if (field.number == 0 || field.number > RECORD__NOT_BEFORE_US) {
+            record_read_extra(&field, &record);
             continue;
         }
         if (field.type != (field.number == RECORD__NOT_BEFORE_US ? PB_FIXED64 : PB_BYTES)) {
@@ -202,7 +214,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
     if (result < 0) {
         return result;
     }
-    if (extent.has_id && record.id.size == 0) {
+    if ((extent.has_id && record.id.size == 0) || (record.is_null && record.payload.size != 0)) {
         return ERR_BAD_REQUEST;
     }
     if (record.id.size > limits->id_bytes_max || record.headers > limits->headers_max ||
@@ -210,6 +222,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
         return ERR_TOO_LARGE;
     }
     summary->with_id += extent.has_id ? 1 : 0;
+    summary->of_level_3 += record.has_event_ms || record.is_null ? 1 : 0;
     summary->payload_bytes += record.payload.size;
     return 0;
 }
@@ -413,4 +426,14 @@ void batch_header_append(struct buf *headers, struct span name, struct span valu
     uint8_t *at = pb_put_varint(pb_put_tag(start, RECORD__HEADERS, PB_BYTES), size);
     at = part_put(part_put(at, HEADER__NAME, name), HEADER__VALUE, value);
     buf_advance(headers, (size_t) (at - start));
+}
+
+void batch_extras_append(struct buf *headers, const struct batch_record *record)
+{
+    if (record->has_event_ms) {
+        pb_append_varint(headers, RECORD__EVENT_MS, record->event_ms);
+    }
+    if (record->is_null) {
+        pb_append_varint(headers, RECORD__IS_NULL, 1);
+    }
 }

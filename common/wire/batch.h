@@ -4,6 +4,7 @@
 #ifndef COMMON_WIRE_BATCH_H
 #define COMMON_WIRE_BATCH_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/buf.h"
@@ -23,15 +24,19 @@ struct batch_limits batch_limits_default(void);
 struct batch_record {
     struct span payload;
     struct span id;
-    struct span key;
+    struct span key;        /* `data` is NULL if it is absent, but not if it is empty */
     uint64_t not_before_us; /* 0: absent */
-    uint32_t headers;       /* number of headers; read them with batch_header_next */
-    struct span raw;        /* the Record's bytes */
+    uint64_t event_ms;
+    uint32_t headers; /* number of headers; read them with batch_header_next */
+    bool has_event_ms;
+    bool is_null;
+    struct span raw; /* the Record's bytes */
 };
 
 struct batch_summary {
     uint32_t records;
     uint32_t with_id;
+    uint32_t of_level_3; /* records with event_ms or is_null */
     uint64_t payload_bytes;
 };
 
@@ -40,7 +45,7 @@ struct batch_summary {
  * - ERR_PROTOCOL: malformed, empty, a field other than `records`, or a header name that is not
  *   text;
  * - ERR_TOO_LARGE: over a limit;
- * - ERR_BAD_REQUEST: an empty id.
+ * - ERR_BAD_REQUEST: an empty id, or a payload with is_null.
  * A record with only a payload takes a few nanoseconds. */
 int batch_check(struct span batch, const struct batch_limits *limits,
                 struct batch_summary *ret_summary, uint32_t *ret_record);
@@ -68,6 +73,8 @@ int batch_slice(struct span batch, uint32_t skip, uint32_t records_max, uint64_t
 void batch_append(struct buf *batch, struct span payload, struct span id, struct span key,
                   struct span headers);
 void batch_header_append(struct buf *headers, struct span name, struct span value);
+/* Append event_ms and is_null of the record, if it has them, to the `headers` for batch_append. */
+void batch_extras_append(struct buf *headers, const struct batch_record *record);
 /* How many bytes batch_append will add. */
 size_t batch_append_size(struct span payload, struct span id, struct span key, struct span headers);
 

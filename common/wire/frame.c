@@ -86,6 +86,8 @@ static const bool frame_bodies[] = {
     BODY(SETTLE_OK),
     BODY(TXN),
     BODY(TXN_OK),
+    BODY(PULL),
+    BODY(PULL_OK),
 };
 
 int frame_split(struct span received, uint32_t size_max, struct span *ret_body, size_t *ret_total)

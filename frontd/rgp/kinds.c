@@ -64,6 +64,8 @@
     FROM_SERVER(CANCEL_OK)                                                                         \
     FROM_SERVER(SETTLE_OK)                                                                         \
     FROM_SERVER(TXN_OK)                                                                            \
+    FROM_SERVER(PULL)                                                                              \
+    FROM_SERVER(PULL_OK)                                                                           \
     FROM_SERVER(ENSURE_OK)                                                                         \
     FROM_SERVER(DESCRIBE_OK)                                                                       \
     FROM_SERVER(LIST_OK)                                                                           \
