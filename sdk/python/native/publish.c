@@ -194,11 +194,19 @@ static bool receipt_set_seen(struct receipt *self)
     return is_done;
 }
 
-static PyObject *receipt_abandon(PyObject *object, PyObject *Py_UNUSED(nothing))
+static PyObject *receipt_claim(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct receipt *self = (struct receipt *) object;
-    if (self->link->process == forks && !receipt_set_seen(self) && self->outcome->request != 0 &&
-        !self->link->is_closed) {
+    if (self->link->process == forks) {
+        (void) receipt_set_seen(self);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *receipt_cancel(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct receipt *self = (struct receipt *) object;
+    if (self->link->process == forks && self->outcome->request != 0 && !self->link->is_closed) {
         rg_request_cancel(self->link->client, self->outcome->request);
     }
     Py_RETURN_NONE;
@@ -242,11 +250,9 @@ static PyObject *receipt_watch(PyObject *object, PyObject *Py_UNUSED(nothing))
 }
 
 static PyMethodDef methods[] = {
-    {"result", receipt_result, METH_NOARGS, NULL},
-    {"abandon", receipt_abandon, METH_NOARGS, NULL},
-    {"wait", receipt_wait, METH_O, NULL},
-    {"watch", receipt_watch, METH_NOARGS, NULL},
-    {0},
+    {"result", receipt_result, METH_NOARGS, NULL}, {"claim", receipt_claim, METH_NOARGS, NULL},
+    {"cancel", receipt_cancel, METH_NOARGS, NULL}, {"wait", receipt_wait, METH_O, NULL},
+    {"watch", receipt_watch, METH_NOARGS, NULL},   {0},
 };
 static PyType_Slot slots[] = {{Py_tp_dealloc, receipt_dealloc}, {Py_tp_methods, methods}, {0}};
 PyType_Spec receipt_spec = {"railgun._native.Receipt", sizeof(struct receipt), 0,

@@ -24,6 +24,8 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     except StopIteration as end:
         result: T = end.value
         return result
+    except Error as error:
+        raise error.with_traceback(None)  # our own frames would only be in the way
     raise AssertionError("a blocking call has suspended")
 
 
@@ -46,18 +48,15 @@ def plain(handler: Callable[[Any], T]) -> Callable[[Any], T]:
     return handler
 
 
-class Receipt:
+class Receipt(_sources.Pending):
     """The result of a publish or a commit in the background."""
-    __slots__ = ("_inner",)
+    __slots__ = ()
 
-    def __init__(self, inner: aio.Receipt) -> None:
-        self._inner = inner
+    def result(self, timeout: Seconds | None = None) -> int:
+        """Waits until it is on stable storage, and returns the offset (0 for a commit).
 
-    def done(self) -> bool:
-        """Whether the result has come."""
-        return self._inner.done()
-
-    result = blocking(aio.Receipt.result)
+        If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""
+        return run(aio.Receipt.result(self, timeout))
 
 
 class Delivery(_sources.Delivered):
@@ -145,7 +144,8 @@ class Consumer(Source[Message]):
 
     ack_sync = blocking(aio.Consumer.ack_sync)
     commit = blocking(aio.Consumer.commit)
-    commit_async = wrapping(aio.Consumer.commit_async, Receipt)
+    commit_async = wrapping(aio.Consumer.commit_async,
+                            lambda started: Receipt(started._session, started._receipt))
 
 
 class Subscription(Source[Delivery]):
@@ -188,8 +188,9 @@ class Stream:
         session = self._session
         receipt = _native.publish(session.link, self.name, payload, key, id, headers)
         if receipt is None:
-            return Receipt(run(self._inner.publish_async(payload, key=key, id=id, headers=headers)))
-        return Receipt(aio.Receipt(session, receipt))
+            receipt = run(self._inner.publish_async(payload, key=key, id=id,
+                                                    headers=headers))._receipt
+        return Receipt(session, receipt)
 
     publish_batch = blocking(aio.Stream.publish_batch)
     get = blocking(aio.Stream.get)

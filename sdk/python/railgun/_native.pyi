@@ -54,7 +54,8 @@ class Receipt:
     def wait(self, seconds: float, /) -> bool: ...
     def watch(self) -> int: ...  # 0: there is nothing to wait for
     def result(self) -> Any: ...  # an offset; or replies, the newest first
-    def abandon(self) -> None: ...
+    def claim(self) -> None: ...  # nobody else reports its failure
+    def cancel(self) -> None: ...  # only has an effect on a request
 
 class Source:
     def wait(self, seconds: float, /) -> bool: ...

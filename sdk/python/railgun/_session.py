@@ -19,7 +19,7 @@ from concurrent import futures
 from typing import Any, TypeVar
 
 from . import _errors, _native
-from ._errors import AGAIN, TIMEOUT, USAGE, UsageError, error_of, log
+from ._errors import AGAIN, TIMEOUT, USAGE, UsageError, error_of
 
 T = TypeVar("T")
 GRACE_SECONDS = 2  # how long closing may take after Ctrl-C, or in a cancelled task
@@ -104,8 +104,9 @@ def take_losses(link: _native.Link, *, is_last: bool) -> BaseException | None:
 
 def report_unclosed(link: _native.Link) -> None:
     if error := take_losses(link, is_last=True):
-        log.error("railgun: a client was not closed, and data may be lost: %s", error)
         _native.fail_at_exit()
+        # Not by logging: a handler may publish with this very client.
+        print(f"railgun: a client was not closed, and data may be lost: {error}", file=sys.stderr)
 
 
 def close_forgotten(link: _native.Link) -> None:
@@ -161,7 +162,11 @@ class Session:
         self.lanes: dict[Hashable, asyncio.Lock] = {}  # those in which tasks wait for room
 
     def connect(self) -> _native.Link:
-        link = _native.connect(*self.login)
+        try:
+            link = _native.connect(*self.login)
+        except _errors.ClosedError as error:
+            error.remedy = "start a node with `adminctl up`, or check the address (RAILGUN_SERVER)"
+            raise
         links[link] = futures.Future()
         weakref.finalize(self, close_forgotten, link).atexit = False
         vars(self).setdefault("link", link)
@@ -219,10 +224,11 @@ class Session:
         return started
 
     async def result(self, receipt: _native.Receipt) -> Any:
+        receipt.claim()  # a failure is for this caller, not for a flush in another thread
         try:
             await self.wait(receipt, math.inf)
         except BaseException:
-            receipt.abandon()  # the caller knows that it has no result
+            receipt.cancel()
             raise
         return receipt.result()
 
@@ -238,7 +244,7 @@ class Session:
         if error and reason is None:
             raise error
         if error:
-            log.error("railgun: data may be lost: %s", error)
+            print(f"railgun: data may be lost: {error}", file=sys.stderr)
             if isinstance(reason, SystemExit):
                 _native.fail_at_exit()
 

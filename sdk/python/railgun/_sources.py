@@ -20,8 +20,7 @@ OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
 
 
-class Receipt:
-    """The result of a publish or a commit in the background. Await it, or its `result`."""
+class Pending:
     __slots__ = ("_session", "_receipt")
 
     def __init__(self, session: Session, receipt: _native.Receipt) -> None:
@@ -32,7 +31,12 @@ class Receipt:
         """Whether the result has come."""
         return self._receipt.wait(0)
 
-    async def result(self, timeout: Seconds | None = None) -> int:
+
+class Receipt(Pending):
+    """The result of a publish or a commit in the background. Await it, or its `result`."""
+    __slots__ = ()
+
+    async def result(self: Pending, timeout: Seconds | None = None) -> int:
         """Waits until it is on stable storage, and returns the offset (0 for a commit).
 
         If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""

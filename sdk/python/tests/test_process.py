@@ -90,6 +90,17 @@ def test_ending_without_close_reports_failures(start: Start) -> None:
         assert ended[0] == status and ended[2].count("ENSURE_FIRST") == 1
 
 
+def test_a_failure_is_reported_although_the_log_goes_to_the_same_client(start: Start) -> None:
+    status, _, errors = start("""
+        import logging
+        class Handler(logging.Handler):
+            def emit(self, record):
+                client.stream("missing").publish_async(record.msg)
+        logging.root.addHandler(Handler())
+        logging.error("x")""").end()
+    assert status == 1 and "ENSURE_FIRST" in errors and "Traceback" not in errors
+
+
 def test_a_child_connects_again_and_leaves_its_parent_alone(stream: Stream, start: Start) -> None:
     status, output, errors = start("""
         import multiprocessing, warnings
