@@ -132,7 +132,8 @@ def test_a_child_connects_again_and_leaves_its_parent_alone(stream: Stream, star
 def test_a_fast_publisher_and_a_slow_consumer_hold_bounded_memory(start: Start) -> None:
     status, output, errors = start(f"""
         def peak():
-            return int(open("/proc/self/status").read().split("VmHWM:")[1].split()[0]) >> 10
+            with open("/proc/self/status") as status:
+                return int(status.read().split("VmHWM:")[1].split()[0]) >> 10
         consumer, reader, before = stream.consume("g"), stream.read(follow=True), peak()
         for _ in range(2000):
             stream.publish_async(bytes(50_000))
