@@ -111,9 +111,7 @@ export class Consumer extends Channel<Message> {
       },
       isStrict: () => this.#isStrict,
       changed: () => this.changed(),
-      giveBack: (messages, nack) => {
-        for (const message of messages) this.#nack(message, nack);
-      },
+      giveBack: (messages, nack) => this.#nack(messages, nack),
       done: (messages) => {
         for (const message of messages) this.#settle(message, "acked");
       },
@@ -178,6 +176,11 @@ export class Consumer extends Channel<Message> {
   }
 
   /** @internal */
+  protected override exhausted(): void {
+    if (!this.#draining) super.exhausted();
+  }
+
+  /** @internal */
   leave(drainMs: number): void {
     this.#isMoving = this.link !== undefined;
     void this.#beginDrain(drainMs);
@@ -190,10 +193,12 @@ export class Consumer extends Channel<Message> {
     return this.#draining;
   }
 
+  #giveBack(messages: Message[]): void {
+    for (const range of rangesOf(messages)) this.#nacks.push({ range, delayMs: 0, noCount: true });
+  }
+
   #returnQueue(): void {
-    for (const range of rangesOf(this.takeAll())) {
-      this.#nacks.push({ range, delayMs: 0, noCount: true });
-    }
+    this.#giveBack(this.takeAll());
     this.#flush();
   }
 
@@ -372,20 +377,24 @@ export class Consumer extends Channel<Message> {
       throw usage("delayMs must be a number, and not negative");
     }
     if (message.state !== "held") return;
-    this.#nack(message, {
+    this.#nack([message], {
       delayMs: delayMs && Math.ceil(delayMs), reject: Boolean(reject), noCount: Boolean(uncounted),
       reason: reason && String(reason).slice(0, 256).replaceAll("\0", " "),
     });
   }
 
-  #nack(message: Message, nack: wire.Nack): void {
-    if (message.state !== "held" && message.state !== "committing") return;
-    this.#settle(message, "nacked");
-    this.#nacks.push({ range: { first: message.offset, last: message.offset }, ...nack });
-    if (this.#isStrict) { // the later ones come again, too; to acknowledge one would include this
-      for (const later of this.#held) {
-        if (later.offset > message.offset && later.state === "held") this.#settle(later, "lost");
-      }
+  /** `messages` are sorted. */
+  #nack(messages: Message[], nack: wire.Nack): void {
+    const own = messages.filter(({ state }) => state === "held" || state === "committing");
+    if (own.length === 0) return;
+    const { offset } = own[0];
+    for (const message of own) this.#settle(message, "nacked");
+    for (const range of rangesOf(own)) this.#nacks.push({ range, ...nack });
+    if (this.#isStrict) {
+      // To acknowledge a later one would include this one. Name them, in case this nack is refused.
+      const later = [...this.#held].filter((it) => it.offset > offset && it.state === "held");
+      for (const each of later) this.#settle(each, "lost");
+      this.#giveBack(later);
     }
     this.session.clock.later(this.#flush);
   }
@@ -400,7 +409,8 @@ export class Consumer extends Channel<Message> {
     if (this.#resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
     while (this.#acks.length > 0) send({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
     this.#isRewinding ||= this.#isStrict && this.#nacks.length > 0;
-    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
+    const most = this.#isStrict ? Infinity : RANGES_IN_FRAME; // each frame would rewind the group
+    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, most) });
   };
 
   #resumeAfter(offset: bigint): void {
@@ -429,8 +439,9 @@ export class Consumer extends Channel<Message> {
     }
     const ack: wire.Ack = { sync: true, epoch: this.#epoch };
     if (options) {
+      const before = this.#nacks.length;
       this.nack(message, options);
-      ack.nacks = this.#nacks.splice(-1);
+      ack.nacks = this.#nacks.splice(before);
     } else {
       this.ack(message);
       ack.ranges = [{ first: offset, last: offset }];
@@ -440,7 +451,8 @@ export class Consumer extends Channel<Message> {
     await new Promise<void>((resolve, reject) => {
       link.ask({ channel, ack }, session.clock.deadline(session.timeoutMs), (answer) => {
         if (answer instanceof RailgunError) return reject(answer);
-        const code = answer.ackOk?.results?.find((result) => result.code !== Code.ALREADY)?.code;
+        const code = answer.ackOk?.results?.find(
+          (it) => it.code !== Code.ALREADY && it.first! <= offset && it.last! >= offset)?.code;
         const isSame = this.number === channel && this.#seeks === seeks;
         if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
           message.state = "held";

@@ -10,7 +10,8 @@ export interface Transport {
   write(bytes: Uint8Array): void;
   /** Bytes that are not passed to the system yet. */
   backlog(): number;
-  close(): void;
+  /** `reset`: discard what is not sent. If a cut link is mended, it would arrive late. */
+  close(reset: boolean): void;
 }
 
 export interface TransportEvents {
@@ -216,7 +217,7 @@ export class Link {
   close(error: RailgunError): void {
     if (this.error) return;
     this.error = error;
-    this.#transport.close();
+    this.#transport.close(error.code === Code.HEARTBEAT_LOST);
     this.owner.closed(this, error);
     const lost = new RailgunError(Code.TIMEOUT,
       `the connection to ${addressText(this.address)} has ended before the answer: ${error.cause}`);

@@ -94,9 +94,8 @@ const dial: Platform["dial"] = ({ host, port }, login, events) => {
   return {
     write: (bytes) => socket.write(bytes),
     backlog: () => socket.writableLength,
-    close() {
-      // Discard what is not sent yet. If a cut link is mended, it would arrive after newer data.
-      if (port !== 0 && !login.ca && plain.readyState === "open") plain.resetAndDestroy();
+    close(reset) {
+      if (reset && port !== 0 && !login.ca && plain.readyState === "open") plain.resetAndDestroy();
       socket.destroy();
       plain.destroy();
     },

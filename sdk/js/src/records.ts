@@ -37,7 +37,10 @@ export function wireHeaders(headers: HeadersInput | undefined): wire.Header[] | 
   if (headers === undefined) return undefined;
   if (typeof headers !== "object" || headers === null) throw usage("headers must be an object");
   const pairs = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
-  return pairs.map(([name, value]) => ({ name, value: value as Uint8Array }));
+  return pairs.map(([name, value]) => {
+    if (value === undefined) throw usage(`the header ${name} must be a string or bytes`);
+    return { name, value: value as Uint8Array };
+  });
 }
 
 export function newRecord(item: Data | NewRecord): NewRecord {

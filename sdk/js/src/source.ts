@@ -75,6 +75,11 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
     void this.close();
   }
 
+  /** @internal The program has seen the end, so it need not close this object. */
+  protected exhausted(): void {
+    void this.close();
+  }
+
   /** @internal */
   protected get queued(): number {
     return this.queue.length - this.#head;
@@ -124,6 +129,7 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
       signal?.throwIfAborted();
       const item = this.poll();
       if (item !== undefined) return item;
+      if (this.end) this.exhausted();
       if (this.end && "error" in this.end) throw this.end.error;
       const leftMs = until - performance.now();
       if (this.end || leftMs <= 0) return undefined;

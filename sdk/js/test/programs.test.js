@@ -1,0 +1,292 @@
+// What only JavaScript has: signals, loops, handlers, the event loop, and the end of the process.
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { Code } from "../dist/node.js";
+import { clientFor, program, proxyTo, startNode, until } from "./helpers.js";
+
+/** @typedef {import("./helpers.js").Test} Test */
+/** @typedef {import("../dist/node.js").Stream} Stream */
+
+const node = startNode();
+let streams = 0;
+
+/**
+ * A new stream with the records "1" to `count`.
+ * @param {Test} t
+ * @param {number} count
+ * @param {import("../dist/node.js").ConnectOptions} [options]
+ */
+async function filled(t, count, options, server = node.address) {
+  const client = await clientFor(t, server, options);
+  const stream = await client.ensureStream(`s${++streams}`, { dedup: { mode: "optional" } });
+  await stream.publishAll(Array.from({ length: count }, (_, i) => String(i + 1)));
+  return { client, stream };
+}
+
+/** What group "g" delivers next, and how often that has failed. @param {Stream} stream */
+async function nextOf(stream) {
+  for await (const { text, failed } of stream.consume({ group: "g" })) return [text, failed];
+}
+
+/** @param {number} ms */
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+test("a program that does not close ends when its work is done, also with TLS", async (t) => {
+  const { stream } = await filled(t, 0);
+  const file = `${node.folder}/token`;
+  const login = node.adminctl("user", "add", "shop", "--role", "write,consume");
+  const local = login.replace(/@[^/]*/, `@${node.address}`);
+  writeFileSync(file, Buffer.from(`\uFEFF${local}\r\n\r\n`, "utf16le"));
+  await program(t, `file:${file}`, `const stream = client.stream("${stream.name}");
+    await client.subscribe("idle");
+    const consumer = await stream.consume({ group: "g" });
+    for (let i = 1; i <= 5000; i++) stream.publish(String(i));
+    (await consumer.next()).ack();`).succeeds();
+  assert.equal((await stream.info()).records, 5000);
+  assert.equal((await nextOf(stream))?.[0], "2");
+});
+
+test("a publish that fails unobserved makes the program fail", async (t) => {
+  const careless = program(t, node.address, `client.stream("none").publish("x")`);
+  const { status, errors } = await careless.ended;
+  assert.equal(status, 1);
+  assert.match(errors, /ENSURE_FIRST.*adminctl stream ensure/);
+});
+
+test("Ctrl-C with drain lets the handler finish, and gives the rest back", async (t) => {
+  const { stream } = await filled(t, 3);
+  const worker = program(t, node.address, `
+    const consumer = await client.stream("${stream.name}").consume({ group: "g" });
+    await consumer.run(() => new Promise((resolve) => {
+      const work = setInterval(() => {}, 1000);
+      process.once("SIGINT", () => {
+        consumer.drain();
+        clearInterval(work);
+        setTimeout(resolve, 20);
+      });
+      console.log("working");
+    }));`);
+  await worker.line();
+  worker.child.kill("SIGINT");
+  await worker.succeeds();
+  assert.deepEqual(await nextOf(stream), ["2", 0]);
+});
+
+test("a waiting loop keeps the process alive through an outage, until Ctrl-C", async (t) => {
+  const { stream } = await filled(t, 1);
+  const proxy = await proxyTo(t, node.port);
+  const follower = program(t, proxy.address, `const stream = client.stream("${stream.name}");
+    for await (const record of stream.read({ follow: true })) console.log(record.text);`);
+  assert.equal(await follower.line(), "1");
+  proxy.refuses = true;
+  proxy.cut();
+  await until(() => proxy.refused >= 6);
+  await stream.publish("2");
+  proxy.refuses = false;
+  assert.equal(await follower.line(), "2");
+  follower.child.kill("SIGINT");
+  assert.equal((await follower.ended).status, "SIGINT");
+});
+
+test("break and exceptions leave the group, and send the acknowledgements", async (t) => {
+  const { stream } = await filled(t, 5);
+  for await (const message of stream.consume({ group: "g" })) {
+    message.ack();
+    if (message.text === "2") break;
+  }
+  await assert.rejects(async () => {
+    for await (const message of stream.consume({ group: "g" })) throw new Error(message.text);
+  }, { message: "3" });
+  assert.deepEqual((await stream.groupInfo("g")).members, []);
+  assert.deepEqual(await nextOf(stream), ["3", 0]);
+});
+
+test("an exception in a handler is reported, and its message comes again in order", async (t) => {
+  /** @type {unknown[]} */
+  const seen = [];
+  const { stream } = await filled(t, 3, { onError: (error) => seen.push(String(error)) });
+  await stream.ensureGroup("g", { mode: "exclusive", backoffMs: [1] });
+  const consumer = await stream.consume({ group: "g" });
+  await consumer.run(({ text, failed }) => {
+    if (text === "2" && failed === 0) throw new Error("bad\0 luck");
+    if (seen.push(text) === 4) void consumer.drain();
+  }, { concurrency: 4 });
+  assert.deepEqual(seen, ["1", "Error: bad\0 luck", "2", "3"]);
+  assert.equal((await stream.groupInfo("g")).floor, 3n);
+});
+
+test("after a refused nack in strict order, no message is skipped", async (t) => {
+  const { stream } = await filled(t, 3);
+  const consumer = await stream.consume({ group: "g", mode: "exclusive" });
+  const [one] = [await consumer.next(), await consumer.next()];
+  await assert.rejects(async () => one?.nack({ reject: true, sync: true }),
+    { code: Code.BAD_CONFIG });
+  await one?.ack({ sync: true });
+  assert.equal((await consumer.next())?.text, "2");
+});
+
+test("one signal ends many loops and calls, but running handlers finish", async (t) => {
+  const { client, stream } = await filled(t, 2);
+  const stop = new AbortController();
+  const { signal } = stop;
+  const silent = await client.subscribe("silent");
+  const consumer = await stream.consume({ group: "g", signal });
+  const readers = await Promise.all(Array.from({ length: 40 },
+    () => stream.read({ start: "latest", follow: true, signal })));
+  const waits = Promise.allSettled([
+    ...readers.map((reader) => reader.next()),
+    (await client.subscribe("none", { signal })).next(),
+    client.request("silent", "?", { signal, timeoutMs: 600000 }),
+    consumer.run(async () => {
+      await silent.next();
+      stop.abort();
+      await stream.info();
+    }),
+  ]);
+  for (const result of await waits) {
+    assert.deepEqual(result, { status: "rejected", reason: signal.reason });
+  }
+  await assert.rejects(stream.publish("late", { signal }), { name: "AbortError" });
+  await assert.rejects(stream.consume({ signal }), { name: "AbortError" });
+  assert.deepEqual(await nextOf(stream), ["2", 0]);
+  assert.equal((await stream.info()).records, 2);
+});
+
+test("closing ends all loops, also during an outage, and later calls are refused", async (t) => {
+  const proxy = await proxyTo(t, node.port);
+  const { client, stream } = await filled(t, 0, {}, proxy.address);
+  const sources = [stream.consume(), stream.read({ follow: true }), client.subscribe("x")];
+  const loops = (await Promise.all(sources)).map((source) => source.next());
+  proxy.refuses = true;
+  proxy.cut();
+  await until(() => proxy.refused > 0);
+  await Promise.all([client.close(), client.close()]);
+  assert.deepEqual(await Promise.all(loops), [undefined, undefined, undefined]);
+  for (const call of [stream.publish("x"), stream.info(), client.send("x", ""), stream.read()]) {
+    await assert.rejects(call, { code: Code.CLOSED });
+  }
+});
+
+test("a lost answer is repeated only if message IDs make that safe", async (t) => {
+  const proxy = await proxyTo(t, node.port);
+  const { stream } = await filled(t, 0, {}, proxy.address);
+  const direct = (await clientFor(t, node.address)).stream(stream.name);
+  proxy.dropsAnswers = true;
+  const withId = stream.publishBatch([{ payload: "a", id: "a" }]);
+  const without = assert.rejects(stream.publish("b"), { code: Code.TIMEOUT, outcomeUnknown: true });
+  await until(async () => (await direct.info()).records === 2);
+  proxy.cut();
+  proxy.dropsAnswers = false;
+  await without;
+  assert.equal((await withId).offset, 1n);
+  assert.equal((await direct.info()).records, 2);
+});
+
+test("a loop that computes all the time does not starve the event loop", async (t) => {
+  const { stream } = await filled(t, 40);
+  const direct = await clientFor(t, node.address);
+  let isAnswered = false;
+  for await (const message of stream.consume({ group: "g" })) {
+    if (message.text === "1") void direct.stream(stream.name).info().then(() => isAnswered = true);
+    if (isAnswered) return;
+    assert.notEqual(message.text, "40");
+    block(10 * Number(message.text));
+  }
+});
+
+test("a blocked event loop does not make answers late", async (t) => {
+  const { stream } = await filled(t, 0);
+  const hasty = await clientFor(t, node.address, { timeoutMs: 2500 });
+  const published = hasty.stream(stream.name).publish("x");
+  block(2800);
+  assert.equal(await published, 1n);
+});
+
+test("a fast publisher and slow receivers hold bounded memory", async (t) => {
+  const { stream } = await filled(t, 0);
+  await program(t, node.address, `const stream = client.stream("${stream.name}");
+    const sources = await Promise.all(
+      [stream.consume(), stream.read({ follow: true }), client.subscribe("flood")]);
+    const payload = new Uint8Array(20000);
+    const check = () => {
+      gc(), gc();
+      if (process.memoryUsage().arrayBuffers > 45e6) throw new Error("too much memory");
+    };
+    await stream.publishAll((function* () {
+      for (let i = 0; i < 3000; i++) yield payload;
+      check();
+    })());
+    for (let i = 0; i < 3000; i++) await client.send("flood", payload);
+    for (const source of sources) await source.next();
+    await stream.info();
+    check();`, "--expose-gc").succeeds();
+});
+
+test("what has ended is freed, also without close", async (t) => {
+  const { stream } = await filled(t, 1);
+  await program(t, node.address, `const stream = client.stream("${stream.name}");
+    const { signal } = new AbortController();
+    await client.respond("echo", (request) => request.payload, { signal });
+    const used = async (opening, breaks) => {
+      const source = await opening;
+      for await (const item of source) if (breaks) break;
+      return new WeakRef(source);
+    };
+    const gone = [
+      await used(stream.read({ signal })), await used(stream.consume({ signal }), true),
+      await used(client.requestMany("echo", "x", { maxReplies: 1, signal })),
+    ];
+    await stream.info();
+    gc();
+    if (gone.some((it) => it.deref())) throw new Error(String(gone.map((it) => !it.deref())));
+    await client.close();`, "--expose-gc").succeeds();
+});
+
+test("publishes beyond bufferBytes are refused, not queued", async (t) => {
+  const { stream } = await filled(t, 0, { bufferBytes: 1000 });
+  const stored = stream.publish("x".repeat(1000));
+  await assert.rejects(stream.publish("y"), { code: Code.AGAIN });
+  await stream.ready();
+  assert.deepEqual([await stored, await stream.publish("z")], [1n, 2n]);
+});
+
+test("a responder goes on after an exception and after a lost connection", async (t) => {
+  const proxy = await proxyTo(t, node.port);
+  /** @type {unknown[]} */
+  const seen = [];
+  const server = await clientFor(t, proxy.address, { onError: (error) => seen.push(error) });
+  const client = await clientFor(t, node.address);
+  await server.respond("double", (request) => String(2 * Number(request.json())),
+    { prefetch: 64, onEvent: ({ type }) => seen.push(type) });
+  await assert.rejects(client.request("double", "{", { timeoutMs: 50 }), { outcomeUnknown: true });
+  await until(() => seen[0] instanceof SyntaxError);
+  proxy.cut();
+  await until(() => seen.includes("up"));
+  for (let i = 0; i < 200; i++) {
+    assert.equal((await client.request("double", `${i}`, { timeoutMs: 60000 })).json(), 2 * i);
+  }
+});
+
+test("wrong arguments are refused, and harm nothing else", async (t) => {
+  const { client, stream } = await filled(t, 0);
+  /** @type {any} */
+  const loose = stream;
+  const bytes = Uint8Array.of(1, 2, 3, 4);
+  const good = stream.publish(new DataView(bytes.buffer, 1, 2), { headers: [["__proto__", "é"]] });
+  bytes.fill(0); // it was copied
+  const calls = [
+    loose.publish({ a: 1 }), loose.publish(), loose.publish("x", { key: 7 }),
+    loose.publish("x", { headers: { a: undefined } }), loose.publish("x", { expect: 5 }),
+    loose.publish("x", { expect: { nextOffset: -1 } }), loose.publishBatch("text"),
+    loose.consume("g"), loose.consume({ mode: "fast" }), loose.consume({ prefetch: 0 }),
+    loose.read({ start: new Date(NaN) }), loose.ensureGroup("g", { ackWait: 5 }),
+    client.send("x", loose.none), client.request("x", "", { timeoutMs: NaN }),
+  ];
+  await Promise.all(calls.map((call, i) => assert.rejects(call, { code: Code.USAGE }, `${i}`)));
+  assert.equal(await good, 1n);
+  const record = await (await stream.read()).next();
+  assert.deepEqual([record?.payload, Object.entries(record?.headers ?? {})],
+    [Uint8Array.of(2, 3), [["__proto__", "é"]]]);
+});
