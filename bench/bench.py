@@ -14,6 +14,7 @@ import by_key
 import consensus
 import history
 import idle
+import javascript
 import keyed_groups
 import machine
 import over_http
@@ -40,6 +41,7 @@ ONE_NODE: Plan = {
     "tls": ("Encrypted connections", batches.encrypted),
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
+    "javascript": ("JavaScript", javascript.on_one_node),
     "history": ("Old records", history.old_records),
     "idle": ("Without traffic", idle.on_one_node),
 }
