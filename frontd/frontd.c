@@ -56,6 +56,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/base/upstream.h"
 #include "frontd/stream/watchers.h"
+#include "frontd/gateway/ports.h"
 #include "frontd/web/server.h"
 #include "frontd/api/messaging.h"
 #include "frontd/api/records.h"
@@ -71,6 +72,11 @@ enum {
 static const struct web_part *const web_parts[] = {
     &api_streams, &api_publish, &api_read,     &api_queue, &api_topics,
     &api_socket,  &api_tickets, &operate_part, &page_part, NULL,
+};
+
+/* The other protocols. */
+static const struct gateway_module *const gateway_modules[] = {
+    NULL,
 };
 
 /* --- called by the parts --- */
@@ -270,6 +276,7 @@ static void drain_begin(struct frontd *self)
     self->drain_since_ms = loop_now_ms(self->loop);
     listener_take_waiting(self->listener);
     listener_take_waiting(self->socket);
+    ports_close(self->ports, true);
     listener_close(&self->listener);
     listener_close(&self->socket);
     conn_set_each(self->conns, drain_begin_visit, self);
@@ -298,6 +305,7 @@ static void frontd_drain(void *ud)
     struct frontd *self = ud;
     /* Stop accepting before GoAway is sent: otherwise clients could reconnect to this frontd. */
     listener_ignore_new(self->listener);
+    ports_ignore_new(self->ports);
     loop_timer_start(self->loop, &self->drain_timer, HANDSHAKE_MS);
 }
 
@@ -420,7 +428,9 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
                   err_name(result));
         return result;
     }
-    result = listener_open(self, session_open, &self->listener);
+    bool is_gateway = self->settings->nats.is_enabled || self->settings->kafka.is_enabled;
+    result = is_gateway ? ports_open(self, gateway_modules)
+                        : listener_open(self, session_open, &self->listener);
     if (result != 0) {
         return result;
     }
@@ -429,7 +439,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
         return result;
     }
     self->dashboard = dashboard_new(self, session_open);
-    if (listener_is_insecure(self->listener)) {
+    if (listener_is_insecure(self->settings)) {
         warn_insecure(&self->hourly_timer, self);
     }
     loop_timer_start(self->loop, &self->catalog_timer, self->settings->catalog_wait_ms);
@@ -454,6 +464,7 @@ static void frontd_stop(void *ud)
     listener_close(&self->socket);
     dashboard_destroy(&self->dashboard);
     conn_set_destroy(&self->conns);
+    ports_destroy(&self->ports);
     ephemeral_destroy(self);
     to_raftd_destroy(&self->raftd);
     leaders_destroy(&self->leaders);

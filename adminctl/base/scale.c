@@ -15,6 +15,8 @@
 
 enum { SCALE_FILE_MAX = 64 << 10 };
 
+const char *const scale_protocols[SCALE_PROTOCOLS] = {"nats", "kafka"};
+
 static const char scale_file[] = "scale.conf"; /* a file in DIR/etc */
 static const char state_file[] = "state";
 
@@ -99,6 +101,9 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
     text_read(config, "cluster_port", scale.cluster_port, SCALE_PORT_SIZE);
     text_read(config, "listen", scale.listen, SCALE_ADDRESS_SIZE);
     text_read(config, "zone", scale.zone, SCALE_ADDRESS_SIZE);
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        text_read(config, scale_protocols[i], scale.gateway[i], SCALE_PORT_SIZE);
+    }
     if (result == 0) {
         *ret_scale = scale;
     }
@@ -142,6 +147,12 @@ int scale_write(const char *dir, const struct scale *scale)
     }
     if (scale->listen[0] != '\0') {
         buf_printf(&text, "# The last up --listen.\nlisten = \"%s\";\n", scale->listen);
+    }
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        if (scale->gateway[i][0] != '\0') {
+            buf_printf(&text, "# The last up --%s: \"on\", or a port.\n%s = \"%s\";\n",
+                       scale_protocols[i], scale_protocols[i], scale->gateway[i]);
+        }
     }
     int result = file_write(dir, "etc/.", scale_file, &text);
     buf_release(&text);

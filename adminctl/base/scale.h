@@ -12,6 +12,10 @@
 
 enum { SCALE_MAX = 16, SCALE_TEXT_MAX = 2048, SCALE_PORT_SIZE = 8, SCALE_ADDRESS_SIZE = 64 };
 
+/* The frontd for NATS and Kafka clients is the last instance that other nodes can reach. */
+enum { SCALE_GATEWAY = SCALE_MAX - 1, SCALE_PROTOCOLS = 2 };
+extern const char *const scale_protocols[SCALE_PROTOCOLS];
+
 struct scale {
     unsigned frontd; /* 1..SCALE_MAX */
     unsigned routerd;
@@ -23,7 +27,14 @@ struct scale {
     char
         listen[SCALE_ADDRESS_SIZE]; /* address given with the last `up --listen`; "": never given */
     char zone[SCALE_ADDRESS_SIZE];  /* given with the last `up --zone`; "": none */
+    /* for each of scale_protocols: "": off; "on": on, at the configured port; else the port */
+    char gateway[SCALE_PROTOCOLS][SCALE_PORT_SIZE];
 };
+
+static inline bool scale_has_gateway(const struct scale *self)
+{
+    return self->gateway[0][0] != '\0' || self->gateway[1][0] != '\0';
+}
 
 /* Read the wanted numbers; one of each if there is no file. Returns 0, ERR_IO, or ERR_BAD_FORMAT
  * with the reason in `problem`. */

@@ -143,12 +143,13 @@ static void child_exec(const struct child *self, const struct child_place *place
     char option_config[] = "--config"; /* execv does not take const strings */
     char option_instance[] = "--instance";
     char option_set[] = "--set";
-    char *arguments[12] = {program, option_config, config, option_instance, instance};
+    char *arguments[18] = {program, option_config, config, option_instance, instance};
     size_t count = 5;
-    if (setting != NULL) {
-        (void) snprintf(set, sizeof(set), "%s", setting); /* execv does not take const strings */
+    char *rest = NULL;
+    (void) snprintf(set, sizeof(set), "%s", setting != NULL ? setting : "");
+    for (char *one = strtok_r(set, " ", &rest); one != NULL; one = strtok_r(NULL, " ", &rest)) {
         arguments[count++] = option_set;
-        arguments[count++] = set;
+        arguments[count++] = one;
     }
     struct buf run = {0};
     struct buf data = {0};

@@ -10,7 +10,7 @@
 enum {
     CHILD_NAME_SIZE = 24,
     CHILD_ERROR_SIZE = 1024,
-    CHILD_SETTING_SIZE = 64,
+    CHILD_SETTING_SIZE = 96,
     CHILD_EXIT_USAGE = 2
 };
 
@@ -46,8 +46,8 @@ struct child {
 void child_init(struct child *self, const char *daemon, unsigned instance);
 void child_release(struct child *self);
 
-/* Start the process. `setting` ("KEY=VALUE", may be NULL) overrides the configuration. Returns 0,
- * or an error that may be temporary. */
+/* Start the process. `setting` (up to four of KEY=VALUE, separated by spaces; may be NULL)
+ * overrides the configuration. Returns 0, or an error that may be temporary. */
 int child_start(struct child *self, const struct child_place *place, const char *setting);
 /* Read the daemon's notifications. Returns true if it has just become ready. */
 bool child_hear(struct child *self);

@@ -107,9 +107,11 @@ static int lay_out(const struct ctl *ctl, const char *dir)
     /* Remove the port and state of an earlier run, so that they are not mistaken for those of this
      * run. */
     scale_state_remove(dir);
-    for (unsigned i = 0; i < 2 * INSTANCES_MAX; i++) {
+    for (unsigned i = 0; i < 6 * INSTANCES_MAX; i++) {
+        static const char *const prefixes[] = {"", "nats.", "kafka."};
         char part[48];
-        (void) snprintf(part, sizeof(part), "run/frontd-%u.%s", i / 2, i % 2 ? "port" : "address");
+        (void) snprintf(part, sizeof(part), "run/frontd-%u.%s%s", i / 6, prefixes[i / 2 % 3],
+                        i % 2 ? "port" : "address");
         if (node_path(dir, part, path) == 0) {
             (void) unlink(path);
         }
@@ -213,6 +215,23 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
     return result;
 }
 
+/* Show where NATS and Kafka clients connect. */
+static void tell_gateway(const char *dir, struct output *out)
+{
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        char run_dir[NODE_PATH_MAX];
+        char name[48];
+        struct buf text = {0};
+        (void) snprintf(name, sizeof(name), "frontd-%d.%s.address", SCALE_GATEWAY,
+                        scale_protocols[i]);
+        if (node_path(dir, "run", run_dir) == 0 &&
+            fs_load(run_dir, name, ADDRESS_TEXT_SIZE + 1, &text) == 0 && text.size != 0) {
+            output_text(out, scale_protocols[i], span_make(text.data, text.size - 1));
+        }
+        buf_release(&text);
+    }
+}
+
 /* In the parent of a detached supervisor: wait for the line that it writes. */
 static int wait_ready(struct ctl *ctl, const struct supervisor_options *options, int fd,
                       uint64_t timeout_ms, bool joins)
@@ -264,6 +283,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     output_object(out, NULL);
     output_text(out, "node", span_of("ready"));
     output_text(out, "address", span_of(address));
+    tell_gateway(dir, out);
     output_number(out, "frontd", options->scale.frontd);
     output_number(out, "routerd", options->scale.routerd);
     output_text(out, "dir", span_of(dir));
@@ -385,6 +405,13 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct scale *asked
     return result;
 }
 
+static int check_gateway(const struct scale *wish)
+{
+    return scale_has_gateway(wish) && wish->frontd > SCALE_GATEWAY
+               ? ctl_usage("up: with NATS or Kafka, --frontd is at most %d", SCALE_GATEWAY)
+               : 0;
+}
+
 static int fail_signal(struct ctl *ctl, const char *dir, pid_t owner, int error)
 {
     if (error == ERR_NOT_FOUND) {
@@ -406,6 +433,7 @@ static int scale_running(struct ctl *ctl, const char *dir, const struct scale *a
                         "the supervisor of the node in %s does not report its state", dir);
     }
     int result = read_wish(ctl, dir, asked, &wish);
+    result = result == 0 ? check_gateway(&wish) : result;
     if (result != 0) {
         return result;
     }
@@ -446,7 +474,30 @@ struct up_options {
     const char *zone;         /* NULL: use the last one */
     const char *peer;         /* NULL: none */
     uint64_t timeout_ms;      /* how long --detach waits */
+    bool gateway[SCALE_PROTOCOLS];
+    const char *gateway_port[SCALE_PROTOCOLS]; /* or "off"; NULL: use the last one */
 };
+
+static bool names_gateway(const struct up_options *up)
+{
+    return up->gateway[0] || up->gateway[1] || up->gateway_port[0] != NULL ||
+           up->gateway_port[1] != NULL;
+}
+
+/* Returns 0 or an exit code. */
+static int choose_gateway(const struct up_options *up, struct scale *wish)
+{
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        const char *port = up->gateway_port[i];
+        if (port != NULL) {
+            (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "%s",
+                            strcmp(port, "off") != 0 ? port : "");
+        } else if (up->gateway[i] && wish->gateway[i][0] == '\0') {
+            (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "on");
+        }
+    }
+    return check_gateway(wish);
+}
 
 /* Parse a number of instances. Returns 0, or an exit code after printing the error. */
 static int read_count(const char *name, const char *text, unsigned *ret_count)
@@ -474,6 +525,15 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
                                           port < 1 || port > UINT16_MAX - CLUSTER_PORTS)) {
         return ctl_usage("up: --cluster-port is 1 to %d, not '%s'", UINT16_MAX - CLUSTER_PORTS,
                          options->cluster_port);
+    }
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        const char *text = options->gateway_port[i];
+        if (text != NULL && strcmp(text, "off") != 0 &&
+            (strlen(text) >= SCALE_PORT_SIZE || str_to_u64(span_of(text), &port) < 0 ||
+             port > UINT16_MAX)) {
+            return ctl_usage("up: --%s-port is 0 to 65535, or off, not '%s'", scale_protocols[i],
+                             text);
+        }
     }
     union address address;
     socklen_t size = 0;
@@ -564,6 +624,7 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
     int result = lay_out(ctl, dir);
     result = result == 0 ? check_data(ctl, dir) : result;
     result = result == 0 ? read_wish(ctl, dir, asked, &wish) : result;
+    result = result == 0 ? choose_gateway(up, &wish) : result;
     if (result != 0) {
         return result;
     }
@@ -604,7 +665,7 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         return result;
     }
     if (asked->frontd != NOT_GIVEN || asked->routerd != NOT_GIVEN || up->port != NULL ||
-        up->cluster_port != NULL || listen != NULL || up->zone != NULL) {
+        up->cluster_port != NULL || listen != NULL || up->zone != NULL || names_gateway(up)) {
         result = scale_write(dir, &wish);
         if (result < 0) {
             return ctl_fail(ctl, path_error(result), err_reason(result),
@@ -623,11 +684,12 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
 static bool needs_start(const struct up_options *up)
 {
     return up->port != NULL || up->join != NULL || up->cluster_port != NULL || up->listen != NULL ||
-           up->peer != NULL || up->zone != NULL;
+           up->peer != NULL || up->zone != NULL || names_gateway(up);
 }
 
 static const struct command_help up_help = {
     "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
+    "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] "
     "[--join TOKEN] [--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout "
     "TIME]",
     "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons that "
@@ -651,6 +713,12 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
          "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
         {"routerd", 0, OPTION_TEXT, &up.routerd, "N",
          "number of routerds: 1 to 16 (default: as last time, at first 1)"},
+        {"nats", 0, OPTION_FLAG, &up.gateway[0], NULL, "serve NATS clients, from now on"},
+        {"kafka", 0, OPTION_FLAG, &up.gateway[1], NULL, "serve Kafka clients, from now on"},
+        {"nats-port", 0, OPTION_TEXT, &up.gateway_port[0], "PORT",
+         "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
+        {"kafka-port", 0, OPTION_TEXT, &up.gateway_port[1], "PORT",
+         "like --kafka, at this port instead of 9092; 0 and off as above"},
         {"join", 0, OPTION_TEXT, &up.join, "TOKEN",
          "become a node of the cluster that made this token (`adminctl cluster token`)"},
         {"cluster-port", 0, OPTION_TEXT, &up.cluster_port, "PORT",

@@ -222,6 +222,12 @@ static bool is_frontd(const struct child *child)
     return strcmp(child->daemon, "frontd") == 0;
 }
 
+static bool is_gateway(const struct supervisor *self, const struct child *child)
+{
+    return is_frontd(child) && child->instance == SCALE_GATEWAY &&
+           scale_has_gateway(&self->options->scale);
+}
+
 static void want(struct supervisor *self, const struct scale *scale)
 {
     self->scale = *scale;
@@ -233,7 +239,7 @@ static void want(struct supervisor *self, const struct scale *scale)
                          : strcmp(child->daemon, "tierd") == 0   ? !self->lacks_tierd
                          : strcmp(child->daemon, "pushd") == 0   ? !self->lacks_pushd
                                                                  : 1;
-        child->is_wanted = child->instance < count;
+        child->is_wanted = child->instance < count || is_gateway(self, child);
         if (child->is_wanted != was_wanted) { /* forget earlier failures */
             child->is_failing = false;
             child->was_ready = false;
@@ -274,6 +280,21 @@ static const char *setting_of(const struct supervisor *self, const struct child 
 {
     const char *port = self->port[0] != 0 ? self->port : self->options->port;
     const char *cluster_port = self->options->scale.cluster_port;
+    if (is_gateway(self, child)) {
+        struct buf text = {0};
+        for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+            const char *wish = self->options->scale.gateway[i];
+            if (wish[0] != '\0') {
+                buf_printf(&text, "%s.enabled=true ", scale_protocols[i]);
+            }
+            if (wish[0] != '\0' && strcmp(wish, "on") != 0) {
+                buf_printf(&text, "%s.port=%s ", scale_protocols[i], wish);
+            }
+        }
+        (void) snprintf(out, CHILD_SETTING_SIZE, "%s", buf_text(&text));
+        buf_release(&text);
+        return out;
+    }
     if (is_frontd(child) && port != NULL) {
         (void) snprintf(out, CHILD_SETTING_SIZE, "listen.port=%s", port);
         return out;

@@ -29,6 +29,7 @@ struct limits;
 struct listener;
 struct neighbours;
 struct peers;
+struct ports;
 struct quotas;
 struct removal;
 struct request_events;
@@ -66,7 +67,8 @@ struct frontd {
     struct conn_set *conns;
     struct certificates *certificates;
     struct limits *limits;
-    struct listener *listener;
+    struct listener *listener;   /* for native clients; NULL in a gateway */
+    struct ports *ports;         /* for other protocols */
     struct listener *socket;     /* the Unix socket for the operator */
     struct dashboard *dashboard; /* NULL: HTTP is off */
     struct web *web;             /* HTTP on the client port */

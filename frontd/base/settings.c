@@ -27,6 +27,19 @@ static const struct conf_key keys[] = {
      "The name or address of this node in connection strings and in the cluster's certificate, "
      "with :PORT if clients use another port. Empty: the host name if listen.address means all "
      "interfaces, else listen.address."},
+    {"nats.enabled", CONF_BOOL, AT(nats.is_enabled), "false", 0, 0, false,
+     "Serve NATS clients instead of native ones. Set it for one instance, not in the shared file."},
+    {"nats.port", CONF_NUMBER, AT(nats.port), "4222", 0, 65535, false,
+     "Port for NATS clients. 0: any free port, written to RUN_DIR/frontd-INSTANCE.nats.port."},
+    {"nats.advertise", CONF_STRING, AT(nats.advertise), "", 0, 253, false,
+     "Like listen.advertise, for NATS clients. Empty: the host of listen.advertise."},
+    {"kafka.enabled", CONF_BOOL, AT(kafka.is_enabled), "false", 0, 0, false,
+     "Serve Kafka clients instead of native ones. Set it for one instance, not in the shared "
+     "file."},
+    {"kafka.port", CONF_NUMBER, AT(kafka.port), "9092", 0, 65535, false,
+     "Port for Kafka clients. 0: any free port, written to RUN_DIR/frontd-INSTANCE.kafka.port."},
+    {"kafka.advertise", CONF_STRING, AT(kafka.advertise), "", 0, 253, false,
+     "Like listen.advertise, for Kafka clients. Empty: the host of listen.advertise."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,

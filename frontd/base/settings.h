@@ -8,6 +8,13 @@
 
 #include "common/daemon/daemon.h"
 
+/* The port for another protocol. */
+struct gateway_settings {
+    bool is_enabled;
+    uint64_t port;
+    char *advertise;
+};
+
 struct settings {
     struct daemon_conf daemon;
 
@@ -20,6 +27,8 @@ struct settings {
     uint64_t tls_life_ms;
     char *listen_local; /* the role of local clients without a token, or "none" */
     char *http_origins; /* separated by commas or spaces */
+    struct gateway_settings nats;
+    struct gateway_settings kafka;
 
     uint64_t connections_max;
     uint64_t address_connections_max;

@@ -211,10 +211,15 @@ void certificates_renew(struct certificates *self)
     (void) gethostname(host, sizeof(host) - 1); /* if this fails, the name stays empty */
     struct advertised advertised;
     (void) advertise_parse(frontd->settings->listen_advertise, &advertised); /* it was checked */
+    struct advertised nats;
+    struct advertised kafka;
+    (void) advertise_parse(frontd->settings->nats.advertise, &nats);
+    (void) advertise_parse(frontd->settings->kafka.advertise, &kafka);
     const char *own = frontd->settings->listen_address;
     bool is_everywhere = own[strspn(own, "0.:")] == '\0';
     const char *names[] = {"localhost", "127.0.0.1",     "::1",
-                           host,        advertised.host, is_everywhere ? "" : own};
+                           host,        advertised.host, is_everywhere ? "" : own,
+                           nats.host,   kafka.host};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(names[i]));

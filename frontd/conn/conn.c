@@ -44,6 +44,11 @@ void *conn_ud(const struct conn *self)
     return self->ud;
 }
 
+int conn_fd(const struct conn *self)
+{
+    return self->fd;
+}
+
 static bool conn_is_open(const struct conn *self)
 {
     return self->sm.state != CONN_CLOSED;

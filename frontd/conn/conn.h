@@ -117,10 +117,13 @@ struct conn *conn_new(struct conn_set *set, int fd, const struct conn_events *ev
 
 enum conn_state conn_state(const struct conn *self);
 void *conn_ud(const struct conn *self);
+int conn_fd(const struct conn *self); /* only for getsockname and the like */
 bool conn_is_encrypted(const struct conn *self);
 
 /* From now on, this protocol gets the input. A protocol that is replaced gets no more calls. */
 void conn_use_protocol(struct conn *self, const struct conn_protocol *protocol, void *ud);
+/* If this first input starts a TLS handshake, continue with TLS and return true. */
+bool conn_begin_tls(struct conn *self, struct span first);
 /* Give a READY or CONNECTED connection to another session: it is CONNECTED again. */
 void conn_restart(struct conn *self, void *ud);
 

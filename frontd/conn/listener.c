@@ -38,7 +38,10 @@ enum {
 
 struct listener {
     struct frontd *frontd;
-    listener_accepted_fn *on_accepted;
+    listener_accepted_fn *on_accepted; /* NULL: see `gateway` */
+    struct listener_gateway gateway;
+    char prefix[16]; /* of its keys and files: "nats."; "" for native clients */
+    uint64_t wanted_port;
     int fd;
     struct loop_fd *watch;
     uint16_t port;                         /* 0 until it listens */
@@ -92,14 +95,15 @@ static bool file_names_port(const struct listener *self, uint64_t instance, cons
     char text[ADDRESS_TEXT_SIZE + 1];
     uint64_t port = 0;
     struct buf path = {0};
-    buf_printf(&path, "%s/frontd-%" PRIu64 ".%s", settings->daemon.run_dir, instance, kind);
+    buf_printf(&path, "%s/frontd-%" PRIu64 ".%s%s", settings->daemon.run_dir, instance,
+               self->prefix, kind);
     FILE *file = fopen(buf_text(&path), "re");
     bool is_ours = false;
     if (file != NULL && fgets(text, sizeof(text), file) != NULL) {
         const char *colon = strrchr(text, ':');
         const char *digits = colon != NULL ? colon + 1 : text;
         is_ours = str_to_u64(span_make(digits, strcspn(digits, "\n")), &port) == 0 &&
-                  port == settings->listen_port;
+                  port == self->wanted_port;
     }
     if (file != NULL) {
         (void) fclose(file);
@@ -121,7 +125,8 @@ static bool port_is_ours(const struct listener *self)
 
 static void run_file_path(const struct listener *self, const char *kind, struct buf *out)
 {
-    buf_printf(out, "%s/%s.%s", self->frontd->settings->daemon.run_dir, self->frontd->name, kind);
+    buf_printf(out, "%s/%s.%s%s", self->frontd->settings->daemon.run_dir, self->frontd->name,
+               self->prefix, kind);
 }
 
 /* Write a file of one line in the run directory, atomically. */
@@ -164,6 +169,12 @@ static void address_choose(struct listener *self, const union address *local)
 {
     struct advertised given;
     (void) advertise_parse(self->frontd->settings->listen_advertise, &given); /* it was checked */
+    if (self->on_accepted == NULL) {
+        given.port = 0;
+        if (self->gateway.settings->advertise[0] != '\0') {
+            (void) advertise_parse(self->gateway.settings->advertise, &given);
+        }
+    }
     self->is_everywhere = self->is_open && address_is_loopback(local);
     if (given.host[0] == '\0' && self->is_everywhere) {
         (void) gethostname(given.host, sizeof(given.host) - 1); /* if this fails, it stays empty */
@@ -225,7 +236,11 @@ static void listener_refuse(struct listener *self, int fd, int error, const char
 {
     uint64_t suppressed = 0;
     struct buf frame = {0};
-    answer_error_frame(&frame, 0, 0, error, "too many connections");
+    if (self->on_accepted != NULL) {
+        answer_error_frame(&frame, 0, 0, error, "too many connections");
+    } else if (self->gateway.refusal != NULL) {
+        buf_append_text(&frame, self->gateway.refusal);
+    }
     /* the connection is closed even if this fails */
     (void) send(fd, frame.data, frame.size, MSG_NOSIGNAL | MSG_DONTWAIT);
     buf_release(&frame);
@@ -267,7 +282,8 @@ static void listener_take(struct listener *self, int fd, const union address *ad
     }
     /* if this fails, the connection is only slower */
     (void) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-    if (!self->on_accepted(frontd, fd, &from, text)) {
+    if (self->on_accepted != NULL ? !self->on_accepted(frontd, fd, &from, text)
+                                  : !self->gateway.on_accepted(self->gateway.ud, fd, &from, text)) {
         limits_leave(frontd->limits, &from);
         ++*frontd->counters.refused;
         return;
@@ -345,13 +361,16 @@ void listener_ignore_new(struct listener *self)
         BPF_STMT(BPF_RET | BPF_K, UINT32_MAX), /* accept the whole packet */
     };
     struct sock_fprog filter = {.len = sizeof(steps) / sizeof(steps[0]), .filter = steps};
-    /* if this fails, clients that connect at the last moment are reset */
-    (void) setsockopt(self->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter));
+    if (self != NULL) {
+        /* if this fails, clients that connect at the last moment are reset */
+        (void) setsockopt(self->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter));
+    }
 }
 
 void listener_take_waiting(struct listener *self)
 {
-    for (unsigned i = 0; i < BACKLOG / ACCEPTS_PER_TURN && self->fd >= 0 && listener_accept(self);
+    for (unsigned i = 0;
+         i < BACKLOG / ACCEPTS_PER_TURN && self != NULL && self->fd >= 0 && listener_accept(self);
          i++) {
     }
 }
@@ -366,40 +385,46 @@ int listener_check(const struct settings *settings, struct buf *problem)
         buf_append_text(problem, "listen.address: must be an IPv4 or IPv6 address, or localhost");
         return ERR_BAD_CONFIG;
     }
-    struct advertised advertised;
-    const char *cause = advertise_parse(settings->listen_advertise, &advertised);
-    if (cause != NULL) {
-        buf_printf(problem, "listen.advertise: %s", cause);
-        return ERR_BAD_CONFIG;
+    const char *keys[][2] = {{"listen", settings->listen_advertise},
+                             {"nats", settings->nats.advertise},
+                             {"kafka", settings->kafka.advertise}};
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        struct advertised advertised;
+        const char *cause = keys[i][1] != NULL ? advertise_parse(keys[i][1], &advertised) : NULL;
+        if (cause != NULL) {
+            buf_printf(problem, "%s.advertise: %s", keys[i][0], cause);
+            return ERR_BAD_CONFIG;
+        }
     }
     return 0;
 }
 
-int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
-                  struct listener **ret_listener)
+static int listener_start(struct listener *self, struct frontd *frontd,
+                          struct listener **ret_listener)
 {
     const struct settings *settings = frontd->settings;
-    struct listener *self = MEM_NEW(struct listener);
+    const char *name = self->gateway.name;
     union address address = {0};
     socklen_t size = 0;
     self->frontd = frontd;
-    self->on_accepted = on_accepted;
     self->fd = -1;
     wheel_timer_init(&self->pause_timer, listener_resume, self);
 
     int result =
-        address_parse(settings->listen_address, (uint16_t) settings->listen_port, &address, &size);
+        address_parse(settings->listen_address, (uint16_t) self->wanted_port, &address, &size);
     if (result != 0) {
         goto failed; /* cannot happen after listener_check */
     }
     self->is_open = !address_is_loopback(&address);
     /* SO_REUSEPORT is meant for the frontds of one node. Another node's frontd would silently share
      * the port, and chance would decide which node a client reaches. */
-    if (port_is_taken(&address, size) && !port_is_ours(self)) {
+    bool may_share = name == NULL || strcmp(name, "kafka") != 0; /* a node is one broker */
+    if (port_is_taken(&address, size) && !(may_share && port_is_ours(self))) {
         log_error("the port is in use",
                   "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
-                  "port: adminctl up --port, or listen.port\"",
-                  settings->listen_address, settings->listen_port);
+                  "port: adminctl up --%s%sport, or %s.port\"",
+                  settings->listen_address, self->wanted_port, name != NULL ? name : "",
+                  name != NULL ? "-" : "", name != NULL ? name : "listen");
         result = ERR_BAD_CONFIG;
         goto failed;
     }
@@ -427,17 +452,37 @@ int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
     }
     if (result != 0) {
         log_error("cannot listen", "address=%s port=%" PRIu64 " error=%s reason=\"%s\"",
-                  settings->listen_address, settings->listen_port, err_name(result),
+                  settings->listen_address, self->wanted_port, err_name(result),
                   err_reason(result));
         goto failed;
     }
-    log_info("listening", "address=%s port=%u", settings->listen_address, self->port);
+    log_info("listening", "address=%s port=%u%s%s", settings->listen_address, self->port,
+             name != NULL ? " protocol=" : "", name != NULL ? name : "");
     *ret_listener = self;
     return 0;
 
 failed:
     listener_close(&self);
     return result;
+}
+
+int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
+                  struct listener **ret_listener)
+{
+    struct listener *self = MEM_NEW(struct listener);
+    self->on_accepted = on_accepted;
+    self->wanted_port = frontd->settings->listen_port;
+    return listener_start(self, frontd, ret_listener);
+}
+
+int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *gateway,
+                          struct listener **ret_listener)
+{
+    struct listener *self = MEM_NEW(struct listener);
+    self->gateway = *gateway;
+    self->wanted_port = gateway->settings->port;
+    (void) snprintf(self->prefix, sizeof(self->prefix), "%s.", gateway->name);
+    return listener_start(self, frontd, ret_listener);
 }
 
 int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepted,
@@ -518,7 +563,11 @@ bool listener_is_everywhere(const struct listener *self)
     return self->is_everywhere;
 }
 
-bool listener_is_insecure(const struct listener *self)
+bool listener_is_insecure(const struct settings *settings)
 {
-    return self->is_open && self->frontd->settings->insecure_listen;
+    union address address = {0};
+    socklen_t size = 0;
+    return settings->insecure_listen &&
+           address_parse(settings->listen_address, 0, &address, &size) == 0 &&
+           !address_is_loopback(&address);
 }

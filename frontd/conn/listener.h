@@ -22,6 +22,18 @@ int listener_check(const struct settings *settings, struct buf *problem);
  * Returns 0; ERR_BAD_CONFIG if the port is in use; or ERR_IO. Errors are logged. */
 int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
                   struct listener **ret_listener);
+/* The port for another protocol. */
+struct listener_gateway {
+    const char *name;
+    const struct gateway_settings *settings;
+    const char *refusal; /* for clients beyond the limits; may be NULL */
+    /* like listener_accepted_fn */
+    bool (*on_accepted)(void *ud, int fd, const struct limits_address *address, const char *text);
+    void *ud;
+};
+/* Like listener_open. The file is RUN_DIR/<name>.<protocol>.port. */
+int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *gateway,
+                          struct listener **ret_listener);
 /* Listen on the Unix socket RUN_DIR/clients-INSTANCE.sock. Its clients may do everything: whoever
  * can open it could also change the node's files. Return values: see listener_open. */
 int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepted,
@@ -46,6 +58,6 @@ void listener_close(struct listener **self);
 /* Does it listen on all addresses of this machine? */
 bool listener_is_everywhere(const struct listener *self);
 /* True if other hosts may connect, though nothing is encrypted or authenticated. */
-bool listener_is_insecure(const struct listener *self);
+bool listener_is_insecure(const struct settings *settings);
 
 #endif

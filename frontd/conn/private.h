@@ -117,8 +117,6 @@ void conn_input_ended(struct conn *self, int result);
 
 /* --- encrypted.c --- */
 
-/* The input is not a frame. If it starts a TLS handshake, continue with TLS and return true. */
-bool conn_begin_tls(struct conn *self, struct span first);
 void conn_encrypted_readable(struct conn *self);
 void conn_read_encrypted(struct conn *self);
 /* Stop counting the client as a stranger: it has sent Hello, or is gone. */

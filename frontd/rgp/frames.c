@@ -342,8 +342,8 @@ struct session *session_replace(struct session *self)
     return next;
 }
 
-static struct session *session_new(struct frontd *frontd, int fd,
-                                   const struct limits_address *address, const char *address_text)
+struct session *session_accept(struct frontd *frontd, int fd, const struct limits_address *address,
+                               const char *address_text)
 {
     struct session *self = session_make(frontd, address, address_text);
     self->conn = conn_new(frontd->conns, fd, &session_events, self);
@@ -360,13 +360,13 @@ static struct session *session_new(struct frontd *frontd, int fd,
 bool session_open(struct frontd *frontd, int fd, const struct limits_address *address,
                   const char *address_text)
 {
-    return session_new(frontd, fd, address, address_text) != NULL;
+    return session_accept(frontd, fd, address, address_text) != NULL;
 }
 
 bool session_open_owner(struct frontd *frontd, int fd, const struct limits_address *address,
                         const char *address_text)
 {
-    struct session *self = session_new(frontd, fd, address, address_text);
+    struct session *self = session_accept(frontd, fd, address, address_text);
     if (self != NULL) {
         self->is_owner = true;
     }

@@ -11,6 +11,9 @@ extern const struct outlet frames_outlet;
  * the session frees itself, and its address is no longer counted (limits.h). */
 bool session_open(struct frontd *frontd, int fd, const struct limits_address *address,
                   const char *address_text);
+/* Like session_open, for a gateway. Returns NULL on failure. */
+struct session *session_accept(struct frontd *frontd, int fd, const struct limits_address *address,
+                               const char *address_text);
 /* Like session_open, for the node's Unix socket: its clients may do everything. */
 bool session_open_owner(struct frontd *frontd, int fd, const struct limits_address *address,
                         const char *address_text);

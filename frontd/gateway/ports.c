@@ -1,0 +1,111 @@
+/* ports: see the header. Owns the listeners and the modules' states. */
+#include "frontd/gateway/ports.h"
+
+#include <netinet/tcp.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/run/log.h"
+
+#include "frontd/conn/listener.h"
+#include "frontd/rgp/frames.h"
+
+enum { PORT_COUNT = 2, KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
+
+struct port {
+    struct frontd *frontd;
+    const struct gateway_module *module; /* NULL: off */
+    void *state;
+    struct listener *listener;
+};
+
+struct ports {
+    struct port all[PORT_COUNT];
+};
+
+static bool port_accepted(void *ud, int fd, const struct limits_address *address, const char *text)
+{
+    static const int options[][3] = {{SOL_SOCKET, SO_KEEPALIVE, 1},
+                                     {IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S},
+                                     {IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_STEP_S},
+                                     {IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES}};
+    const struct port *self = ud;
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        /* if this fails, a dead peer is found only when something is sent to it */
+        (void) setsockopt(fd, options[i][0], options[i][1], &options[i][2], sizeof(int));
+    }
+    struct session *session = session_accept(self->frontd, fd, address, text);
+    if (session != NULL) {
+        self->module->begin(self->state, session);
+    }
+    return session != NULL;
+}
+
+static int port_open(struct port *self, const struct gateway_module *const *modules,
+                     const char *name, const struct gateway_settings *settings)
+{
+    if (!settings->is_enabled) {
+        return 0;
+    }
+    while (*modules != NULL && strcmp((*modules)->name, name) != 0) {
+        modules++;
+    }
+    if (*modules == NULL) {
+        log_error("this frontd lacks the protocol", "protocol=%s", name);
+        return ERR_BAD_CONFIG;
+    }
+    self->module = *modules;
+    self->state = self->module->start(self->frontd);
+    struct listener_gateway gateway = {name, settings, self->module->refusal, port_accepted, self};
+    return listener_open_gateway(self->frontd, &gateway, &self->listener);
+}
+
+int ports_open(struct frontd *frontd, const struct gateway_module *const *modules)
+{
+    struct ports *self = MEM_NEW(struct ports);
+    frontd->ports = self;
+    self->all[0].frontd = frontd;
+    self->all[1].frontd = frontd;
+    int result = port_open(&self->all[0], modules, "nats", &frontd->settings->nats);
+    return result != 0 ? result
+                       : port_open(&self->all[1], modules, "kafka", &frontd->settings->kafka);
+}
+
+const struct listener *ports_listener(const struct frontd *frontd, const char *name)
+{
+    for (size_t i = 0; frontd->ports != NULL && i < PORT_COUNT; i++) {
+        const struct port *port = &frontd->ports->all[i];
+        if (port->module != NULL && strcmp(port->module->name, name) == 0) {
+            return port->listener;
+        }
+    }
+    return NULL;
+}
+
+void ports_ignore_new(struct ports *self)
+{
+    for (size_t i = 0; self != NULL && i < PORT_COUNT; i++) {
+        listener_ignore_new(self->all[i].listener);
+    }
+}
+
+void ports_close(struct ports *self, bool takes_waiting)
+{
+    for (size_t i = 0; self != NULL && i < PORT_COUNT; i++) {
+        if (takes_waiting) {
+            listener_take_waiting(self->all[i].listener);
+        }
+        listener_close(&self->all[i].listener);
+    }
+}
+
+void ports_destroy(struct ports **self)
+{
+    ports_close(*self, false);
+    for (size_t i = 0; *self != NULL && i < PORT_COUNT; i++) {
+        if ((*self)->all[i].module != NULL) {
+            (*self)->all[i].module->stop((*self)->all[i].state);
+        }
+    }
+    MEM_FREE(*self);
+}

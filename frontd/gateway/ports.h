@@ -1,0 +1,19 @@
+/* ports: starts the modules that the settings enable, and listens for their clients. A frontd with
+ * such a module is a gateway: it has no port for native clients. */
+#ifndef FRONTD_GATEWAY_PORTS_H
+#define FRONTD_GATEWAY_PORTS_H
+
+#include "frontd/gateway/gateway.h"
+
+/* Sets frontd->ports. `modules` ends with NULL. Return values: see listener_open. */
+int ports_open(struct frontd *frontd, const struct gateway_module *const *modules);
+/* These three accept NULL. The first two: see listener_ignore_new and listener_take_waiting. */
+void ports_ignore_new(struct ports *self);
+void ports_close(struct ports *self, bool takes_waiting);
+void ports_destroy(struct ports **self); /* after all connections have closed */
+
+/* The listener of the module with this name, for listener_address and listener_port; NULL if the
+ * module is off or this frontd drains. */
+const struct listener *ports_listener(const struct frontd *frontd, const char *name);
+
+#endif
