@@ -1,0 +1,127 @@
+"""gateway_node: real nodes for the tests of NATS and Kafka clients.
+
+Each NAME_test.py in this folder is one job of the runner (`make test T=gateways/NAME`):
+
+    def test_something(node: Node) -> None: ...
+
+    if __name__ == "__main__":
+        main(globals())
+
+By hand: NAME_test.py BUILD_DIR [WORD], for the tests whose names contain the word.
+"""
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+PATIENCE = 90  # seconds for one step
+
+
+def build_dir() -> Path:
+    """Return the folder of the build under test."""
+    return Path(sys.argv[1]).resolve()
+
+
+def run(*command: str | Path, stdin: str = "", env: Mapping[str, str] | None = None) -> str:
+    """Run a program, which must succeed. Return its output."""
+    done = subprocess.run(
+        command,
+        input=stdin,
+        env={**os.environ, **(env or {})},
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+    )
+    assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def wait_for(condition: Callable[[], object]) -> None:
+    """Return as soon as the condition holds."""
+    until = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < until, "the condition never held"
+        time.sleep(0.02)
+
+
+class Node:
+    """A node with both gateways, on free ports. Use it with `with`. `options` go to `up`."""
+
+    def __init__(self, *options: str, env: Mapping[str, str] | None = None) -> None:
+        self.folder = tempfile.TemporaryDirectory(prefix="rg-")
+        self.dir = Path(self.folder.name)
+        self.program = build_dir() / "bin/adminctl"
+        self.options = options or ("--nats-port", "0", "--kafka-port", "0")
+        self.env = {"RAILGUN_FRONTD_TIMEOUTS_DRAIN_GRACE": "100ms", **(env or {})}
+        for daemon in "FRONTD", "ROUTERD", "LOGD", "RAFTD", "TIERD", "PUSHD":
+            self.env.setdefault(f"RAILGUN_{daemon}_HTTP_PORT", "0")
+
+    def __enter__(self) -> "Node":
+        try:
+            up = ("up", "--dir", str(self.dir), "--detach", "--port", "0", *self.options)
+            run(self.program, *up, env=self.env)
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        subprocess.run([self.program, "down", "--dir", self.dir], capture_output=True, check=False)
+        logs = "".join(file.read_text(errors="replace") for file in self.dir.glob("log/*.log"))
+        self.folder.cleanup()
+        assert "Sanitizer" not in logs and "runtime error" not in logs, logs[-8000:]
+
+    def address(self, protocol: str) -> str:
+        """Return host:port for "nats" or "kafka"."""
+        return (self.dir / f"run/frontd-15.{protocol}.address").read_text().strip()
+
+    def log(self) -> str:
+        """Return the log of the gateway."""
+        return (self.dir / "log/frontd-15.log").read_text(errors="replace")
+
+    def command(self, *words: str) -> list[str]:
+        """Return a command line of adminctl for this node."""
+        return [str(self.program), "--dir", str(self.dir), *words]
+
+    def adminctl(self, *words: str, stdin: str = "") -> str:
+        """Run adminctl, which must succeed. Return its output."""
+        return run(*self.command(*words), stdin=stdin)
+
+    def javascript(self, file: str, *words: str) -> str:
+        """Run a file of this folder, with NATS, KAFKA, ADMINCTL and NODE_DIR in its environment."""
+        env = {"ADMINCTL": str(self.program), "NODE_DIR": str(self.dir)}
+        for protocol in "nats", "kafka":
+            if f"--{protocol}-port" in self.options:
+                env[protocol.upper()] = self.address(protocol)
+        return run("node", HERE / file, *words, env=env)
+
+
+def main(names: Mapping[str, Any], *options: str) -> None:
+    """Run the functions test_*, all with the same node, and exit."""
+    word = sys.argv[2] if len(sys.argv) > 2 else ""
+    tests = [name for name in names if name.startswith("test_") and word in name]
+    failed = 0
+    with Node(*options) as node:
+        for name in tests:
+            start = time.monotonic()
+            try:
+                names[name](node)
+                print(f"ok {name} {time.monotonic() - start:.2f} s", flush=True)
+            except Exception:
+                failed += 1
+                traceback.print_exc()
+                print(f"FAILED {name} {time.monotonic() - start:.2f} s", flush=True)
+        log = node.log()
+    if failed or 'event="starting"' in log.partition('event="starting"')[2]:
+        print(log[-3000:], "ERROR: a test failed, or the gateway was restarted", sep="\n")
+        failed = failed or 1
+    print(f"{len(tests) - failed} passed, {failed} failed")
+    sys.exit(failed != 0)
