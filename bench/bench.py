@@ -12,6 +12,7 @@ from collections.abc import Callable
 import batches
 import by_key
 import consensus
+import from_python
 import history
 import idle
 import javascript
@@ -41,6 +42,7 @@ ONE_NODE: Plan = {
     "tls": ("Encrypted connections", batches.encrypted),
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
+    "python": ("Python", from_python.on_one_node),
     "javascript": ("JavaScript", javascript.on_one_node),
     "history": ("Old records", history.old_records),
     "idle": ("Without traffic", idle.on_one_node),
