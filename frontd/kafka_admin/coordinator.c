@@ -1,0 +1,524 @@
+/* coordinator: see the header. Owns groups and members. Must answer each waiter exactly once,
+ * unless it is cancelled. */
+#include "frontd/kafka_admin/coordinator.h"
+
+#include <stdio.h>
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/uuid.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/errors.h"
+
+enum { MEMBER_COST = 2048 }; /* more than the structs of a member and of its group take */
+
+struct coordinator {
+    struct hash *groups;
+    size_t bytes;
+};
+
+#define MEMBER_OF(node) LIST_ENTRY(node, struct kafka_member, link)
+
+/* --- members --- */
+
+static size_t member_cost(const struct kafka_member *member)
+{
+    return MEMBER_COST + member->group->name.size + member->copy.size + member->assignment.size;
+}
+
+static void member_answer(struct kafka_member *member, int error, uint64_t now_ms)
+{
+    struct group_waiter *waiter = member->waiter;
+    if (waiter != NULL) {
+        member->waiter = NULL;
+        member->expires_ms = now_ms + (uint64_t) member->join.session_ms;
+        member->knows_id |= error == 0;
+        waiter->member = NULL;
+        waiter->done(waiter, error, error == 0 ? member : NULL);
+    }
+}
+
+/* A request that the member still has open elsewhere ends. */
+static void member_wait(struct kafka_member *member, struct group_waiter *waiter, uint64_t now_ms)
+{
+    member_answer(member, KAFKA_REBALANCE_IN_PROGRESS, now_ms);
+    member->waiter = waiter;
+    waiter->member = member;
+}
+
+static void member_remove(struct kafka_member *member, int error)
+{
+    member_answer(member, error, 0);
+    member->group->coordinator->bytes -= member_cost(member);
+    member->group->member_count--;
+    list_remove(&member->link);
+    buf_release(&member->copy);
+    buf_release(&member->assignment);
+    mem_free(member);
+}
+
+static void member_assign(struct kafka_member *member, struct span assignment)
+{
+    member->group->coordinator->bytes += assignment.size - member->assignment.size;
+    buf_release(&member->assignment);
+    buf_append(&member->assignment, assignment);
+}
+
+static size_t join_size(const struct group_join *join)
+{
+    size_t size = join->instance.size + join->client.size + join->host.size + join->type.size;
+    for (size_t i = 0; i < join->protocol_count; i++) {
+        size += join->protocols[i].name.size + join->protocols[i].bytes.size;
+    }
+    return size;
+}
+
+static void keep(struct buf *copy, struct span *bytes)
+{
+    size_t at = copy->size;
+    buf_append(copy, *bytes);
+    bytes->data = copy->data + at;
+}
+
+static void member_update(struct kafka_member *member, const struct group_join *join)
+{
+    struct buf copy = {0};
+    (void) buf_reserve(&copy, join_size(join)); /* so it never moves */
+    member->join = *join;
+    keep(&copy, &member->join.instance);
+    keep(&copy, &member->join.client);
+    keep(&copy, &member->join.host);
+    keep(&copy, &member->join.type);
+    for (size_t i = 0; i < join->protocol_count; i++) {
+        keep(&copy, &member->join.protocols[i].name);
+        keep(&copy, &member->join.protocols[i].bytes);
+    }
+    member->group->coordinator->bytes += copy.size - member->copy.size;
+    buf_release(&member->copy);
+    member->copy = copy;
+}
+
+/* Assignors sort members by ID, so it begins with a name that the user has chosen. */
+static void member_name(struct kafka_member *member)
+{
+    char random[UUID_TEXT_SIZE];
+    struct uuid id = uuid_random();
+    struct span name =
+        member->join.instance.size != 0 ? member->join.instance : member->join.client;
+    name.size = min_u64(name.size, sizeof(member->id) - UUID_TEXT_SIZE - 1);
+    uuid_format(&id, random);
+    (void) snprintf(member->id, sizeof(member->id), "%.*s-%s",
+                    pb_is_text(name) ? (int) name.size : 0, (const char *) name.data, random);
+}
+
+static const struct named_bytes *protocol_find(const struct group_join *join, struct span name)
+{
+    for (size_t i = 0; i < join->protocol_count; i++) {
+        if (span_equal(join->protocols[i].name, name)) {
+            return &join->protocols[i];
+        }
+    }
+    return NULL;
+}
+
+static bool has_same_protocols(const struct group_join *a, const struct group_join *b)
+{
+    bool is_same = a->protocol_count == b->protocol_count;
+    for (size_t i = 0; is_same && i < a->protocol_count; i++) {
+        is_same = span_equal(a->protocols[i].name, b->protocols[i].name) &&
+                  span_equal(a->protocols[i].bytes, b->protocols[i].bytes);
+    }
+    return is_same;
+}
+
+/* --- groups --- */
+
+/* The first protocol of `join` that all members but `except` have, too; or NULL. */
+static const struct named_bytes *shared_protocol(const struct kafka_group *group,
+                                                 const struct group_join *join,
+                                                 const struct kafka_member *except)
+{
+    for (size_t i = 0; i < join->protocol_count; i++) {
+        bool is_shared = true;
+        LIST_FOREACH (&group->members, node) {
+            const struct kafka_member *member = MEMBER_OF(node);
+            is_shared &=
+                member == except || (span_equal(member->join.type, join->type) &&
+                                     protocol_find(&member->join, join->protocols[i].name) != NULL);
+        }
+        if (is_shared) {
+            return &join->protocols[i];
+        }
+    }
+    return NULL;
+}
+
+static void group_remove(struct kafka_group *group)
+{
+    LIST_FOREACH (&group->members, node) {
+        member_remove(MEMBER_OF(node), KAFKA_NOT_COORDINATOR);
+    }
+    (void) hash_remove(group->coordinator->groups, buf_span(&group->name));
+    buf_release(&group->name);
+    buf_release(&group->protocol);
+    mem_free(group);
+}
+
+/* Enter a state that has a deadline, and answer all who wait. */
+static void group_enter(struct kafka_group *group, enum group_state state, int error,
+                        uint64_t now_ms)
+{
+    group->state = state;
+    group->deadline_ms = now_ms;
+    LIST_FOREACH (&group->members, node) {
+        struct kafka_member *member = MEMBER_OF(node);
+        group->deadline_ms =
+            max_u64(group->deadline_ms, now_ms + (uint64_t) member->join.rebalance_ms);
+        member_answer(member, error, now_ms);
+    }
+}
+
+static void group_rebalance(struct kafka_group *group, uint64_t now_ms)
+{
+    if (group->state != GROUP_PREPARING) {
+        group_enter(group, GROUP_PREPARING, KAFKA_REBALANCE_IN_PROGRESS, now_ms);
+    }
+}
+
+/* Begin the next generation if all members have joined. May remove the group. */
+static void group_advance(struct kafka_group *group, uint64_t now_ms)
+{
+    if (group->member_count == 0) {
+        group_remove(group);
+        return;
+    }
+    bool is_ready = group->state == GROUP_PREPARING && now_ms >= group->gather_until_ms;
+    LIST_FOREACH (&group->members, node) {
+        is_ready &= MEMBER_OF(node)->waiter != NULL;
+    }
+    if (!is_ready) {
+        return;
+    }
+    /* there is one, because each join was checked against all other members */
+    const struct named_bytes *protocol =
+        shared_protocol(group, &coordinator_leader(group)->join, NULL);
+    buf_release(&group->protocol);
+    buf_append(&group->protocol, protocol->name);
+    group->generation = group->generation % INT32_MAX + 1;
+    LIST_FOREACH (&group->members, node) {
+        member_assign(MEMBER_OF(node), span_of(""));
+    }
+    group_enter(group, GROUP_COMPLETING, 0, now_ms);
+}
+
+static void member_leave(struct kafka_member *member, uint64_t now_ms)
+{
+    struct kafka_group *group = member->group;
+    member_remove(member, KAFKA_UNKNOWN_MEMBER_ID);
+    group_rebalance(group, now_ms);
+    group_advance(group, now_ms);
+}
+
+/* By the instance, if the caller names one; otherwise by the ID. */
+static struct kafka_member *member_find(const struct kafka_group *group,
+                                        const struct group_caller *who)
+{
+    if (group != NULL) {
+        LIST_FOREACH (&group->members, node) {
+            struct kafka_member *member = MEMBER_OF(node);
+            if (who->instance.size != 0 ? span_equal(member->join.instance, who->instance)
+                                        : span_is(who->member, member->id)) {
+                return member;
+            }
+        }
+    }
+    return NULL;
+}
+
+static int identity_error(const struct kafka_member *member, const struct group_caller *who)
+{
+    if (member == NULL) {
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    }
+    return span_is(who->member, member->id) ? 0 : KAFKA_FENCED_INSTANCE_ID;
+}
+
+/* Find a member of the current generation, and renew its session. */
+static int member_touch(struct coordinator *self, const struct group_caller *who, uint64_t now_ms,
+                        struct kafka_member **ret_member)
+{
+    struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
+    int error = identity_error(member, who);
+    if (error != 0) {
+        return error;
+    }
+    if (who->generation != member->group->generation) {
+        return KAFKA_ILLEGAL_GENERATION;
+    }
+    member->expires_ms = now_ms + (uint64_t) member->join.session_ms;
+    *ret_member = member;
+    return 0;
+}
+
+/* --- joining --- */
+
+static int join_error(const struct coordinator *self, const struct group_caller *who,
+                      const struct group_join *join, const struct kafka_member *member)
+{
+    const struct kafka_group *group = coordinator_find(self, who->group);
+    if (who->group.size == 0) {
+        return KAFKA_INVALID_GROUP_ID;
+    }
+    if (join->session_ms < COORDINATOR_SESSION_MIN_MS ||
+        join->session_ms > COORDINATOR_TIMEOUT_MAX_MS) {
+        return KAFKA_INVALID_SESSION_TIMEOUT;
+    }
+    if (who->member.size != 0 && identity_error(member, who) != 0) {
+        return identity_error(member, who);
+    }
+    if (join->type.size == 0 || join->protocol_count == 0 ||
+        join->protocol_count > COORDINATOR_PROTOCOLS_MAX ||
+        (group != NULL && shared_protocol(group, join, member) == NULL)) {
+        return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    }
+    size_t bytes = self->bytes + join_size(join);
+    bytes = member != NULL ? bytes - member->copy.size : bytes + MEMBER_COST + who->group.size;
+    bool is_full =
+        member == NULL && group != NULL && group->member_count >= COORDINATOR_MEMBERS_MAX;
+    return is_full || bytes > COORDINATOR_BYTES_MAX ? KAFKA_GROUP_MAX_SIZE_REACHED : 0;
+}
+
+static struct kafka_member *member_add(struct coordinator *self, struct span name,
+                                       const struct group_join *join, uint64_t now_ms)
+{
+    struct kafka_group *group = hash_get(self->groups, name);
+    if (group == NULL) {
+        group = MEM_NEW(struct kafka_group);
+        group->coordinator = self;
+        group->deadline_ms = now_ms + (uint64_t) join->rebalance_ms;
+        buf_append(&group->name, name);
+        list_init(&group->members);
+        (void) hash_put(self->groups, buf_span(&group->name), group);
+    }
+    if (group->generation == 0) {
+        group->gather_until_ms = min_u64(now_ms + COORDINATOR_GATHER_MS, group->deadline_ms);
+    }
+    struct kafka_member *member = MEM_NEW(struct kafka_member);
+    member->group = group;
+    list_push_back(&group->members, &member->link);
+    group->member_count++;
+    self->bytes += member_cost(member);
+    return member;
+}
+
+/* Can a known member be told the current generation, without disturbing the others? */
+static bool keeps_generation(const struct kafka_member *member, const struct group_join *join,
+                             bool is_replaced)
+{
+    const struct kafka_group *group = member->group;
+    if (is_replaced) {
+        return group->state == GROUP_STABLE && span_equal(join->type, member->join.type) &&
+               protocol_find(join, buf_span(&group->protocol)) != NULL;
+    }
+    /* the leader joins again when it wants new assignments */
+    return has_same_protocols(&member->join, join) &&
+           (group->state == GROUP_COMPLETING ||
+            (group->state == GROUP_STABLE && member != coordinator_leader(group)));
+}
+
+void coordinator_join(struct coordinator *self, const struct group_caller *who,
+                      const struct group_join *join, struct group_waiter *waiter, uint64_t now_ms)
+{
+    struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
+    struct group_join wanted = *join;
+    wanted.instance = member != NULL ? member->join.instance : who->instance;
+    wanted.rebalance_ms = join->rebalance_ms > 0 ? join->rebalance_ms : join->session_ms;
+    int error = join_error(self, who, &wanted, member);
+    if (error != 0) {
+        waiter->done(waiter, error, NULL);
+        return;
+    }
+    bool is_replaced = member != NULL && who->member.size == 0;
+    bool is_quiet = member != NULL && keeps_generation(member, &wanted, is_replaced);
+    if (member == NULL) {
+        member = member_add(self, who->group, &wanted, now_ms);
+    } else if (is_replaced) {
+        member_answer(member, KAFKA_FENCED_INSTANCE_ID, now_ms);
+    }
+    member_update(member, &wanted);
+    if (who->member.size == 0) {
+        member_name(member);
+    }
+    if (is_quiet) {
+        waiter->hides_leader = is_replaced && member == coordinator_leader(member->group);
+        member_wait(member, waiter, now_ms);
+        member_answer(member, 0, now_ms);
+        return;
+    }
+    group_rebalance(member->group, now_ms);
+    member_wait(member, waiter, now_ms);
+    group_advance(member->group, now_ms);
+}
+
+/* --- the other requests --- */
+
+static int group_assign(struct kafka_group *group, const struct named_bytes *assignments,
+                        size_t count)
+{
+    size_t bytes = group->coordinator->bytes;
+    for (size_t i = 0; i < count; i++) {
+        bytes += assignments[i].bytes.size;
+    }
+    if (count > COORDINATOR_MEMBERS_MAX || bytes > COORDINATOR_BYTES_MAX) {
+        return KAFKA_GROUP_MAX_SIZE_REACHED;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct group_caller who = {.member = assignments[i].name};
+        struct kafka_member *member = member_find(group, &who);
+        if (member != NULL) {
+            member_assign(member, assignments[i].bytes);
+        }
+    }
+    return 0;
+}
+
+void coordinator_sync(struct coordinator *self, const struct group_caller *who,
+                      const struct named_bytes *assignments, size_t count,
+                      struct group_waiter *waiter, uint64_t now_ms)
+{
+    struct kafka_member *member = NULL;
+    int error = member_touch(self, who, now_ms, &member);
+    if (error != 0 || member->group->state == GROUP_PREPARING) {
+        waiter->done(waiter, error != 0 ? error : KAFKA_REBALANCE_IN_PROGRESS, NULL);
+        return;
+    }
+    struct kafka_group *group = member->group;
+    member_wait(member, waiter, now_ms);
+    if (group->state == GROUP_STABLE) {
+        member_answer(member, 0, now_ms);
+    } else if (member == coordinator_leader(group)) {
+        error = group_assign(group, assignments, count);
+        group_enter(group, error == 0 ? GROUP_STABLE : GROUP_PREPARING, error, now_ms);
+    }
+}
+
+int coordinator_heartbeat(struct coordinator *self, const struct group_caller *who, uint64_t now_ms)
+{
+    struct kafka_member *member = NULL;
+    int error = member_touch(self, who, now_ms, &member);
+    return error == 0 && member->group->state == GROUP_PREPARING ? KAFKA_REBALANCE_IN_PROGRESS
+                                                                 : error;
+}
+
+int coordinator_leave(struct coordinator *self, const struct group_caller *who, uint64_t now_ms)
+{
+    struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
+    int error = member != NULL && who->member.size == 0 ? 0 : identity_error(member, who);
+    if (error == 0) {
+        member_leave(member, now_ms);
+    }
+    return error;
+}
+
+int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
+                             uint64_t now_ms)
+{
+    struct kafka_member *member = NULL;
+    if (who->generation < 0 && coordinator_find(self, who->group) == NULL) {
+        return 0;
+    }
+    int error = member_touch(self, who, now_ms, &member);
+    return error == 0 && member->group->state == GROUP_COMPLETING ? KAFKA_REBALANCE_IN_PROGRESS
+                                                                  : error;
+}
+
+void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms)
+{
+    struct kafka_member *member = waiter->member;
+    if (member == NULL) {
+        return;
+    }
+    waiter->member = NULL;
+    member->waiter = NULL;
+    member->expires_ms = now_ms + (uint64_t) member->join.session_ms;
+    if (!member->knows_id) {
+        member_leave(member, now_ms);
+    }
+}
+
+/* At the deadline, those go who have not joined, or not synced. */
+static void group_tick(struct kafka_group *group, uint64_t now_ms)
+{
+    size_t count = group->member_count;
+    bool is_late = group->state != GROUP_STABLE && now_ms >= group->deadline_ms;
+    LIST_FOREACH (&group->members, node) {
+        struct kafka_member *member = MEMBER_OF(node);
+        if (member->waiter == NULL && (is_late || now_ms >= member->expires_ms)) {
+            member_remove(member, 0);
+        }
+    }
+    if (group->member_count != count) {
+        group_rebalance(group, now_ms);
+    }
+    group_advance(group, now_ms);
+}
+
+bool coordinator_tick(struct coordinator *self, uint64_t now_ms)
+{
+    size_t cursor = 0;
+    for (struct kafka_group *group; (group = hash_next(self->groups, &cursor)) != NULL;) {
+        group_tick(group, now_ms);
+    }
+    return hash_count(self->groups) != 0;
+}
+
+/* --- the whole --- */
+
+struct coordinator *coordinator_new(void)
+{
+    struct coordinator *self = MEM_NEW(struct coordinator);
+    self->groups = hash_new();
+    return self;
+}
+
+void coordinator_destroy(struct coordinator **self)
+{
+    size_t cursor = 0;
+    for (struct kafka_group *group; (group = hash_next((*self)->groups, &cursor)) != NULL;) {
+        group_remove(group);
+    }
+    hash_destroy(&(*self)->groups);
+    MEM_FREE(*self);
+}
+
+void coordinator_drop(struct coordinator *self, struct span group)
+{
+    struct kafka_group *found = hash_get(self->groups, group);
+    if (found != NULL) {
+        group_remove(found);
+    }
+}
+
+const struct kafka_group *coordinator_find(const struct coordinator *self, struct span group)
+{
+    return hash_get(self->groups, group);
+}
+
+const struct kafka_group *coordinator_walk(const struct coordinator *self, size_t *cursor)
+{
+    return hash_next(self->groups, cursor);
+}
+
+const struct kafka_member *coordinator_leader(const struct kafka_group *group)
+{
+    return MEMBER_OF(group->members.next);
+}
+
+struct span coordinator_metadata(const struct kafka_member *member)
+{
+    const struct named_bytes *protocol =
+        protocol_find(&member->join, buf_span(&member->group->protocol));
+    return protocol != NULL ? protocol->bytes : span_of("");
+}

@@ -1,0 +1,120 @@
+/* coordinator: the members of Kafka's classic consumer groups in one namespace, in memory. Members
+ * join, the oldest one computes the assignments, and all fetch theirs with a sync. Metadata and
+ * assignments are opaque. No I/O and no clock. Results are Kafka's error codes; 0 is success. */
+#ifndef FRONTD_KAFKA_ADMIN_COORDINATOR_H
+#define FRONTD_KAFKA_ADMIN_COORDINATOR_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/base/span.h"
+
+enum {
+    COORDINATOR_BYTES_MAX = 32 << 20, /* of all groups together */
+    COORDINATOR_MEMBERS_MAX = 1000,   /* of one group */
+    COORDINATOR_PROTOCOLS_MAX = 16,   /* of one member */
+    COORDINATOR_SESSION_MIN_MS = 1000,
+    COORDINATOR_TIMEOUT_MAX_MS = 30 * 60 * 1000,
+    COORDINATOR_GATHER_MS = 300, /* a new group waits so long for a further member */
+};
+
+struct kafka_group;
+struct kafka_member;
+
+/* A join or sync that waits. `done` is called once, maybe at once; it must not call the
+ * coordinator. `member` is NULL after an error, and otherwise valid during the call. */
+struct group_waiter {
+    void (*done)(struct group_waiter *self, int error, const struct kafka_member *member);
+    struct kafka_member *member; /* set by the coordinator while it waits */
+    /* Set for a join: the member is the leader, but must not be told, because the assignments
+     * stay. */
+    bool hides_leader;
+};
+
+struct named_bytes {
+    struct span name;
+    struct span bytes;
+};
+
+/* Who sends a request. */
+struct group_caller {
+    struct span group;
+    struct span member;   /* empty: it has no ID yet */
+    struct span instance; /* group.instance.id; empty: not a static member */
+    int64_t generation;
+};
+
+struct group_join {
+    struct span instance;
+    struct span client;
+    struct span host;
+    struct span type; /* "consumer" */
+    int64_t session_ms;
+    int64_t rebalance_ms;
+    size_t protocol_count;
+    struct named_bytes protocols[COORDINATOR_PROTOCOLS_MAX]; /* with their metadata */
+};
+
+/* Others may read the next two structs. */
+struct kafka_member {
+    struct list link;
+    struct kafka_group *group;
+    char id[104];
+    struct group_join join; /* its last one; the spans point into `copy` */
+    struct buf copy;
+    struct buf assignment;
+    struct group_waiter *waiter;
+    uint64_t expires_ms; /* unless it waits */
+    bool knows_id;
+};
+
+enum group_state { GROUP_PREPARING, GROUP_COMPLETING, GROUP_STABLE };
+
+/* A group exists while it has members. */
+struct kafka_group {
+    struct coordinator *coordinator;
+    struct buf name;
+    struct buf protocol;
+    enum group_state state;
+    int32_t generation;
+    struct list members; /* the oldest first: the leader */
+    size_t member_count;
+    uint64_t gather_until_ms;
+    uint64_t deadline_ms; /* of a state other than stable */
+};
+
+struct coordinator *coordinator_new(void);
+/* Those who wait get NOT_COORDINATOR. */
+void coordinator_destroy(struct coordinator **self);
+
+/* who->instance is used, and join->instance ignored. */
+void coordinator_join(struct coordinator *self, const struct group_caller *who,
+                      const struct group_join *join, struct group_waiter *waiter, uint64_t now_ms);
+/* `assignments` are named by member IDs. Only those of the leader count. */
+void coordinator_sync(struct coordinator *self, const struct group_caller *who,
+                      const struct named_bytes *assignments, size_t count,
+                      struct group_waiter *waiter, uint64_t now_ms);
+int coordinator_heartbeat(struct coordinator *self, const struct group_caller *who,
+                          uint64_t now_ms);
+/* A static member may be named by its instance alone. */
+int coordinator_leave(struct coordinator *self, const struct group_caller *who, uint64_t now_ms);
+/* May the caller commit offsets? Without members, anybody may who names no generation. */
+int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
+                             uint64_t now_ms);
+/* The client of a waiter is gone. `done` is not called. */
+void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms);
+/* Another broker has the group now: forget it. Those who wait get NOT_COORDINATOR. */
+void coordinator_drop(struct coordinator *self, struct span group);
+/* Apply the timeouts; call it several times a second. Returns false if no group is left. */
+bool coordinator_tick(struct coordinator *self, uint64_t now_ms);
+
+const struct kafka_group *coordinator_find(const struct coordinator *self, struct span group);
+/* Start with *cursor = 0; NULL at the end. */
+const struct kafka_group *coordinator_walk(const struct coordinator *self, size_t *cursor);
+const struct kafka_member *coordinator_leader(const struct kafka_group *group);
+/* The member's metadata for the protocol of its group. */
+struct span coordinator_metadata(const struct kafka_member *member);
+
+#endif

@@ -1,0 +1,363 @@
+/* groups: which broker coordinates a group, who may use it, and the requests that list, describe
+ * and delete groups. A group is its members here, and the native groups of its name. */
+#include "frontd/kafka_admin/private.h"
+
+#include <strings.h>
+
+#include "common/base/err.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/gateway/gateway.h"
+#include "frontd/kafka/brokers.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/pushes.h"
+
+/* --- coordinators and rights --- */
+
+/* Rendezvous hashing: when a broker comes or goes, only its own groups move. */
+static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct span group)
+{
+    size_t count = 0;
+    const struct kafka_broker *brokers = kafka_brokers(call, &count);
+    const struct kafka_broker *best = brokers;
+    uint64_t seed = hash_bytes(group, hash_bytes(call->session->namespace_, 0));
+    uint64_t highest = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint8_t id[sizeof(uint64_t)];
+        kafka_put_number(id, sizeof(id), brokers[i].id);
+        uint64_t weight = hash_bytes(span_make(id, sizeof(id)), seed);
+        if (weight >= highest) {
+            highest = weight;
+            best = &brokers[i];
+        }
+    }
+    return best;
+}
+
+static struct span native_name(struct kafka_call *call, struct span group)
+{
+    struct buf name = {0};
+    gateway_group_name(&name, group);
+    struct span kept = kafka_keep(call, buf_span(&name));
+    buf_release(&name);
+    return kept;
+}
+
+int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
+{
+    *ret_native = native_name(call, group);
+    if (call->in.is_bad || group.size == 0 || ret_native->size > NAME_SIZE_MAX) {
+        return KAFKA_INVALID_GROUP_ID;
+    }
+    if (!admin_has_rights(call)) {
+        return KAFKA_GROUP_AUTHORIZATION_FAILED;
+    }
+    if (!catalog_is_known(call->frontd->catalog)) {
+        return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    }
+    if (!coordinator_of(call, group)->is_self) {
+        coordinator_drop(admin_coordinator(call), group);
+        return KAFKA_NOT_COORDINATOR;
+    }
+    return 0;
+}
+
+/* May the user do this with the group in at least one stream? */
+static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, struct span native)
+{
+    const struct catalog_stream *stream = NULL;
+    size_t cursor = 0;
+    bool may = admin_may(call, verb, span_of("#"), native);
+    while (!may && call->session->who.rules != NULL &&
+           (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
+        may = span_equal(stream->namespace_, call->session->namespace_) &&
+              admin_may(call, verb, stream->name, native);
+    }
+    return may;
+}
+
+int groups_check_member(struct kafka_call *call, struct span group)
+{
+    struct span native;
+    int error = groups_check(call, group, &native);
+    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native)) {
+        const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
+        audit_denial(call->session, &wish, "the user may consume no stream in this group");
+        return KAFKA_GROUP_AUTHORIZATION_FAILED;
+    }
+    return error;
+}
+
+int groups_error_of(int error)
+{
+    enum kafka_error code = kafka_error_of(error);
+    if (code == KAFKA_NOT_LEADER_OR_FOLLOWER || code == KAFKA_REQUEST_TIMED_OUT) {
+        return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    }
+    if (error == ERR_FENCED) { /* the group has native consumers */
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    }
+    return error == ERR_DENIED ? KAFKA_GROUP_AUTHORIZATION_FAILED : code;
+}
+
+void admin_find_coordinator(struct kafka_call *call)
+{
+    const struct span nothing = {0};
+    struct span key = {0};
+    int64_t count = 1;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .before = 4), SKIP(I8, .since = 1),
+               GET(ARRAY, &count, .since = 4));
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count, .since = 4));
+    /* a transactional producer gets a broker, too: clients show the refusal of InitProducerId */
+    for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .since = 4));
+        const struct kafka_broker *broker = coordinator_of(call, key);
+        KAFKA_WRITE(&call->out, PUT(I16, 0, .before = 4),
+                    PUT_BYTES(NULLABLE, nothing, .since = 1, .before = 4),
+                    PUT_BYTES(STRING, key, .since = 4), PUT(I32, broker->id),
+                    PUT_BYTES(STRING, broker->host), PUT(I32, broker->port),
+                    PUT(I16, 0, .since = 4), PUT_BYTES(NULLABLE, nothing, .since = 4),
+                    PUT_TAGS(.since = 4));
+    }
+    kafka_reply(call);
+}
+
+/* --- ListGroups and DescribeGroups --- */
+
+static struct known_group *known_add(struct kafka_call *call, struct hash *known,
+                                     struct span native)
+{
+    struct known_group *group = hash_get(known, native);
+    if (group == NULL) {
+        group = KAFKA_NEW(call, 1, struct known_group);
+        group->name = kafka_keep(call, native);
+        (void) hash_put(known, group->name, group);
+    }
+    return group;
+}
+
+struct hash *groups_known(struct kafka_call *call)
+{
+    struct catalog *catalog = call->frontd->catalog;
+    const struct coordinator *coordinator = admin_coordinator(call);
+    const struct span all = {0};
+    struct hash *known = hash_new();
+    /* in order of stream, so that the partitions of a topic follow each other */
+    for (const struct catalog_group *group =
+             catalog_next_group(catalog, call->session->namespace_, all, all, all, all);
+         group != NULL; group = catalog_next_group(catalog, call->session->namespace_,
+                                                   group->stream, group->name, all, all)) {
+        if (!pushes_is_in_spec(group->spec) &&
+            (admin_may(call, ACCESS_CONSUME, group->stream, group->name) ||
+             admin_may(call, ACCESS_MANAGE, group->stream, group->name))) {
+            struct span topic;
+            const struct catalog_stream *stream = NULL;
+            int64_t index = kafka_partition_of(kafka_keep(call, group->stream), &topic);
+            if (kafka_find_partition(call, topic, index, &stream) == KAFKA_OK) {
+                (void) partitions_add(call, &known_add(call, known, group->name)->positions, topic,
+                                      index);
+            }
+        }
+    }
+    size_t cursor = 0;
+    for (const struct kafka_group *group;
+         (group = coordinator_walk(coordinator, &cursor)) != NULL;) {
+        struct span native = native_name(call, buf_span(&group->name));
+        if (hash_get(known, native) != NULL || may_somewhere(call, ACCESS_CONSUME, native) ||
+            may_somewhere(call, ACCESS_MANAGE, native)) {
+            known_add(call, known, native)->members = group;
+        }
+    }
+    return known;
+}
+
+static const char *state_of(const struct known_group *group)
+{
+    static const char *const names[] = {[GROUP_PREPARING] = "PreparingRebalance",
+                                        [GROUP_COMPLETING] = "CompletingRebalance",
+                                        [GROUP_STABLE] = "Stable"};
+    if (group == NULL) {
+        return "Dead";
+    }
+    return group->members != NULL ? names[group->members->state] : "Empty";
+}
+
+static struct span type_of(const struct known_group *group)
+{
+    return group != NULL && group->members != NULL ? coordinator_leader(group->members)->join.type
+                                                   : span_of(group != NULL ? "consumer" : "");
+}
+
+void admin_list_groups(struct kafka_call *call)
+{
+    enum { STATES_MAX = 16 };
+    struct span states[STATES_MAX];
+    int64_t state_count = 0;
+    KAFKA_READ(&call->in, GET(ARRAY, &state_count, .since = 4));
+    state_count = state_count < STATES_MAX ? state_count : STATES_MAX;
+    for (int64_t i = 0; i < state_count; i++) {
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &states[i]));
+    }
+    int error = catalog_is_known(call->frontd->catalog) ? 0 : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1),
+                PUT(I16, admin_has_rights(call) ? error : KAFKA_CLUSTER_AUTHORIZATION_FAILED));
+    struct hash *known = groups_known(call);
+    size_t begin = kafka_begin_array(&call->out);
+    size_t cursor = 0;
+    int64_t count = 0;
+    for (const struct known_group *group; (group = hash_next(known, &cursor)) != NULL;) {
+        struct buf foreign = {0};
+        gateway_foreign_name(&foreign, group->name);
+        struct span name = buf_span(&foreign);
+        const char *state = state_of(group);
+        bool is_wanted = state_count <= 0;
+        for (int64_t i = 0; i < state_count; i++) {
+            is_wanted |= states[i].size == strlen(state) &&
+                         strncasecmp((const char *) states[i].data, state, states[i].size) == 0;
+        }
+        if (is_wanted && coordinator_of(call, name)->is_self) {
+            KAFKA_WRITE(&call->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, type_of(group)),
+                        PUT_BYTES(STRING, span_of(state), .since = 4), PUT_TAGS());
+            count++;
+        }
+        buf_release(&foreign);
+    }
+    kafka_end_array(&call->out, begin, count);
+    hash_destroy(&known);
+    kafka_reply(call);
+}
+
+static void members_write(struct kafka_out *out, const struct kafka_group *group)
+{
+    const struct span nothing = {0};
+    bool is_stable = group != NULL && group->state == GROUP_STABLE;
+    KAFKA_WRITE(out, PUT_BYTES(STRING, is_stable ? buf_span(&group->protocol) : nothing),
+                PUT(ARRAY, group != NULL ? (int64_t) group->member_count : 0));
+    if (group == NULL) {
+        return;
+    }
+    LIST_FOREACH (&group->members, node) {
+        const struct kafka_member *member = LIST_ENTRY(node, struct kafka_member, link);
+        const struct group_join *join = &member->join;
+        KAFKA_WRITE(
+            out, PUT_BYTES(STRING, span_of(member->id)),
+            PUT_BYTES(NULLABLE, join->instance.size != 0 ? join->instance : nothing, .since = 4),
+            PUT_BYTES(STRING, join->client), PUT_BYTES(STRING, join->host),
+            PUT_BYTES(BYTES, is_stable ? coordinator_metadata(member) : nothing),
+            PUT_BYTES(BYTES, is_stable ? buf_span(&member->assignment) : nothing), PUT_TAGS());
+    }
+}
+
+void admin_describe_groups(struct kafka_call *call)
+{
+    enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8, DELETE = 1 << 6 };
+    int64_t count = 0;
+    KAFKA_READ(&call->in, GET(ARRAY, &count));
+    struct hash *known = groups_known(call);
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count));
+    for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
+        struct span name = {0};
+        struct span native;
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
+        int error = groups_check(call, name, &native);
+        error = call->out.bytes.size > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST : error;
+        const struct known_group *group = error == 0 ? hash_get(known, native) : NULL;
+        bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
+        KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
+                    PUT_BYTES(STRING, span_of(state_of(group))), PUT_BYTES(STRING, type_of(group)));
+        members_write(&call->out, group != NULL ? group->members : NULL);
+        /* also if the client has not asked: kafka-python fails on the value for that */
+        KAFKA_WRITE(&call->out, PUT(I32, READ_AND_DESCRIBE | (may_delete ? DELETE : 0), .since = 3),
+                    PUT_TAGS());
+    }
+    hash_destroy(&known);
+    kafka_reply(call);
+}
+
+/* --- DeleteGroups --- */
+
+struct deletion {
+    struct span name;
+    const struct known_group *group;
+    int error;
+};
+
+struct deletions {
+    struct deletion *items;
+    int64_t count;
+};
+
+/* The answer to a Describe or a Delete. */
+static void deletion_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct deletion *deletion = ud;
+    (void) call;
+    if (answer->error != 0 && answer->error != ERR_NOT_FOUND) {
+        deletion->error = groups_error_of(answer->error);
+    }
+}
+
+static void deletion_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct deletion *deletion = ud;
+    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    deletion_answer(call, ud, answer);
+    if (answer->error == 0 && pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
+        deletion->error = KAFKA_NON_EMPTY_GROUP;
+    }
+}
+
+static void deletions_ask(struct kafka_call *call, uint32_t type, kafka_answer_fn *answer)
+{
+    const struct deletions *all = call->state;
+    for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
+        struct deletion *deletion = &all->items[i];
+        for (const struct partition *each = deletion->error == 0 ? deletion->group->positions.first
+                                                                 : NULL;
+             each != NULL; each = each->next) {
+            admin_ask_about(call, type, each->stream, deletion->group->name, answer, deletion);
+        }
+    }
+}
+
+static void deletions_reply(struct kafka_call *call)
+{
+    const struct deletions *all = call->state;
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(ARRAY, all->count));
+    for (int64_t i = 0; i < all->count; i++) {
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, all->items[i].name),
+                    PUT(I16, all->items[i].error), PUT_TAGS());
+    }
+    kafka_reply(call);
+}
+
+static void deletions_apply(struct kafka_call *call)
+{
+    deletions_ask(call, RAILGUN__FRAME__BODY_DELETE, deletion_answer);
+    kafka_then(call, deletions_reply);
+}
+
+void admin_delete_groups(struct kafka_call *call)
+{
+    struct deletions *all = call->state = KAFKA_NEW(call, 1, struct deletions);
+    KAFKA_READ(&call->in, GET(ARRAY, &all->count));
+    all->items = KAFKA_NEW(call, all->count, struct deletion);
+    struct hash *known = groups_known(call);
+    for (int64_t i = 0; i < all->count; i++) {
+        struct deletion *deletion = &all->items[i];
+        struct span native;
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &deletion->name));
+        deletion->error = groups_check(call, deletion->name, &native);
+        deletion->group = hash_remove(known, native);
+        if (deletion->error == 0 && deletion->group == NULL) {
+            deletion->error = KAFKA_GROUP_ID_NOT_FOUND;
+        } else if (deletion->error == 0 && deletion->group->members != NULL) {
+            deletion->error = KAFKA_NON_EMPTY_GROUP;
+        }
+    }
+    hash_destroy(&known);
+    deletions_ask(call, RAILGUN__FRAME__BODY_DESCRIBE, deletion_look);
+    kafka_then(call, deletions_apply);
+}

@@ -1,0 +1,177 @@
+/* kafka_admin: see the header. Owns a coordinator for each namespace that has members, so that no
+ * namespace can use up the memory of another. */
+#include "frontd/kafka_admin/kafka_admin.h"
+
+#include "common/base/mem.h"
+#include "common/run/loop.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/brokers.h"
+#include "frontd/kafka_admin/private.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/auth.h"
+
+enum { TICK_MS = 100 };
+
+struct kafka_admin {
+    struct kafka_part part;
+    struct loop *loop;
+    struct hash *namespaces;
+    struct wheel_timer timer;
+};
+
+struct namespace_groups {
+    struct buf name;
+    struct coordinator *coordinator;
+};
+
+/* --- coordinators --- */
+
+static void namespace_remove(struct kafka_admin *self, struct namespace_groups *groups)
+{
+    (void) hash_remove(self->namespaces, buf_span(&groups->name));
+    coordinator_destroy(&groups->coordinator);
+    buf_release(&groups->name);
+    mem_free(groups);
+}
+
+static void tick(struct wheel_timer *timer, void *ud)
+{
+    struct kafka_admin *self = ud;
+    size_t cursor = 0;
+    for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
+        if (!coordinator_tick(each->coordinator, loop_now_ms(self->loop))) {
+            namespace_remove(self, each);
+        }
+    }
+    if (hash_count(self->namespaces) != 0) {
+        loop_timer_start(self->loop, timer, TICK_MS);
+    }
+}
+
+struct coordinator *admin_coordinator(const struct kafka_call *call)
+{
+    struct kafka_admin *self = call->part;
+    struct namespace_groups *groups = hash_get(self->namespaces, call->session->namespace_);
+    if (groups == NULL) {
+        groups = MEM_NEW(struct namespace_groups);
+        groups->coordinator = coordinator_new();
+        buf_append(&groups->name, call->session->namespace_);
+        (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
+    }
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->loop, &self->timer, TICK_MS);
+    }
+    return groups->coordinator;
+}
+
+/* --- for all handlers --- */
+
+bool admin_has_rights(const struct kafka_call *call)
+{
+    return call->session->who.verbs != 0 || call->session->who.rules != NULL;
+}
+
+bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
+               struct span group)
+{
+    const struct rules_wish wish = {verb, RULES_STREAM, stream, group};
+    return auth_may(call->session, &wish);
+}
+
+bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream)
+{
+    const struct rules_wish wish = {verb, RULES_STREAM, stream, {0}};
+    bool may = auth_may(call->session, &wish);
+    if (!may) {
+        audit_denial(call->session, &wish, "no role or rule allows it");
+    }
+    return may;
+}
+
+void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
+                     kafka_answer_fn *answer, void *ud)
+{
+    struct buf body = {0};
+    pb_append_varint(&body, DESCRIBE__KIND,
+                     group.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM);
+    pb_append_bytes(&body, DESCRIBE__NAME, stream);
+    if (group.size != 0) {
+        pb_append_bytes(&body, DESCRIBE__GROUP, group);
+    }
+    kafka_ask(call, type, buf_span(&body), answer, ud);
+    buf_release(&body);
+}
+
+_Static_assert((int) DESCRIBE__KIND == (int) DELETE__KIND &&
+                   (int) DESCRIBE__NAME == (int) DELETE__NAME &&
+                   (int) DESCRIBE__GROUP == (int) DELETE__GROUP,
+               "admin_ask_about writes both");
+
+/* --- the cluster --- */
+
+static void describe_cluster(struct kafka_call *call)
+{
+    enum { CREATE = 1 << 5, DESCRIBE = 1 << 8 | 1 << 10, IDEMPOTENT_WRITE = 1 << 12 };
+    const struct span nothing = {0};
+    int64_t wants_operations = 0;
+    size_t count = 0;
+    KAFKA_READ(&call->in, GET(I8, &wants_operations));
+    const struct kafka_broker *brokers = kafka_brokers(call, &count);
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT_BYTES(NULLABLE, nothing),
+                PUT_BYTES(STRING, kafka_cluster_id(call)), PUT(I32, brokers[0].id),
+                PUT(ARRAY, (int64_t) count));
+    for (size_t i = 0; i < count; i++) {
+        KAFKA_WRITE(&call->out, PUT(I32, brokers[i].id), PUT_BYTES(STRING, brokers[i].host),
+                    PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, nothing), PUT_TAGS());
+    }
+    int64_t operations = (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
+                         (admin_may(call, ACCESS_ENSURE, span_of("#"), nothing) ? CREATE : 0);
+    KAFKA_WRITE(&call->out, PUT(I32, wants_operations ? operations : OPERATIONS_NOT_ASKED));
+    kafka_reply(call);
+}
+
+static void describe_acls(struct kafka_call *call)
+{
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, KAFKA_SECURITY_DISABLED),
+                PUT_BYTES(NULLABLE, span_of("Railgun has roles and rules instead of ACLs")),
+                PUT(ARRAY, 0));
+    kafka_reply(call);
+}
+
+static const struct kafka_api APIS[] = {
+    {8, 2, 8, 8, admin_offset_commit},      {9, 1, 8, 6, admin_offset_fetch},
+    {10, 0, 4, 3, admin_find_coordinator},  {11, 0, 7, 6, admin_join_group},
+    {12, 0, 4, 4, admin_heartbeat},         {13, 0, 4, 4, admin_leave_group},
+    {14, 0, 5, 4, admin_sync_group},        {15, 0, 5, 5, admin_describe_groups},
+    {16, 0, 4, 3, admin_list_groups},       {19, 0, 7, 5, admin_create_topics},
+    {20, 0, 6, 4, admin_delete_topics},     {21, 0, 2, 2, admin_delete_records},
+    {29, 0, 3, 2, describe_acls},           {32, 0, 4, 4, admin_describe_configs},
+    {33, 0, 2, 2, admin_alter_configs},     {35, 0, 4, 2, admin_describe_log_dirs},
+    {37, 0, 3, 2, admin_create_partitions}, {42, 0, 2, 2, admin_delete_groups},
+    {44, 0, 1, 1, admin_change_configs},    {60, 0, 0, 0, describe_cluster},
+};
+
+struct kafka_part *kafka_admin_new(struct frontd *frontd)
+{
+    struct kafka_admin *self = MEM_NEW(struct kafka_admin);
+    self->part = (struct kafka_part){APIS, sizeof(APIS) / sizeof(APIS[0]), self};
+    self->loop = frontd->loop;
+    self->namespaces = hash_new();
+    wheel_timer_init(&self->timer, tick, self);
+    return &self->part;
+}
+
+void kafka_admin_free(void *state)
+{
+    struct kafka_admin *admin = state;
+    size_t cursor = 0;
+    for (struct namespace_groups *each; (each = hash_next(admin->namespaces, &cursor)) != NULL;) {
+        namespace_remove(admin, each);
+    }
+    wheel_cancel(loop_wheel(admin->loop), &admin->timer);
+    hash_destroy(&admin->namespaces);
+    mem_free(admin);
+}

@@ -1,0 +1,179 @@
+/* members: JoinGroup, SyncGroup, Heartbeat and LeaveGroup, between the wire and the coordinator. A
+ * member's ID is its credential: only who may join or describe the group learns it. */
+#include "frontd/kafka_admin/private.h"
+
+#include "common/run/loop.h"
+
+struct waiting_call {
+    struct group_waiter waiter; /* must come first */
+    struct kafka_call *call;
+    struct span member;
+};
+
+static uint64_t now_of(const struct kafka_call *call)
+{
+    return loop_now_ms(call->frontd->loop);
+}
+
+static void waiting_end(struct kafka_call *call)
+{
+    coordinator_cancel(call->state, now_of(call));
+}
+
+static struct group_waiter *waiter_new(struct kafka_call *call, const struct group_caller *who)
+{
+    struct waiting_call *waiting = KAFKA_NEW(call, 1, struct waiting_call);
+    waiting->call = call;
+    waiting->member = who->member;
+    call->state = &waiting->waiter;
+    call->on_end = waiting_end;
+    return &waiting->waiter;
+}
+
+static void join_done(struct group_waiter *waiter, int error, const struct kafka_member *member)
+{
+    const struct waiting_call *waiting = (const struct waiting_call *) waiter;
+    struct kafka_out *out = &waiting->call->out;
+    const struct span nothing = {0};
+    KAFKA_WRITE(out, PUT(I32, 0, .since = 2), PUT(I16, error));
+    if (member == NULL) {
+        KAFKA_WRITE(out, PUT(I32, -1), PUT_BYTES(NULLABLE, nothing, .since = 7),
+                    PUT_BYTES(STRING, nothing), PUT_BYTES(STRING, nothing),
+                    PUT_BYTES(STRING, error == KAFKA_UNKNOWN_MEMBER_ID ? nothing : waiting->member),
+                    PUT(ARRAY, 0));
+        kafka_reply(waiting->call);
+        return;
+    }
+    const struct kafka_group *group = member->group;
+    const struct kafka_member *leader = waiter->hides_leader ? NULL : coordinator_leader(group);
+    KAFKA_WRITE(out, PUT(I32, group->generation), PUT_BYTES(STRING, member->join.type, .since = 7),
+                PUT_BYTES(STRING, buf_span(&group->protocol)),
+                PUT_BYTES(STRING, span_of(leader != NULL ? leader->id : "replaced")),
+                PUT_BYTES(STRING, span_of(member->id)),
+                PUT(ARRAY, member == leader ? (int64_t) group->member_count : 0));
+    if (member == leader) {
+        LIST_FOREACH (&group->members, node) {
+            const struct kafka_member *each = LIST_ENTRY(node, struct kafka_member, link);
+            struct span instance = each->join.instance.size != 0 ? each->join.instance : nothing;
+            KAFKA_WRITE(out, PUT_BYTES(STRING, span_of(each->id)),
+                        PUT_BYTES(NULLABLE, instance, .since = 5),
+                        PUT_BYTES(BYTES, coordinator_metadata(each)), PUT_TAGS());
+        }
+    }
+    kafka_reply(waiting->call);
+}
+
+void admin_join_group(struct kafka_call *call)
+{
+    struct group_caller who = {0};
+    struct group_join join = {.client = call->client_id};
+    int64_t count = 0;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group), GET(I32, &join.session_ms),
+               GET(I32, &join.rebalance_ms, .since = 1), GET_BYTES(STRING, &who.member),
+               GET_BYTES(NULLABLE, &who.instance, .since = 5), GET_BYTES(STRING, &join.type),
+               GET(ARRAY, &count));
+    /* members could not agree on a protocol beyond the limit */
+    for (; (int64_t) join.protocol_count < count && join.protocol_count < COORDINATOR_PROTOCOLS_MAX;
+         join.protocol_count++) {
+        struct named_bytes *protocol = &join.protocols[join.protocol_count];
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &protocol->name),
+                   GET_BYTES(BYTES, &protocol->bytes), SKIP(TAGS));
+    }
+    const char *address = call->session->address_text;
+    const char *port = strrchr(address, ':');
+    join.host = span_make(address, port != NULL ? (size_t) (port - address) : strlen(address));
+    struct group_waiter *waiter = waiter_new(call, &who);
+    waiter->done = join_done;
+    int error = groups_check_member(call, who.group);
+    if (error != 0) {
+        join_done(waiter, error, NULL);
+    } else {
+        coordinator_join(admin_coordinator(call), &who, &join, waiter, now_of(call));
+    }
+}
+
+static void sync_done(struct group_waiter *waiter, int error, const struct kafka_member *member)
+{
+    struct kafka_call *call = ((struct waiting_call *) waiter)->call;
+    struct span type = {0};
+    struct span protocol = {0};
+    struct span assignment = {0};
+    if (member != NULL) {
+        type = member->join.type;
+        protocol = buf_span(&member->group->protocol);
+        assignment = buf_span(&member->assignment);
+    }
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error),
+                PUT_BYTES(NULLABLE, type, .since = 5), PUT_BYTES(NULLABLE, protocol, .since = 5),
+                PUT_BYTES(BYTES, assignment));
+    kafka_reply(call);
+}
+
+static struct group_caller caller_read(struct kafka_in *in)
+{
+    struct group_caller who = {0};
+    KAFKA_READ(in, GET_BYTES(STRING, &who.group), GET(I32, &who.generation),
+               GET_BYTES(STRING, &who.member), GET_BYTES(NULLABLE, &who.instance, .since = 3));
+    return who;
+}
+
+void admin_sync_group(struct kafka_call *call)
+{
+    struct group_caller who = caller_read(&call->in);
+    struct span native;
+    int64_t count = 0;
+    KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 5), SKIP(NULLABLE, .since = 5),
+               GET(ARRAY, &count));
+    struct named_bytes *assignments = KAFKA_NEW(call, count, struct named_bytes);
+    for (int64_t i = 0; i < count; i++) {
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &assignments[i].name),
+                   GET_BYTES(BYTES, &assignments[i].bytes), SKIP(TAGS));
+    }
+    struct group_waiter *waiter = waiter_new(call, &who);
+    waiter->done = sync_done;
+    int error = groups_check(call, who.group, &native);
+    if (error != 0) {
+        sync_done(waiter, error, NULL);
+    } else {
+        coordinator_sync(admin_coordinator(call), &who, assignments, count > 0 ? (size_t) count : 0,
+                         waiter, now_of(call));
+    }
+}
+
+void admin_heartbeat(struct kafka_call *call)
+{
+    struct group_caller who = caller_read(&call->in);
+    struct span native;
+    int error = groups_check(call, who.group, &native);
+    if (error == 0) {
+        error = coordinator_heartbeat(admin_coordinator(call), &who, now_of(call));
+    }
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error));
+    kafka_reply(call);
+}
+
+void admin_leave_group(struct kafka_call *call)
+{
+    struct group_caller who = {0};
+    int64_t count = 0;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group),
+               GET_BYTES(STRING, &who.member, .before = 3), GET(ARRAY, &count, .since = 3));
+    int error = count > COORDINATOR_MEMBERS_MAX ? KAFKA_INVALID_REQUEST
+                                                : groups_check_member(call, who.group);
+    if (error == 0 && call->in.version < 3) {
+        error = coordinator_leave(admin_coordinator(call), &who, now_of(call));
+    }
+    count = error == 0 && count > 0 ? count : 0;
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error),
+                PUT(ARRAY, count, .since = 3));
+    for (int64_t i = 0; i < count; i++) {
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &who.member), GET_BYTES(NULLABLE, &who.instance),
+                   SKIP(TAGS));
+        if (!call->in.is_bad) {
+            error = coordinator_leave(admin_coordinator(call), &who, now_of(call));
+        }
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, who.member), PUT_BYTES(NULLABLE, who.instance),
+                    PUT(I16, error), PUT_TAGS());
+    }
+    kafka_reply(call);
+}

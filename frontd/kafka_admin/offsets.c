@@ -1,0 +1,217 @@
+/* offsets: OffsetCommit and OffsetFetch. A committed offset is the floor of the native group, and
+ * its metadata is the group's note. Must never answer "no position" because of a failure: the
+ * consumer would skip or repeat everything. */
+#include "frontd/kafka_admin/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/str.h"
+#include "common/run/loop.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum { METADATA_SIZE_MAX = 4096 };
+
+/* --- OffsetCommit --- */
+
+static void commit_read(struct kafka_in *in, struct partition *partition)
+{
+    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I32, .since = 6),
+               GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
+    if (partition->error == 0 && partition->note.size > METADATA_SIZE_MAX) {
+        partition->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
+    }
+}
+
+static void commit_write(struct kafka_out *out, const struct partition *partition)
+{
+    KAFKA_WRITE(out, PUT(I16, partition->error));
+}
+
+static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
+                       kafka_answer_fn *answer)
+{
+    struct buf body = {0};
+    pb_append_bytes(&body, GROUP_CONTROL__STREAM, partition->stream);
+    pb_append_bytes(&body, GROUP_CONTROL__GROUP, partition->group);
+    pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
+    if (partition->number >= 0) {
+        pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
+    }
+    pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
+    kafka_ask(call, RAILGUN__FRAME__BODY_GROUP_CONTROL, buf_span(&body), answer, partition);
+    buf_release(&body);
+}
+
+static void commit_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    (void) call;
+    partition->error = groups_error_of(answer->error);
+}
+
+/* kafkajs commits -1 for "latest" and -2 for "earliest". The floor stays, and the note has the
+ * number and that floor, such as "-2 17": the number holds until a native consumer moves on. */
+static void commit_negative(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    partition->error = groups_error_of(answer->error);
+    if (partition->error == 0) {
+        struct buf note = {0};
+        buf_printf(&note, "%d %" PRIu64, partition->number == -2 ? -2 : -1,
+                   pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR));
+        commit_ask(call, partition, buf_span(&note), commit_done);
+        buf_release(&note);
+    }
+}
+
+static void commit_reply(struct kafka_call *call)
+{
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
+    partitions_write(&call->out, call->state, commit_write);
+    kafka_reply(call);
+}
+
+void admin_offset_commit(struct kafka_call *call)
+{
+    struct partitions *list = KAFKA_NEW(call, 1, struct partitions);
+    struct group_caller who = {0};
+    struct span native = {0};
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group), GET(I32, &who.generation),
+               GET_BYTES(STRING, &who.member), GET_BYTES(NULLABLE, &who.instance, .since = 7),
+               SKIP(I64, .before = 5));
+    (void) partitions_read(call, list, commit_read);
+    int error = groups_check(call, who.group, &native);
+    if (error == 0) {
+        error = coordinator_check_commit(admin_coordinator(call), &who,
+                                         loop_now_ms(call->frontd->loop));
+    }
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
+        each->group = native;
+        each->error = error != 0 ? error : each->error;
+        if (each->error == 0 && each->number >= 0) {
+            commit_ask(call, each, each->note, commit_done);
+        } else if (each->error == 0) {
+            commit_ask(call, each, span_of(""), commit_negative);
+        }
+    }
+    call->state = list;
+    kafka_then(call, commit_reply);
+}
+
+/* --- OffsetFetch --- */
+
+struct fetched_group {
+    struct fetched_group *next;
+    struct span name;
+    struct partitions list;
+    int error;
+};
+
+static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    struct span note = {0};
+    uint64_t floor = 0;
+    uint64_t noted = UINT64_MAX;
+    if (answer->error != 0) {
+        partition->error = answer->error == ERR_NOT_FOUND ? 0 : groups_error_of(answer->error);
+        return;
+    }
+    (void) PB_READ(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP),
+                   PB_TO(GROUP_INFO__FLOOR, &floor), PB_TO(GROUP_INFO__NOTE, &note),
+                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted));
+    partition->number = floor != 0 || noted != UINT64_MAX ? (int64_t) floor : -1;
+    if (noted == floor) {
+        partition->note = kafka_keep(call, note);
+    } else if (noted == UINT64_MAX) {
+        struct span number = str_take(&note, ' ');
+        if (str_to_u64(note, &noted) == 0 && noted == floor) {
+            partition->number = span_is(number, "-2") ? -2 : -1;
+        }
+    }
+}
+
+static void fetch_write(struct kafka_out *out, const struct partition *partition)
+{
+    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I32, -1, .since = 5),
+                PUT_BYTES(STRING, partition->note), PUT(I16, partition->error));
+}
+
+static void fetch_reply(struct kafka_call *call)
+{
+    int64_t count = 0;
+    for (const struct fetched_group *group = call->state; group != NULL; group = group->next) {
+        count++;
+    }
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3), PUT(ARRAY, count, .since = 8));
+    for (struct fetched_group *group = call->state; group != NULL; group = group->next) {
+        /* clients retry only after an error of the whole group */
+        for (const struct partition *each = group->list.first; each != NULL; each = each->next) {
+            if (each->error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
+                each->error == KAFKA_GROUP_AUTHORIZATION_FAILED) {
+                group->error = each->error;
+            }
+        }
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, group->name, .since = 8));
+        partitions_write(&call->out, &group->list, fetch_write);
+        KAFKA_WRITE(&call->out, PUT(I16, group->error, .since = 2), PUT_TAGS(.since = 8));
+    }
+    kafka_reply(call);
+}
+
+/* *room: how many partitions the request may still be about. */
+static void fetch_ask(struct kafka_call *call, struct fetched_group *group, struct span native,
+                      size_t *room)
+{
+    for (struct partition *each = group->list.first; each != NULL; each = each->next) {
+        if (group->error != 0) {
+            each->error = group->error;
+        } else if (each->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
+            each->error = 0;
+        } else if (each->error != 0) {
+            continue;
+        } else if (!admin_may(call, ACCESS_CONSUME, each->stream, native) &&
+                   !admin_may(call, ACCESS_MANAGE, each->stream, native)) {
+            each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
+        } else if (*room == 0) {
+            each->error = group->error = KAFKA_INVALID_REQUEST;
+        } else {
+            --*room;
+            admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, native, fetch_done,
+                            each);
+        }
+    }
+}
+
+void admin_offset_fetch(struct kafka_call *call)
+{
+    struct fetched_group *first = NULL;
+    struct fetched_group **link = &first;
+    struct hash *known = NULL;
+    size_t room = ADMIN_PARTITIONS_MAX;
+    int64_t count = 1;
+    KAFKA_READ(&call->in, GET(ARRAY, &count, .since = 8));
+    for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
+        struct fetched_group *group = *link = KAFKA_NEW(call, 1, struct fetched_group);
+        struct span native = {0};
+        link = &group->next;
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &group->name));
+        bool wants_all = !partitions_read(call, &group->list, NULL);
+        KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
+        group->error = groups_check(call, group->name, &native);
+        if (wants_all && group->error == 0) {
+            known = known != NULL ? known : groups_known(call);
+            const struct known_group *found = hash_remove(known, native);
+            group->list = found != NULL ? found->positions : group->list;
+        }
+        fetch_ask(call, group, native, &room);
+    }
+    if (known != NULL) {
+        hash_destroy(&known);
+    }
+    call->state = first;
+    kafka_then(call, fetch_reply);
+}

@@ -1,0 +1,99 @@
+/* private: what the files of this room share. */
+#ifndef FRONTD_KAFKA_ADMIN_PRIVATE_H
+#define FRONTD_KAFKA_ADMIN_PRIVATE_H
+
+#include "frontd/kafka/topics.h"
+#include "frontd/kafka_admin/coordinator.h"
+
+enum {
+    ADMIN_PARTITIONS_MAX = 20000, /* that one request may be about */
+    ADMIN_REPLY_BYTES = 32 << 20, /* further items of a larger reply get an error */
+    OPERATIONS_NOT_ASKED = INT32_MIN,
+};
+
+/* --- kafka_admin.c --- */
+
+/* The coordinator of the client's namespace. Valid during this turn. */
+struct coordinator *admin_coordinator(const struct kafka_call *call);
+/* False for a client that had to log in and did not. */
+bool admin_has_rights(const struct kafka_call *call);
+bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
+               struct span group);
+/* Like admin_may, and a refusal is written to the audit log. */
+bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream);
+/* Send a Describe or Delete about a stream, or about its group if `group` is not empty. */
+void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
+                     kafka_answer_fn *answer, void *ud);
+
+/* --- partitions.c: the lists of partitions in requests and replies, freed with the call --- */
+
+struct partition {
+    struct partition *next;
+    struct span topic;
+    int64_t index;
+    struct span stream; /* empty if `error` was set from the start */
+    struct span group;  /* the native name */
+    int64_t number;     /* an offset or a size */
+    struct span note;
+    int error;
+};
+struct partitions {
+    struct partition *first;
+    struct partition *last;
+};
+typedef void partition_read_fn(struct kafka_in *in, struct partition *partition);
+typedef void partition_write_fn(struct kafka_out *out, const struct partition *partition);
+
+/* Sets `error` if the user cannot see such a partition. */
+struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
+                                 struct span topic, int64_t index);
+/* Read an array of topics with their partitions. `read` takes what follows a partition's index, and
+ * may be NULL. Returns false if the array is null. */
+bool partitions_read(struct kafka_call *call, struct partitions *self, partition_read_fn *read);
+/* Write such an array. `write` adds what follows the index, without the tags. */
+void partitions_write(struct kafka_out *out, const struct partitions *self,
+                      partition_write_fn *write);
+
+/* --- groups.c --- */
+
+/* A group that has members here, or positions in streams. */
+struct known_group {
+    struct span name;                  /* the native one */
+    const struct kafka_group *members; /* NULL: it has none */
+    struct partitions positions;       /* those that the user may use */
+};
+/* The groups of the namespace that the user may use, by their native names. Destroy the table in
+ * this turn; its values are freed with the call. */
+struct hash *groups_known(struct kafka_call *call);
+/* Can this broker answer about the group? Returns an error, or 0 and the native name. */
+int groups_check(struct kafka_call *call, struct span group, struct span *ret_native);
+/* Like groups_check, and the user must be allowed to consume some stream in this group. */
+int groups_check_member(struct kafka_call *call, struct span group);
+/* Like kafka_error_of, with the codes that clients expect from a coordinator. */
+int groups_error_of(int error);
+
+/* --- settings.c --- */
+
+/* A topic's settings are lines of the form name=value. */
+void settings_of_stream(const struct catalog_stream *stream, struct buf *out);
+/* Change a line; `operation` is that of IncrementalAlterConfigs. Returns NULL, or what is wrong. */
+const char *settings_change(struct buf *settings, struct span name, int64_t operation,
+                            struct span value);
+/* Append the fields of a StreamSpec that all partitions get. */
+void settings_to_limits(struct span settings, struct buf *spec);
+/* Append the labels of the first stream. It keeps those of others; it may be NULL. */
+void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
+                        struct buf *spec);
+/* Write the array of settings in the reply to CreateTopics. */
+void settings_write_created(struct kafka_out *out, struct span settings);
+
+/* --- the handlers --- */
+
+kafka_step_fn admin_find_coordinator, admin_list_groups, admin_describe_groups, admin_delete_groups;
+kafka_step_fn admin_join_group, admin_sync_group, admin_heartbeat, admin_leave_group;
+kafka_step_fn admin_offset_commit, admin_offset_fetch;
+kafka_step_fn admin_create_topics, admin_create_partitions, admin_delete_topics;
+kafka_step_fn admin_alter_configs, admin_change_configs, admin_describe_configs;
+kafka_step_fn admin_delete_records, admin_describe_log_dirs;
+
+#endif

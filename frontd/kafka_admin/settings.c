@@ -1,0 +1,324 @@
+/* settings: the settings of topics, and DescribeConfigs. Three are limits of the streams; the
+ * others are only kept, as labels of the first stream. Must not let limits remove the records of a
+ * topic that is only compacted. */
+#include "frontd/kafka_admin/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#define LABEL_PREFIX "kafka.config."
+
+enum { SET, DELETE, APPEND, SUBTRACT };
+enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4, SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+enum { SETTINGS_SIZE_MAX = 8192 };
+
+static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
+                                     "compression.type=producer\n"
+                                     "max.message.bytes=1048576\n"
+                                     "message.timestamp.type=CreateTime\n"
+                                     "retention.bytes=-1\n"
+                                     "retention.ms=-1\n";
+static const char BROKER_SETTINGS[] = "auto.create.topics.enable=true\n"
+                                      "delete.topic.enable=true\n"
+                                      "log.cleanup.policy=delete\n"
+                                      "log.retention.bytes=-1\n"
+                                      "log.retention.ms=-1\n"
+                                      "message.max.bytes=1048576\n"
+                                      "num.partitions=1\n";
+
+static const struct limit {
+    const char *name;
+    uint32_t field;
+    uint64_t most; /* a higher value is no limit */
+} LIMITS[] = {
+    {"retention.ms", STREAM_SPEC__MAX_AGE_MS, UINT64_C(100) * 365 * 24 * 3600 * 1000},
+    {"retention.bytes", STREAM_SPEC__MAX_BYTES, UINT64_C(1) << 50},
+    {"max.message.bytes", STREAM_SPEC__RECORD_MAX_BYTES, 64 << 20},
+};
+enum { LIMIT_COUNT = sizeof(LIMITS) / sizeof(LIMITS[0]) };
+
+/* --- lines --- */
+
+static bool next_line(struct span *rest, struct span *ret_name, struct span *ret_value)
+{
+    bool has_more = rest->size != 0;
+    if (has_more) {
+        *ret_value = str_take(rest, '\n');
+        *ret_name = str_take(ret_value, '=');
+    }
+    return has_more;
+}
+
+static void line_append(struct buf *out, const char *prefix, struct span name, struct span value)
+{
+    buf_append_text(out, prefix);
+    buf_append(out, name);
+    buf_append_byte(out, '=');
+    buf_append(out, value);
+    buf_append_byte(out, '\n');
+}
+
+static bool line_find(struct span lines, struct span wanted, struct span *ret_value)
+{
+    for (struct span name, value; next_line(&lines, &name, &value);) {
+        if (span_equal(name, wanted)) {
+            *ret_value = value;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `value` NULL: remove the line. */
+static void line_replace(struct buf *lines, struct span wanted, const struct span *value)
+{
+    struct buf changed = {0};
+    for (struct span rest = buf_span(lines), name, old; next_line(&rest, &name, &old);) {
+        if (!span_equal(name, wanted)) {
+            line_append(&changed, "", name, old);
+        }
+    }
+    if (value != NULL) {
+        line_append(&changed, "", wanted, *value);
+    }
+    buf_release(lines);
+    *lines = changed;
+}
+
+/* --- settings and streams --- */
+
+static const struct limit *limit_named(struct span name)
+{
+    for (size_t i = 0; i < LIMIT_COUNT; i++) {
+        if (span_is(name, LIMITS[i].name)) {
+            return &LIMITS[i];
+        }
+    }
+    return NULL;
+}
+
+/* A bit for each word of a cleanup.policy: 1 compact, 2 delete, 4 any other. */
+static unsigned policy_bits(struct span list)
+{
+    unsigned bits = 0;
+    while (list.size != 0) {
+        struct span word = str_trim(str_take(&list, ','));
+        unsigned other = span_is(word, "delete") ? 2 : 4;
+        bits |= span_is(word, "compact") ? 1 : other;
+    }
+    return bits;
+}
+
+static unsigned policy_of(struct span settings)
+{
+    struct span list;
+    return line_find(settings, span_of("cleanup.policy"), &list) ? policy_bits(list) : 2;
+}
+
+/* The value of the stream's field; 0: no limit. */
+static uint64_t limit_value(struct span settings, const struct limit *limit)
+{
+    struct span text;
+    uint64_t value = 0;
+    bool applies = limit->field == STREAM_SPEC__RECORD_MAX_BYTES || (policy_of(settings) & 2) != 0;
+    return applies && line_find(settings, span_of(limit->name), &text) &&
+                   str_to_u64(text, &value) == 0 && value <= limit->most
+               ? max_u64(value, 1)
+               : 0;
+}
+
+void settings_of_stream(const struct catalog_stream *stream, struct buf *out)
+{
+    const struct span prefix = span_of(LABEL_PREFIX);
+    struct span labels = pb_find_bytes(stream->spec, STREAM_SPEC__LABELS);
+    for (struct span name, value; next_line(&labels, &name, &value);) {
+        if (span_begins_with(name, prefix)) {
+            line_append(out, "", span_make(name.data + prefix.size, name.size - prefix.size),
+                        value);
+        }
+    }
+    for (size_t i = 0; i < LIMIT_COUNT; i++) {
+        uint64_t value = pb_find_varint(stream->spec, LIMITS[i].field);
+        if (value != 0) {
+            line_replace(out, span_of(LIMITS[i].name), NULL);
+            buf_printf(out, "%s=%" PRIu64 "\n", LIMITS[i].name, value);
+        }
+    }
+}
+
+const char *settings_change(struct buf *settings, struct span name, int64_t operation,
+                            struct span value)
+{
+    static const char *const policies[] = {"", "compact", "delete", "compact,delete"};
+    bool is_policy = span_is(name, "cleanup.policy");
+    uint64_t number = 0;
+    if (name_check(name) != NULL) {
+        return "this is not the name of a setting";
+    }
+    if (operation == DELETE) {
+        line_replace(settings, name, NULL);
+        return NULL;
+    }
+    if (value.data == NULL || !pb_is_text(value) || memchr(value.data, '\n', value.size) != NULL) {
+        return "the value must be one line of text";
+    }
+    if (limit_named(name) != NULL && !span_is(value, "-1") && str_to_u64(value, &number) != 0) {
+        return "the value must be a number, or -1";
+    }
+    if (is_policy && policy_bits(value) > 3) {
+        return "the value must be delete, compact, or both";
+    }
+    if (is_policy && (operation == APPEND || operation == SUBTRACT)) {
+        unsigned old = policy_of(buf_span(settings)) & 3;
+        value = span_of(
+            policies[operation == APPEND ? old | policy_bits(value) : old & ~policy_bits(value)]);
+    } else if (operation != SET) {
+        return "this setting can only be set or deleted";
+    }
+    if (settings->size + name.size + value.size > SETTINGS_SIZE_MAX) {
+        return "the settings of a topic may have 8 KiB";
+    }
+    line_replace(settings, name, &value);
+    return NULL;
+}
+
+void settings_to_limits(struct span settings, struct buf *spec)
+{
+    for (size_t i = 0; i < LIMIT_COUNT; i++) {
+        pb_append_varint(spec, LIMITS[i].field, limit_value(settings, &LIMITS[i]));
+    }
+}
+
+void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
+                        struct buf *spec)
+{
+    struct span old = first != NULL ? pb_find_bytes(first->spec, STREAM_SPEC__LABELS) : span_of("");
+    struct buf labels = {0};
+    for (struct span rest = old, name, value; next_line(&rest, &name, &value);) {
+        if (name.size != 0 && !span_begins_with(name, span_of(LABEL_PREFIX)) &&
+            !span_is(name, KAFKA_PARTITIONS_LABEL)) {
+            line_append(&labels, "", name, value);
+        }
+    }
+    if (count > 1) {
+        buf_printf(&labels, KAFKA_PARTITIONS_LABEL "=%" PRId64 "\n", count);
+    }
+    for (struct span rest = settings, name, value; next_line(&rest, &name, &value);) {
+        const struct limit *limit = limit_named(name);
+        if (limit == NULL || limit_value(settings, limit) == 0) {
+            line_append(&labels, LABEL_PREFIX, name, value);
+        }
+    }
+    if (labels.size != 0 || old.size != 0) { /* without labels, no level is needed */
+        pb_append_bytes(spec, STREAM_SPEC__LABELS,
+                        span_make(labels.data, labels.size - (labels.size != 0)));
+    }
+    buf_release(&labels);
+}
+
+/* --- replies --- */
+
+struct listing {
+    struct span settings;
+    struct span defaults;
+    struct hash *keys; /* NULL: all */
+    bool is_read_only;
+    bool is_short; /* as in CreateTopics */
+};
+
+static void listing_write(struct kafka_out *out, const struct listing *self)
+{
+    enum { TYPE_STRING = 2, TYPE_LONG = 5 };
+    const struct span nothing = {0};
+    size_t begin = kafka_begin_array(out);
+    int64_t count = 0;
+    for (int is_default = 0; is_default <= 1; is_default++) {
+        struct span rest = is_default ? self->defaults : self->settings;
+        for (struct span name, value, other; next_line(&rest, &name, &value);) {
+            if ((self->keys != NULL && hash_get(self->keys, name) == NULL) ||
+                (is_default && line_find(self->settings, name, &other))) {
+                continue;
+            }
+            KAFKA_WRITE(out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, value),
+                        PUT(I8, self->is_read_only), PUT(I8, is_default, .before = 1),
+                        PUT(I8, is_default ? SOURCE_DEFAULT : SOURCE_TOPIC, .since = 1),
+                        PUT(I8, false));
+            if (!self->is_short) {
+                KAFKA_WRITE(
+                    out, PUT(ARRAY, 0, .since = 1),
+                    PUT(I8, limit_named(name) != NULL ? TYPE_LONG : TYPE_STRING, .since = 3),
+                    PUT_BYTES(NULLABLE, nothing, .since = 3));
+            }
+            KAFKA_WRITE(out, PUT_TAGS());
+            count++;
+        }
+    }
+    kafka_end_array(out, begin, count);
+}
+
+void settings_write_created(struct kafka_out *out, struct span settings)
+{
+    const struct listing listing = {settings, span_of(TOPIC_DEFAULTS), .is_short = true};
+    listing_write(out, &listing);
+}
+
+static void describe_resource(struct kafka_call *call)
+{
+    struct listing listing = {0};
+    struct buf settings = {0};
+    struct span name = {0};
+    struct span message = {0};
+    int64_t type = 0;
+    int64_t count = 0;
+    int error = 0;
+    KAFKA_READ(&call->in, GET(I8, &type), GET_BYTES(STRING, &name), GET(ARRAY, &count));
+    listing.keys = count > 0 ? hash_new() : NULL;
+    for (int64_t i = 0; i < count; i++) {
+        struct span key = {0};
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &key));
+        (void) hash_put(listing.keys, key, call);
+    }
+    KAFKA_READ(&call->in, SKIP(TAGS));
+    if (call->out.bytes.size > ADMIN_REPLY_BYTES) {
+        error = KAFKA_INVALID_REQUEST;
+        message = span_of("ask for fewer resources");
+    } else if (type == RESOURCE_TOPIC) {
+        const struct catalog_stream *first = NULL;
+        error = kafka_find_partition(call, name, 0, &first);
+        if (error == 0) {
+            settings_of_stream(first, &settings);
+            listing.settings = buf_span(&settings);
+            listing.defaults = span_of(TOPIC_DEFAULTS);
+        }
+    } else if (type == RESOURCE_BROKER) {
+        error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+        listing.defaults = span_of(error == 0 ? BROKER_SETTINGS : "");
+        listing.is_read_only = true;
+    } else {
+        error = KAFKA_INVALID_REQUEST;
+        message = span_of("only topics and brokers have settings in Railgun");
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, message), PUT(I8, type),
+                PUT_BYTES(STRING, name));
+    listing_write(&call->out, &listing);
+    KAFKA_WRITE(&call->out, PUT_TAGS());
+    if (listing.keys != NULL) {
+        hash_destroy(&listing.keys);
+    }
+    buf_release(&settings);
+}
+
+void admin_describe_configs(struct kafka_call *call)
+{
+    int64_t count = 0;
+    KAFKA_READ(&call->in, GET(ARRAY, &count));
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(ARRAY, count));
+    for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
+        describe_resource(call);
+    }
+    kafka_reply(call);
+}
