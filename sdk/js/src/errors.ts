@@ -6,6 +6,7 @@ export { Code };
 
 const remedies: Record<number, string | undefined> = {
   [Code.AGAIN]: "await what is under way before you add more; `publishAll` does that by itself",
+  [Code.AUTH_FAILED]: "check the token and ca= of the connection string",
   [Code.CLOSED]: "check that a node runs at this address (`adminctl status`), and connect again",
   [Code.USAGE]: "correct the call",
 };

@@ -133,8 +133,12 @@ export class Link {
     return false;
   }
 
+  get isWritable(): boolean {
+    return this.#transport.backlog() < BACKLOG_MAX;
+  }
+
   get hasRoom(): boolean {
-    return this.#requests.size < REQUESTS_MAX && this.#transport.backlog() < BACKLOG_MAX;
+    return this.#requests.size < REQUESTS_MAX && this.isWritable;
   }
 
   fitsWindow(bytes: number): boolean {

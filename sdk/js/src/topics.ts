@@ -75,7 +75,10 @@ function wireMessage(link: Link, topic: string, payload: Data, options: SendOpti
   return message;
 }
 
-/** Resolves when the frame is handed to the connection. */
+/**
+ * Resolves when the frame is handed to the connection. With `link` it overtakes what waits: the
+ * client's own requests may wait for this reply.
+ */
 function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Link): Promise<void> {
   return new Promise((resolve, reject) => {
     const write = (to: Link) => {
@@ -83,7 +86,7 @@ function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Lin
       to.unconfirmed = true;
       resolve(session.clock.breath());
     };
-    if (link?.hasRoom) write(link);
+    if (link?.isWritable) write(link);
     else session.whenReady(session.clock.deadline(session.timeoutMs), write, reject);
   });
 }

@@ -78,7 +78,10 @@ test("a waiting loop keeps the process alive through an outage, until Ctrl-C", a
   const { stream } = await filled(t, 1);
   const proxy = await proxyTo(t, node.port);
   const follower = program(t, proxy.address, `const stream = client.stream("${stream.name}");
-    for await (const record of stream.read({ follow: true })) console.log(record.text);`);
+    for await (const message of stream.consume({ group: "g" })) {
+      await message.ack({ sync: true });
+      console.log(message.text);
+    }`);
   assert.equal(await follower.line(), "1");
   proxy.refuses = true;
   proxy.cut();
@@ -88,6 +91,21 @@ test("a waiting loop keeps the process alive through an outage, until Ctrl-C", a
   assert.equal(await follower.line(), "2");
   follower.child.kill("SIGINT");
   assert.equal((await follower.ended).status, "SIGINT");
+});
+
+test("during an outage a program waits for its publishes before it ends", async (t) => {
+  const { stream } = await filled(t, 0);
+  const proxy = await proxyTo(t, node.port);
+  const writer = program(t, proxy.address, `console.log("connected");
+    while (client.address) await new Promise((resolve) => setTimeout(resolve, 5));
+    client.stream("${stream.name}").publish("x");`);
+  await writer.line();
+  proxy.refuses = true;
+  proxy.cut();
+  await until(() => proxy.refused >= 6);
+  proxy.refuses = false;
+  await writer.succeeds();
+  assert.equal((await stream.info()).records, 1);
 });
 
 test("break and exceptions leave the group, and send the acknowledgements", async (t) => {
@@ -204,24 +222,36 @@ test("a blocked event loop does not make answers late", async (t) => {
   assert.equal(await published, 1n);
 });
 
-test("a fast publisher and slow receivers hold bounded memory", async (t) => {
+test("publishAll takes no more records while the node does not answer", async (t) => {
+  const proxy = await proxyTo(t, node.port);
+  const { stream } = await filled(t, 0, {}, proxy.address);
+  const direct = (await clientFor(t, node.address)).stream(stream.name);
+  let taken = 0;
+  proxy.dropsAnswers = true;
+  const failed = assert.rejects(stream.publishAll((function* () {
+    while (++taken < 1000) yield new Uint8Array(100000);
+  })()), { code: Code.TIMEOUT });
+  await until(async () => (await direct.info()).records >= 40);
+  const most = taken;
+  proxy.dropsAnswers = false;
+  proxy.cut();
+  await failed;
+  assert.ok(most < 45, String(most));
+});
+
+test("slow receivers hold bounded memory", async (t) => {
   const { stream } = await filled(t, 0);
   await program(t, node.address, `const stream = client.stream("${stream.name}");
     const sources = await Promise.all(
       [stream.consume(), stream.read({ follow: true }), client.subscribe("flood")]);
     const payload = new Uint8Array(20000);
-    const check = () => {
-      gc(), gc();
-      if (process.memoryUsage().arrayBuffers > 45e6) throw new Error("too much memory");
-    };
-    await stream.publishAll((function* () {
-      for (let i = 0; i < 3000; i++) yield payload;
-      check();
-    })());
+    await stream.publishAll(Array(3000).fill(payload));
     for (let i = 0; i < 3000; i++) await client.send("flood", payload);
     for (const source of sources) await source.next();
     await stream.info();
-    check();`, "--expose-gc").succeeds();
+    gc(), gc();
+    if (process.memoryUsage().arrayBuffers > 45e6) throw new Error("too much memory");`,
+  "--expose-gc").succeeds();
 });
 
 test("what has ended is freed, also without close", async (t) => {
@@ -267,6 +297,15 @@ test("a responder goes on after an exception and after a lost connection", async
   for (let i = 0; i < 200; i++) {
     assert.equal((await client.request("double", `${i}`, { timeoutMs: 60000 })).json(), 2 * i);
   }
+});
+
+test("a client answers its own requests, however many are open", async (t) => {
+  const client = await clientFor(t, node.address);
+  const subscription = await client.subscribe("self", { prefetch: 20000 });
+  const replies = Array.from({ length: 12400 },
+    () => client.request("self", "", { timeoutMs: 60000 }).catch((error) => error.code));
+  await (await subscription.next())?.reply("yes");
+  assert.equal((await replies[0]).text, "yes");
 });
 
 test("wrong arguments are refused, and harm nothing else", async (t) => {

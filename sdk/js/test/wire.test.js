@@ -54,6 +54,8 @@ test("damaged bytes give a frame or the error PROTOCOL, and nothing else", () =>
   const records = decodeBatch(deliver, () => new StoredRecord());
   assert.deepEqual(records.map((it) => [it.offset, it.text, it.key, it.headers]),
     [[7n, "a", "k1", {}], [11n, "", undefined, { h: "v" }]]);
+  assert.throws(() => decodeBatch({ count: 1, batch: Uint8Array.of(10, 3, 10, 2, 97) },
+    () => new StoredRecord()), { code: Code.PROTOCOL }, "the payload is longer than its record");
   let refused = 0;
   for (let round = 0; round < 6000; round++) {
     const bytes = bytesOf(round % 2 ? randomFrame() : { deliver });
@@ -120,7 +122,8 @@ test("publishes stay within the window, and are repeated in order", async (t) =>
     else if (seen.length === 2) setTimeout(() => socket.destroy(), 20);
   });
   const stream = (await clientFor(t, address)).stream("s");
-  const results = await Promise.all([1, 2, 3].map(() => stream.publishBatch(["x".repeat(1000)])));
+  const results = await Promise.all(
+    [300, 300, 2000].map((size) => stream.publishBatch(["x".repeat(size)])));
   assert.deepEqual(results.map((result) => result.offset), [1n, 2n, 3n]);
   assert.deepEqual(seen, [[1, undefined], [2, undefined], [1, true], [2, true], [3, undefined]]);
   await assert.rejects(stream.publish("x".repeat(3000)), { code: Code.TOO_LARGE });
