@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { Code } from "../dist/node.js";
-import { clientFor, program, proxyTo, startNode, until } from "./helpers.js";
+import { clientFor, program, proxyTo, scriptedServer, startNode, until } from "./helpers.js";
 
 /** @typedef {import("./helpers.js").Test} Test */
 /** @typedef {import("../dist/node.js").Stream} Stream */
@@ -215,10 +215,11 @@ test("a loop that computes all the time does not starve the event loop", async (
 });
 
 test("a blocked event loop does not make answers late", async (t) => {
-  const { stream } = await filled(t, 0);
-  const hasty = await clientFor(t, node.address, { timeoutMs: 2500 });
-  const published = hasty.stream(stream.name).publish("x");
-  block(2800);
+  const { address } = await scriptedServer(t, () => ({}), ({ corr }, send) => {
+    send({ corr, publishOk: { baseOffset: 1n, count: 1 } });
+    block(1300);
+  });
+  const published = (await clientFor(t, address, { timeoutMs: 1000 })).stream("s").publish("x");
   assert.equal(await published, 1n);
 });
 
