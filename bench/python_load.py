@@ -3,6 +3,8 @@ import asyncio
 import json
 import sys
 import time
+from collections.abc import Callable
+from typing import Any
 
 import railgun
 
@@ -22,7 +24,9 @@ def blocking(work: str, server: str, name: str, count: int) -> tuple[float, int]
                         break
                     message.ack()
             return time.monotonic() - began, stream.group_info("g").lag
-        publish = stream.publish if work == "single" else stream.publish_async
+        publish: Callable[[bytes], Any] = stream.publish_async
+        if work == "single":
+            publish = stream.publish
         for _ in range(count):
             publish(PAYLOAD)
         client.flush()
@@ -41,7 +45,9 @@ async def with_asyncio(work: str, server: str, name: str, count: int) -> tuple[f
                         break
                     message.ack()
             return time.monotonic() - began, (await stream.group_info("g")).lag
-        publish = stream.publish if work == "single" else stream.publish_async
+        publish: Callable[[bytes], Any] = stream.publish_async
+        if work == "single":
+            publish = stream.publish
         for _ in range(count):
             await publish(PAYLOAD)
         await client.flush()

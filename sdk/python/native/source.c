@@ -8,11 +8,15 @@
 enum {
     EVENTS_MAX = 256,  /* more events replace the oldest ones */
     TOPIC_EVENT = 100, /* added to the type of a subscription's event */
-    /* A full queue of a subscription would stop all answers to its client. So its credit stays at
-     * half of the queue, as far as the sizes of recent messages tell. */
+    /* A full queue of a subscription would stop all answers to its client. So its credit stays
+     * below the size of the queue, as far as the sizes of recent messages tell. */
     CREDIT_MIN = 8,
     CREDIT_MAX = 2048,
     CREDIT_BYTES = 8 << 20,
+    /* The server queues nothing beyond the credit of a group's member, but drops it. So a member
+     * has more credit than the server's queue would hold, whatever the sizes. */
+    CREDIT_OF_MEMBER = 12288,
+    CREDIT_STEP = 1024, /* it is renewed when so much, or half of it, is used */
 };
 
 struct event {
@@ -30,7 +34,7 @@ struct source {
     struct rg_reader *reader;
     struct rg_subscription *subscription;
     /* guarded by the GIL: */
-    bool is_closed;
+    bool is_closed, is_member;
     size_t credit, recent_size;
     /* guarded by the hub's lock: */
     struct flag flag; /* `take` may have something new */
@@ -275,8 +279,7 @@ static PyObject *open_subscription(PyObject *Py_UNUSED(module), PyObject *argume
         FIELD(rg_subscribe_options, sticky_by_key),
         {0},
     };
-    struct rg_subscribe_options options = {.on_event = on_topic_event,
-                                           .credit_messages = CREDIT_MIN};
+    struct rg_subscribe_options options = {.on_event = on_topic_event};
     struct source_object *self = NULL;
     struct link *link = NULL;
     struct keep keep = {0};
@@ -295,7 +298,10 @@ static PyObject *open_subscription(PyObject *Py_UNUSED(module), PyObject *argume
     PyObject *opened = NULL;
     if (is_valid && (self = source_opening(link, owner)) != NULL) {
         options.ud = self->source;
-        self->source->credit = CREDIT_MIN;
+        self->source->is_member = options.group != NULL && options.group[0] != '\0';
+        self->source->credit = self->source->is_member ? CREDIT_OF_MEMBER : CREDIT_MIN;
+        options.credit_messages = self->source->credit;
+        options.pull_messages = 2 * CREDIT_OF_MEMBER;
         int result = rg_subscribe(link->client, &options, &self->source->subscription);
         if (result == 0) {
             subscription_set_wakeup(self->source->subscription, source_wake, self->source);
@@ -329,8 +335,9 @@ static void credit_renew(struct source *self, size_t size)
     self->recent_size = size > faded ? size : faded;
     size_t wanted = CREDIT_BYTES / (self->recent_size + 1);
     wanted = wanted < CREDIT_MIN ? CREDIT_MIN : wanted > CREDIT_MAX ? CREDIT_MAX : wanted;
+    wanted = self->is_member ? CREDIT_OF_MEMBER : wanted;
     self->credit -= self->credit != 0;
-    if (self->credit <= wanted / 2) {
+    if (self->credit <= wanted / 2 || self->credit + CREDIT_STEP <= wanted) {
         /* fails only if the subscription is closed */
         (void) rg_subscription_grant(self->subscription, wanted - self->credit);
         self->credit = wanted;

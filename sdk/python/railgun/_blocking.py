@@ -59,6 +59,10 @@ class Receipt(_sources.Pending):
         return run(aio.Receipt.result(self, timeout))
 
 
+def receipt_of(started: aio.Receipt) -> Receipt:
+    return Receipt(started._session, started._receipt)
+
+
 class Delivery(_sources.Delivered):
     """A message of a topic."""
     __slots__ = ()
@@ -144,8 +148,7 @@ class Consumer(Source[Message]):
 
     ack_sync = blocking(aio.Consumer.ack_sync)
     commit = blocking(aio.Consumer.commit)
-    commit_async = wrapping(aio.Consumer.commit_async,
-                            lambda started: Receipt(started._session, started._receipt))
+    commit_async = wrapping(aio.Consumer.commit_async, receipt_of)
 
 
 class Subscription(Source[Delivery]):

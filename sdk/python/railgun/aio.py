@@ -239,6 +239,7 @@ class Client:
         """Subscribes to topics. In a matcher, `*` stands for one word and `#` for any number.
 
         `group`: each message goes to one of its members; with `sticky_by_key`, by its key.
+        A member that may fall 16 MiB behind needs a client of its own: it holds up all answers.
         `policy`: what the server does when `max_messages` wait for this subscriber.
         `timeout` and `on_event` are as in `Stream.consume`."""
         session = self._session

@@ -128,6 +128,19 @@ def test_handlers_may_be_coroutines(stream: Stream) -> None:
     assert [record.text for record in stream.read()] == ["x", "abab"]
 
 
+@pytest.mark.parametrize("group", [None, "g"])
+def test_requests_wait_for_a_busy_responder(node: Node, group: str | None) -> None:
+    async def main() -> None:
+        async with aio.connect() as client, client.subscribe("echo", group=group) as subscription:
+            asked = asyncio.gather(*(client.request("echo", str(number), timeout=WAIT)
+                                     for number in range(200)))
+            await client.flush()
+            server = asyncio.create_task(subscription.run(lambda request: request.payload))
+            assert [int(reply.text) for reply in await asked] == list(range(200))
+            server.cancel()
+    asyncio.run(main())
+
+
 def test_a_client_outlives_its_event_loop(stream: Stream) -> None:
     client = asyncio.run(aio.connect())
     assert [asyncio.run(client.stream(stream.name).publish("x")) for _ in range(2)] == [1, 2]

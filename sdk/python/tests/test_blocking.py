@@ -176,6 +176,16 @@ def test_a_slow_subscriber_does_not_stop_its_client(client: Client, stream: Stre
         assert taken < 15_000 and "dropped" in [event.type for event in events]
 
 
+def test_a_busy_member_of_a_group_keeps_bursts(client: Client, stream: Stream) -> None:
+    with client.subscribe("burst", group="g") as subscription:
+        for offset in (1, 2):
+            for _ in range(10_000):
+                client.send("burst", "x")
+            assert stream.publish("answered") == offset
+            assert all(take(subscription) for _ in range(10_000))
+            stream.info()  # the server has the new credit
+
+
 def test_threads_share_a_stream_and_a_consumer(stream: Stream) -> None:
     taken: list[int] = []
 
