@@ -57,6 +57,8 @@
 #include "frontd/base/upstream.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/gateway/ports.h"
+#include "frontd/kafka/kafka.h"
+#include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/web/server.h"
 #include "frontd/api/messaging.h"
 #include "frontd/api/records.h"
@@ -74,8 +76,22 @@ static const struct web_part *const web_parts[] = {
     &api_socket,  &api_tickets, &operate_part, &page_part, NULL,
 };
 
+static void *kafka_start(struct frontd *frontd)
+{
+    return kafka_new(frontd, kafka_admin_new(frontd));
+}
+
+static void kafka_stop(void *kafka)
+{
+    kafka_admin_free(kafka_free(kafka));
+}
+
+static const struct gateway_module kafka_module = {
+    .name = "kafka", .start = kafka_start, .stop = kafka_stop, .begin = kafka_begin};
+
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
+    &kafka_module,
     NULL,
 };
 
@@ -487,6 +503,7 @@ static void frontd_stop(void *ud)
     catalog_destroy(&self->catalog);
     request_pool_destroy(&self->requests);
     buf_release(&self->scratch);
+    buf_release(&self->gateways);
     buf_release(&self->nodes);
     mem_free(self);
 }

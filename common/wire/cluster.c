@@ -36,6 +36,8 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
         (message->zone != NULL && !text_read(message->zone, node.zone, sizeof(node.zone))) ||
         (message->client != NULL &&
          !text_read(message->client, node.client, sizeof(node.client))) ||
+        (message->nats != NULL && !text_read(message->nats, node.nats, sizeof(node.nats))) ||
+        (message->kafka != NULL && !text_read(message->kafka, node.kafka, sizeof(node.kafka))) ||
         message->cluster_port == 0 || message->cluster_port > UINT16_MAX - CLUSTER_PORTS ||
         (message->has_disk &&
          uuid_from_bytes(span_make(message->disk.data, message->disk.len), &node.disk) != 0) ||
@@ -98,6 +100,12 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
     if (self->client[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE__CLIENT, span_of(self->client));
     }
+    if (self->nats[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE__NATS, span_of(self->nats));
+    }
+    if (self->kafka[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE__KAFKA, span_of(self->kafka));
+    }
     if (!uuid_is_nil(&self->first_disk) &&
         !span_equal(uuid_span(&self->first_disk), uuid_span(&self->disk))) {
         pb_append_bytes(out, CLUSTER_NODE__FIRST_DISK, uuid_span(&self->first_disk));
@@ -109,7 +117,8 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
     return a->node == b->node && a->port == b->port && a->incarnation == b->incarnation &&
            span_equal(uuid_span(&a->disk), uuid_span(&b->disk)) && strcmp(a->name, b->name) == 0 &&
            strcmp(a->client, b->client) == 0 && strcmp(a->host, b->host) == 0 &&
-           strcmp(a->zone, b->zone) == 0 &&
+           strcmp(a->zone, b->zone) == 0 && strcmp(a->nats, b->nats) == 0 &&
+           strcmp(a->kafka, b->kafka) == 0 &&
            memcmp(a->public_key, b->public_key, CLUSTER_KEY_SIZE) == 0;
 }
 

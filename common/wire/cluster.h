@@ -40,7 +40,9 @@ struct cluster_node {
     struct uuid disk;                 /* disk of its logd; nil: not known yet */
     struct uuid first_disk;           /* the first disk that its logd had */
     char client[CLUSTER_CLIENT_SIZE]; /* host:port for clients; empty: not known yet */
-    uint64_t drained;                 /* 0: not drained; else see ClusterNode */
+    char nats[CLUSTER_CLIENT_SIZE];   /* the same for its gateways; empty: it has none */
+    char kafka[CLUSTER_CLIENT_SIZE];
+    uint64_t drained; /* 0: not drained; else see ClusterNode */
 };
 
 enum { CLUSTER_DRAINED = 1 }; /* a value of `drained` that stays until `node undrain` */

@@ -100,6 +100,7 @@ struct frontd {
     struct numbers frontds; /* the numbers of all frontds of the cluster */
     uint64_t frontds_live;  /* frontds that run on this node: a bit for each instance */
     bool has_new_nodes;     /* the nodes have changed, and frontd.c has not processed that yet */
+    struct buf gateways;    /* the fields of CatalogWatch with the addresses of `ports` */
     struct buf nodes;       /* CatalogChanges with only the nodes; empty: no other nodes */
     struct wheel_timer catalog_timer; /* fires when the first catalogue is late */
     struct wheel_timer hourly_timer;  /* repeats the warning about insecure_listen */

@@ -38,6 +38,7 @@ struct group {
 struct catalog {
     struct hash64 *by_log_group; /* table of struct stream; owns them */
     struct hash *by_path;        /* streams that are not deleted */
+    struct hash *by_id;          /* the same */
     struct hash *deleted;        /* by path: the stream with this name that was deleted last */
     struct hash64 *groups;       /* table of struct group by ID; owns them */
     struct catalog_exchanges *exchanges;
@@ -61,6 +62,7 @@ struct catalog *catalog_new(void)
 {
     struct catalog *self = MEM_NEW(struct catalog);
     self->by_path = hash_new();
+    self->by_id = hash_new();
     self->deleted = hash_new();
     self->by_log_group = hash64_new();
     self->groups = hash64_new();
@@ -91,6 +93,9 @@ static void stream_unname(struct catalog *self, struct stream *stream)
     if (hash_get(self->by_path, stream->path) == stream) {
         (void) hash_remove(self->by_path, stream->path);
     }
+    if (hash_get(self->by_id, uuid_span(&stream->view.id)) == stream) {
+        (void) hash_remove(self->by_id, uuid_span(&stream->view.id));
+    }
     if (hash_get(self->deleted, stream->path) == stream) {
         (void) hash_remove(self->deleted, stream->path);
     }
@@ -100,6 +105,9 @@ static void stream_name(struct catalog *self, struct stream *stream)
 {
     struct hash *by_path = stream->view.deleted_us != 0 ? self->deleted : self->by_path;
     (void) hash_put(by_path, stream->path, stream); /* replaces an earlier deleted stream */
+    if (stream->view.deleted_us == 0) {
+        (void) hash_put(self->by_id, uuid_span(&stream->view.id), stream); /* IDs are unique */
+    }
 }
 
 static void stream_remove(struct catalog *self, struct stream *stream)
@@ -132,6 +140,7 @@ void catalog_destroy(struct catalog **self)
     }
     catalog_unsort(catalog);
     hash_destroy(&catalog->by_path);
+    hash_destroy(&catalog->by_id);
     hash_destroy(&catalog->deleted);
     hash64_destroy(&catalog->by_log_group);
     hash64_destroy(&catalog->groups);
@@ -559,6 +568,12 @@ const struct catalog_stream *catalog_find_stream(const struct catalog *self, str
                                                  struct span name)
 {
     return stream_find(self->by_path, namespace_, name);
+}
+
+const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, struct span id)
+{
+    const struct stream *stream = hash_get(self->by_id, id);
+    return stream != NULL ? &stream->view : NULL;
 }
 
 const struct catalog_group *catalog_find_group(const struct catalog *self,

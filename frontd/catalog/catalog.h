@@ -100,6 +100,7 @@ const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self
 /* The functions below ignore deleted entries. They return NULL if nothing is found. */
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span namespace_,
                                                  struct span name);
+const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, struct span id);
 const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name);

@@ -285,6 +285,7 @@ static void to_raftd_watch(struct to_raftd *self)
         pb_append_varint(&meta, CATALOG_WATCH__EVERYWHERE,
                          listener_is_everywhere(frontd->listener));
     }
+    buf_append(&meta, buf_span(&frontd->gateways));
     if (!uuid_is_nil(&frontd->cluster)) {
         pb_append_bytes(&meta, CATALOG_WATCH__CLUSTER, uuid_span(&frontd->cluster));
     }

@@ -6,6 +6,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/frames.h"
@@ -42,7 +44,7 @@ static bool port_accepted(void *ud, int fd, const struct limits_address *address
 }
 
 static int port_open(struct port *self, const struct gateway_module *const *modules,
-                     const char *name, const struct gateway_settings *settings)
+                     const char *name, uint32_t field, const struct gateway_settings *settings)
 {
     if (!settings->is_enabled) {
         return 0;
@@ -57,7 +59,11 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
     self->module = *modules;
     self->state = self->module->start(self->frontd);
     struct listener_gateway gateway = {name, settings, self->module->refusal, port_accepted, self};
-    return listener_open_gateway(self->frontd, &gateway, &self->listener);
+    int result = listener_open_gateway(self->frontd, &gateway, &self->listener);
+    if (result == 0) {
+        pb_append_bytes(&self->frontd->gateways, field, span_of(listener_address(self->listener)));
+    }
+    return result;
 }
 
 int ports_open(struct frontd *frontd, const struct gateway_module *const *modules)
@@ -66,9 +72,11 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
     frontd->ports = self;
     self->all[0].frontd = frontd;
     self->all[1].frontd = frontd;
-    int result = port_open(&self->all[0], modules, "nats", &frontd->settings->nats);
+    int result =
+        port_open(&self->all[0], modules, "nats", CATALOG_WATCH__NATS, &frontd->settings->nats);
     return result != 0 ? result
-                       : port_open(&self->all[1], modules, "kafka", &frontd->settings->kafka);
+                       : port_open(&self->all[1], modules, "kafka", CATALOG_WATCH__KAFKA,
+                                   &frontd->settings->kafka);
 }
 
 const struct listener *ports_listener(const struct frontd *frontd, const char *name)

@@ -14,6 +14,10 @@ struct kafka_broker {
 /* The live brokers in the order of their numbers. This one is always among them. They are freed
  * with the call. */
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
+/* The broker that clients should use for a stream: the node that leads it, if that is one of these;
+ * else this one. Every broker serves every stream. */
+int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
+                     const struct kafka_broker *brokers, size_t count);
 /* The cluster's ID as text; freed with the call. */
 struct span kafka_cluster_id(struct kafka_call *call);
 

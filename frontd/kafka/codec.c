@@ -149,8 +149,8 @@ void kafka_write(struct kafka_out *out, const struct kafka_field *fields, size_t
         } else {
             if (field->kind > KAFKA_TAGS) {
                 bytes.size = min_u64(bytes.size, size_of(field->kind) == 2 ? INT16_MAX : INT32_MAX);
-                number = field->kind == KAFKA_NULLABLE && bytes.data == NULL ? -1
-                                                                             : (int64_t) bytes.size;
+                number =
+                    field->kind == KAFKA_NULLABLE && bytes.data == NULL ? -1 : (int64_t) bytes.size;
             }
             uint8_t *at = buf_reserve(&out->bytes, PB_VARINT_SIZE_MAX);
             buf_advance(&out->bytes, put_head(out, at, field->kind, number));

@@ -60,12 +60,30 @@ struct kafka_out {
     bool is_flexible;
 };
 
-#define GET(what, ...)       {.kind = KAFKA_##what, .to_number = __VA_ARGS__}
-#define GET_BYTES(what, ...) {.kind = KAFKA_##what, .to_bytes = __VA_ARGS__}
-#define SKIP(...)            {.kind = KAFKA_##__VA_ARGS__}
-#define PUT(what, ...)       {.kind = KAFKA_##what, .number = __VA_ARGS__}
-#define PUT_BYTES(what, ...) {.kind = KAFKA_##what, .bytes = __VA_ARGS__}
-#define PUT_TAGS(...)        {.kind = KAFKA_TAGS, __VA_ARGS__}
+#define GET(what, ...)                                                                             \
+    {                                                                                              \
+        .kind = KAFKA_##what, .to_number = __VA_ARGS__                                             \
+    }
+#define GET_BYTES(what, ...)                                                                       \
+    {                                                                                              \
+        .kind = KAFKA_##what, .to_bytes = __VA_ARGS__                                              \
+    }
+#define SKIP(...)                                                                                  \
+    {                                                                                              \
+        .kind = KAFKA_##__VA_ARGS__                                                                \
+    }
+#define PUT(what, ...)                                                                             \
+    {                                                                                              \
+        .kind = KAFKA_##what, .number = __VA_ARGS__                                                \
+    }
+#define PUT_BYTES(what, ...)                                                                       \
+    {                                                                                              \
+        .kind = KAFKA_##what, .bytes = __VA_ARGS__                                                 \
+    }
+#define PUT_TAGS(...)                                                                              \
+    {                                                                                              \
+        .kind = KAFKA_TAGS, __VA_ARGS__                                                            \
+    }
 
 #define KAFKA_FIELDS(...)                                                                          \
     (const struct kafka_field[]){__VA_ARGS__},                                                     \

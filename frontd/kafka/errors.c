@@ -25,6 +25,9 @@ enum kafka_error kafka_error_of(int error)
         return KAFKA_POLICY_VIOLATION;
     case ERR_BAD_CONFIG:
         return KAFKA_INVALID_CONFIG;
+    case ERR_CORRUPT:
+    case ERR_STORAGE_FULL:
+        return KAFKA_STORAGE_ERROR;
     case ERR_TIMEOUT:
         return KAFKA_REQUEST_TIMED_OUT;
     default:

@@ -58,7 +58,7 @@ enum kafka_error {
 };
 
 /* The code for an error (ERR_..., or 0) of a request about a topic. Every failure that may pass
- * becomes KAFKA_NOT_LEADER_OR_FOLLOWER or KAFKA_REQUEST_TIMED_OUT, after which clients retry. */
+ * gets a code after which clients retry. */
 enum kafka_error kafka_error_of(int error);
 
 #endif

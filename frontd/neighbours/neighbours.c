@@ -177,6 +177,10 @@ void neighbours_nodes_changed(struct neighbours *self)
     }
     while ((node = bus_next_node(self->frontd->bus, node)) != 0) {
         neighbours_meet(self, numbers_get(&self->frontd->frontds, name_make(node, 0)));
+        if (self->frontd->settings->kafka.is_enabled && self->own > 0) { /* shows live brokers */
+            neighbours_meet(
+                self, numbers_get(&self->frontd->frontds, name_make(node, (unsigned) self->own)));
+        }
     }
 }
 

@@ -33,6 +33,8 @@ struct membership {
     struct cluster_identity identity; /* this node's identity; node 0: it is in no cluster */
     uint32_t refuses_us;              /* a node that does not know this node's key; 0: none */
     size_t known_count;               /* number of nodes that the bus knows */
+    char nats[CLUSTER_CLIENT_SIZE];   /* as the gateways have told them */
+    char kafka[CLUSTER_CLIENT_SIZE];
     struct wheel_timer forget;
     struct finder *finder;
     struct wheel_timer look; /* for addresses that have changed */
@@ -114,6 +116,18 @@ void membership_set_client(struct membership *self, const char *address)
     }
 }
 
+void membership_set_gateways(struct membership *self, const char *nats, const char *kafka)
+{
+    /* an address that is too long becomes empty */
+    if (nats != NULL) {
+        (void) str_copy(self->nats, sizeof(self->nats), span_of(nats));
+    }
+    if (kafka != NULL) {
+        (void) str_copy(self->kafka, sizeof(self->kafka), span_of(kafka));
+    }
+    membership_announce(self);
+}
+
 void membership_announce(struct membership *self)
 {
     struct raftd *raftd = self->options.raftd;
@@ -127,6 +141,10 @@ void membership_announce(struct membership *self)
     (void) snprintf(node->zone, sizeof(node->zone), "%s",
                     catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN ? self->options.zone
                                                                           : "");
+    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN) {
+        memcpy(node->nats, self->nats, sizeof(node->nats));
+        memcpy(node->kafka, self->kafka, sizeof(node->kafka));
+    }
     const struct cluster_node *known = table != NULL ? cluster_table_find(table, node->node) : NULL;
     uint64_t drained = known != NULL ? known->drained : 0;
     /* A node can be drained until its process ends. In this case, `drained` is the epoch of that
@@ -165,19 +183,26 @@ void membership_on_node(struct membership *self, uint32_t sender, struct span me
 /* --- addresses --- */
 
 /* If clients were told this node's former address or name, tell them the new one. */
-static void client_follow(struct cluster_node *node, const char *former, const char *host)
+static void address_follow(char *address, const char *former, const char *host)
 {
     char port[8];
-    const char *colon = strrchr(node->client, ':');
-    const char *told = node->client + (node->client[0] == '[');
+    const char *colon = strrchr(address, ':');
+    const char *told = address + (address[0] == '[');
     size_t size = strlen(former);
     if (colon != NULL && size != 0 && !hosts_is_loopback(former) &&
         strncmp(told, former, size) == 0 && (told + size == colon || told[size] == ']') &&
         str_copy(port, sizeof(port), span_of(colon)) == 0) {
         /* the text fits */
-        (void) snprintf(node->client, sizeof(node->client),
-                        strchr(host, ':') != NULL ? "[%s]%s" : "%s%s", host, port);
+        (void) snprintf(address, CLUSTER_CLIENT_SIZE, strchr(host, ':') != NULL ? "[%s]%s" : "%s%s",
+                        host, port);
     }
+}
+
+static void client_follow(struct membership *self, const char *former, const char *host)
+{
+    address_follow(self->identity.self.client, former, host);
+    address_follow(self->nats, former, host);
+    address_follow(self->kafka, former, host);
 }
 
 static void on_look(struct wheel_timer *timer, void *ud)
@@ -191,11 +216,11 @@ static void on_look(struct wheel_timer *timer, void *ud)
                 raftd_leads(raftd) || leader_link(raftd_leader(raftd)) != NULL);
     hosts_name(node->name);
     if (strcmp(node->name, former.name) != 0) {
-        client_follow(node, former.name, node->name);
+        client_follow(self, former.name, node->name);
     }
     if (self->options.advertise[0] == '\0' && finder_locate(self->finder, node, table)) {
         log_info("this node has another address", "host=%s former=%s", node->host, former.host);
-        client_follow(node, former.host, node->host);
+        client_follow(self, former.host, node->host);
         (void) identity_save(self); /* if this fails, the next start finds the address again */
     }
     loop_timer_start(self->options.loop, timer, LOOK_MS);

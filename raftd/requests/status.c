@@ -75,6 +75,12 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
     if (node->client[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE_INFO__CLIENT, span_of(node->client));
     }
+    if (node->nats[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE_INFO__NATS, span_of(node->nats));
+    }
+    if (node->kafka[0] != '\0') {
+        pb_append_bytes(out, CLUSTER_NODE_INFO__KAFKA, span_of(node->kafka));
+    }
     if (report->version[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE_INFO__VERSION, span_of(report->version));
     }

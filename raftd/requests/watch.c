@@ -72,6 +72,9 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
         membership_set_client(raftd_membership(self), request->client);
         joining_set_everywhere(raftd_joining(self), request->everywhere);
     }
+    if (error == 0 && (request->nats != NULL || request->kafka != NULL)) {
+        membership_set_gateways(raftd_membership(self), request->nats, request->kafka);
+    }
     if (error == 0) {
         error = handle_watch_lost(self, request->known);
     }

@@ -2,7 +2,7 @@
 # deps: install from Debian what is missing. Usage: deps.sh build|demo|check|lint|deb|packages|pods|bench   (each includes the ones before)
 # Root or sudo is needed only where a package is missing.
 set -eu
-packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev"
+packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev"
 tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium"
 case ${1:-build} in
 build) ;;

@@ -1,0 +1,124 @@
+/* brokers: see the header. Their addresses come from the table of nodes. Another broker is live
+ * while this one has a session with it. */
+#include "frontd/kafka/brokers.h"
+
+#include "common/base/search.h"
+#include "common/base/str.h"
+#include "common/bus/presence.h"
+#include "common/wire/client_address.h"
+#include "common/wire/cluster.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/conn/advertise.h"
+#include "frontd/conn/listener.h"
+#include "frontd/gateway/ports.h"
+#include "frontd/kafka/private.h"
+#include "frontd/neighbours/neighbours.h"
+#include "frontd/stream/to_logd.h"
+
+static int64_t own_id(const struct frontd *frontd)
+{
+    return frontd->node != 0 ? (int64_t) frontd->node : CLUSTER_FOUNDER;
+}
+
+static struct kafka_broker broker_at(struct kafka_call *call, int64_t id, const char *address)
+{
+    struct advertised parsed = {0};
+    (void) advertise_parse(address, &parsed); /* a listener has written it */
+    return (struct kafka_broker){id, kafka_keep(call, span_of(parsed.host)), parsed.port,
+                                 id == own_id(call->frontd)};
+}
+
+/* Unless an address is set, the client gets the one at which it has reached this broker, because
+ * that one works. Other brokers of a cluster name it differently, and clients would take that for a
+ * move. */
+static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
+{
+    const struct settings *settings = call->frontd->settings;
+    const struct listener *listener = ports_listener(call->frontd, "kafka");
+    bool is_set = settings->listen_advertise[0] != '\0' || settings->kafka.advertise[0] != '\0';
+    char text[ADDRESS_TEXT_SIZE];
+    union address reached = {0};
+    socklen_t size = sizeof(reached);
+    if (listener != NULL && (is_set || !is_alone)) {
+        return broker_at(call, own_id(call->frontd), listener_address(listener));
+    }
+    (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
+    if (reached.any.sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&reached.in6.sin6_addr)) {
+        struct sockaddr_in in = {.sin_family = AF_INET, .sin_port = reached.in6.sin6_port};
+        memcpy(&in.sin_addr, &reached.in6.sin6_addr.s6_addr[12], sizeof(in.sin_addr));
+        reached.in = in;
+    }
+    address_format(&reached, text, sizeof(text));
+    return broker_at(call, own_id(call->frontd), text);
+}
+
+static bool is_live(const struct frontd *frontd, uint32_t node)
+{
+    int instance = presence_instance("frontd", frontd->name);
+    int number = numbers_find(&frontd->frontds, name_make(node, (unsigned) instance));
+    return number >= 0 && neighbours_is_up(frontd->neighbours, (unsigned) number);
+}
+
+static int compare_brokers(const void *a, const void *b)
+{
+    return (int) (((const struct kafka_broker *) a)->id - ((const struct kafka_broker *) b)->id);
+}
+
+static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    const struct frontd *frontd = call->frontd;
+    struct span table = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
+    struct span node;
+    int64_t nodes = 0;
+    size_t count = 0;
+    for (struct span rest = table; pb_next_bytes(&rest, CLUSTER_TABLE__NODES, &node);) {
+        nodes++;
+    }
+    struct kafka_broker *brokers = KAFKA_NEW(call, nodes + 1, struct kafka_broker);
+    brokers[count++] = own_broker(call, nodes <= 1);
+    /* Who has not logged in learns nothing about the cluster. And a loopback address is of no use
+     * to a client on another machine. */
+    bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
+    bool is_local = limits_address_is_loopback(&call->session->address);
+    while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
+        uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
+        char address[CLUSTER_CLIENT_SIZE];
+        if (str_copy(address, sizeof(address), pb_find_bytes(node, CLUSTER_NODE__KAFKA)) == 0 &&
+            address[0] != '\0' && id != own_id(frontd) && is_live(frontd, id) &&
+            (is_local || !client_address_is_loopback(address))) {
+            brokers[count++] = broker_at(call, id, address);
+        }
+    }
+    qsort(brokers, count, sizeof(*brokers), compare_brokers);
+    *ret_count = count;
+    return brokers;
+}
+
+const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    struct open_call *self = open_call_of(call);
+    if (self->brokers == NULL) {
+        self->brokers = list_brokers(call, &self->broker_count);
+    }
+    *ret_count = self->broker_count;
+    return self->brokers;
+}
+
+int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
+                     const struct kafka_broker *brokers, size_t count)
+{
+    const struct upstream *logd = to_logd_find(call->frontd->logd, stream);
+    int64_t node = logd != NULL ? upstream_node(logd) : stream->home;
+    size_t at;
+    SEARCH_SORTED(at, count, brokers[at].id < node);
+    return at < count && brokers[at].id == node ? node : own_id(call->frontd);
+}
+
+struct span kafka_cluster_id(struct kafka_call *call)
+{
+    char text[UUID_TEXT_SIZE];
+    uuid_format(&call->frontd->cluster, text);
+    return kafka_keep(call, span_of(text));
+}

@@ -1,0 +1,308 @@
+/* client: one connection. It collects requests, starts them, and sends their replies in order.
+ * Owns the calls. Must never reserve memory for a length that was only announced. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+
+#include "frontd/session/auth.h"
+
+enum {
+    LENGTH_SIZE = 4,
+    STRANGER_BYTES_MAX = 16 << 10, /* of a request before the login */
+    CALLS_MAX = 256,
+    STEPS_PER_TURN = 1024,
+    RATE_MIN = 1024, /* bytes a second, while a request is incomplete */
+};
+
+static const struct settings *settings_of(const struct kafka_client *self)
+{
+    return self->kafka->frontd->settings;
+}
+
+static struct open_call *call_of(struct list *node)
+{
+    return LIST_ENTRY(node, struct open_call, of_client);
+}
+
+/* --- the next request --- */
+
+struct header {
+    uint64_t size; /* of the request with its length, as far as that is known */
+    int64_t key;
+    struct span client_id;
+};
+
+static struct header read_header(const struct kafka_client *self)
+{
+    struct kafka_in in = {.rest = buf_span(&self->request)};
+    struct header header = {0};
+    int64_t length = 0;
+    KAFKA_READ(&in, GET(I32, &length), GET(I16, &header.key), SKIP(I16), SKIP(I32),
+               GET_BYTES(NULLABLE, &header.client_id));
+    header.size = LENGTH_SIZE + (uint64_t) (uint32_t) length;
+    return header;
+}
+
+static bool is_complete(const struct kafka_client *self)
+{
+    return self->request.size == read_header(self).size;
+}
+
+/* Collect the next request. A large one must wait for the login after its first part. */
+static bool take_input(struct kafka_client *self, struct span *input)
+{
+    struct conn *conn = self->session->conn;
+    uint64_t wanted = read_header(self).size;
+    uint64_t size_max = settings_of(self)->frame_bytes_max;
+    bool is_stranger = conn_state(conn) == CONN_CONNECTED;
+    if (wanted > size_max && is_stranger && !self->has_begun) {
+        buf_append(&self->request, *input); /* the start of TLS looks like a huge length */
+        *input = (struct span){0};
+        if (conn_begin_tls(conn, buf_span(&self->request))) {
+            buf_release(&self->request);
+            return false;
+        }
+    }
+    if (wanted > size_max || (is_stranger && self->request.size == STRANGER_BYTES_MAX)) {
+        conn_fail(conn, ERR_TOO_LARGE, "request");
+        return false;
+    }
+    wanted = is_stranger ? min_u64(wanted, STRANGER_BYTES_MAX) : wanted;
+    size_t size = min_u64(wanted - self->request.size, input->size);
+    if (size == 0) {
+        return false;
+    }
+    if (!conn_keep_input(conn, self->kept_bytes + self->request.size + size) ||
+        buf_try_reserve(&self->request, size) == NULL) {
+        conn_fail(conn, ERR_OVERLOADED, "too much is being received at once");
+        return false;
+    }
+    buf_append(&self->request, span_make(input->data, size));
+    *input = span_make(input->data + size, input->size - size);
+    self->arrived_bytes += size;
+    return true;
+}
+
+static bool needs_login(int64_t key)
+{
+    return key != KEY_API_VERSIONS && key != KEY_SASL_HANDSHAKE && key != KEY_SASL_AUTHENTICATE;
+}
+
+static bool may_begin(struct kafka_client *self, int64_t key)
+{
+    struct conn *conn = self->session->conn;
+    const struct frontd *frontd = self->kafka->frontd;
+    uint64_t room =
+        conn_state(conn) == CONN_CONNECTED ? 1 : frontd->settings->outbound_bytes_max / 2;
+    if (self->call_count != 0 && (key != KEY_PRODUCE || self->call_count == CALLS_MAX ||
+                                  !call_of(self->calls.previous)->lets_next_begin)) {
+        return false;
+    }
+    if (conn_outbound_bytes(conn) >= room) {
+        conn_want_room_below(conn, room);
+        return false;
+    }
+    if (catalog_is_known(frontd->catalog)) {
+        return true;
+    }
+    if (auth_users_known(frontd) == ERR_AGAIN) {
+        conn_block(conn);
+    } else { /* any reply would deny topics that exist */
+        conn_fail(conn, ERR_NO_QUORUM, "raftd is not reachable");
+    }
+    return false;
+}
+
+static bool take_request(struct kafka_client *self, struct span *input)
+{
+    struct header header = read_header(self);
+    bool is_whole = self->request.size == header.size;
+    if (self->login == LOGIN_NONE && needs_login(header.key) &&
+        (is_whole || self->request.size == STRANGER_BYTES_MAX)) {
+        kafka_log_in_locally(self, header.client_id);
+        return true;
+    }
+    if (!is_whole) {
+        return take_input(self, input);
+    }
+    if (!may_begin(self, header.key)) {
+        return false;
+    }
+    struct kafka_call *call = &kafka_call_new(self)->call;
+    self->has_begun = true;
+    if (self->login == LOGIN_EXPECTS_BYTES) {
+        kafka_take_password(call, call->in.rest);
+    } else {
+        kafka_dispatch(call);
+    }
+    return true;
+}
+
+/* --- replies --- */
+
+static void send_reply(struct kafka_client *self, struct open_call *call)
+{
+    struct span bytes = buf_span(&call->call.out.bytes);
+    if (call->reply == REPLY_READY) {
+        call->reply = REPLY_NONE;
+        conn_send(self->session->conn, &bytes, 1, NULL);
+    }
+}
+
+/* Do the next thing that is possible. Returns false if there is none. */
+static bool client_step(struct kafka_client *self, struct span *input)
+{
+    struct conn *conn = self->session->conn;
+    struct open_call *first = self->call_count != 0 ? call_of(self->calls.next) : NULL;
+    if (first != NULL && first->reply == REPLY_CLOSE) {
+        conn_fail(conn, first->call.in.is_bad ? ERR_PROTOCOL : ERR_GOING_AWAY, NULL);
+        return false;
+    }
+    if (first != NULL && first->reply != REPLY_NOT_YET) {
+        send_reply(self, first);
+        kafka_call_free(first);
+        return true;
+    }
+    if (!list_is_empty(&self->unsent)) {
+        if (kafka_pass_frame(self)) {
+            return true;
+        }
+        conn_block(conn);
+        return false;
+    }
+    if (first != NULL && first->next != NULL && list_is_empty(&first->asks)) {
+        kafka_step_fn *next = first->next;
+        first->next = NULL;
+        next(&first->call);
+        if (first->next == next && list_is_empty(&first->asks)) {
+            conn_wake(conn); /* it has more to do: let other connections have their turn */
+            return false;
+        }
+        return true;
+    }
+    if (!self->is_leaving && take_request(self, input)) {
+        return true;
+    }
+    /* Records that were sent without waiting for a reply are still stored. */
+    bool is_producing = first != NULL && first->is_produce;
+    if ((self->is_leaving && first == NULL) ||
+        (self->is_ended && !is_producing && (first != NULL || !is_complete(self)))) {
+        conn_finish(conn);
+    }
+    return false;
+}
+
+static void client_input(void *ud, struct span *input, struct payload *owner)
+{
+    struct kafka_client *self = ud;
+    struct conn *conn = self->session->conn;
+    unsigned steps = 0;
+    (void) owner;
+    self->is_working = true;
+    while (conn_state(conn) < CONN_CLOSING && client_step(self, input)) {
+        if (++steps == STEPS_PER_TURN) {
+            conn_wake(conn);
+            break;
+        }
+    }
+    self->is_working = false;
+    /* take_input enforces the limit */
+    (void) conn_keep_input(conn, self->kept_bytes + self->request.size);
+    if (self->request.size != 0 && !wheel_timer_is_running(&self->timer)) {
+        self->arrived_bytes = 0;
+        loop_timer_start(self->kafka->frontd->loop, &self->timer,
+                         settings_of(self)->frame_grace_ms);
+    }
+    if (self->request.size == 0 && conn_state(conn) != CONN_CONNECTED) {
+        wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
+    }
+}
+
+/* --- the connection --- */
+
+static void client_wake(void *ud)
+{
+    const struct kafka_client *self = ud;
+    conn_wake(self->session->conn);
+}
+
+static void client_end(void *ud)
+{
+    struct kafka_client *self = ud;
+    self->is_ended = true;
+    client_wake(self);
+}
+
+/* The protocol has no last message. But a reply may be ready, such as that to a wrong password. */
+static void client_last(void *ud, int error, const char *detail)
+{
+    struct kafka_client *self = ud;
+    (void) error;
+    (void) detail;
+    if (self->call_count != 0) {
+        send_reply(self, call_of(self->calls.next));
+    }
+}
+
+static void client_closed(void *ud)
+{
+    struct kafka_client *self = ud;
+    self->session->is_dead = true; /* the outlet must not reach the client any more */
+    LIST_FOREACH (&self->calls, node) {
+        kafka_call_free(call_of(node));
+    }
+    kafka_drop_frames(self);
+    wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
+    self->kafka->connections--;
+    hash64_destroy(&self->asks);
+    hash64_destroy(&self->starts);
+    buf_erase(&self->request);
+    mem_free(self);
+}
+
+/* The time for the login, or for a part of a request, is over. An idle client that has logged in
+ * stays: Kafka has no heartbeat, so TCP's keepalive finds dead ones. */
+static void client_tick(struct wheel_timer *timer, void *ud)
+{
+    struct kafka_client *self = ud;
+    struct conn *conn = self->session->conn;
+    uint64_t grace_ms = settings_of(self)->frame_grace_ms;
+    if (self->login == LOGIN_NONE) {
+        kafka_log_in_locally(self, (struct span){0});
+    }
+    if (self->login != LOGIN_ASKED) {
+        conn_fail(conn, ERR_HELLO_REQUIRED, NULL);
+    } else if (conn_state(conn) != CONN_CONNECTED && self->request.size != 0 &&
+               !is_complete(self) && list_is_empty(&self->unsent) &&
+               self->arrived_bytes < grace_ms * RATE_MIN / 1000) {
+        conn_fail(conn, ERR_PROTOCOL, NULL);
+    } else if (self->request.size != 0) {
+        self->arrived_bytes = 0;
+        loop_timer_start(self->kafka->frontd->loop, timer, grace_ms);
+    }
+}
+
+void kafka_begin(void *kafka, struct session *session)
+{
+    static const struct conn_protocol protocol = {
+        .on_input = client_input,
+        .on_end = client_end,
+        .on_last = client_last,
+        .on_room = client_wake,
+        .on_closed = client_closed,
+    };
+    struct kafka_client *self = MEM_NEW(struct kafka_client);
+    self->kafka = kafka;
+    self->kafka->connections++;
+    self->session = session;
+    self->session->outlet = &kafka_outlet;
+    self->session->outlet_ud = self;
+    self->asks = hash64_new();
+    list_init(&self->calls);
+    list_init(&self->unsent);
+    wheel_timer_init(&self->timer, client_tick, self);
+    loop_timer_start(self->kafka->frontd->loop, &self->timer, settings_of(self)->hello_timeout_ms);
+    conn_use_protocol(session->conn, &protocol, self);
+}

@@ -1,0 +1,272 @@
+/* fetch: Fetch and ListOffsets. Both read without waiting, so all offsets come from the stream's
+ * leader. A Fetch that finds nothing waits with tails.h, and ends as soon as any partition has
+ * records. There are no fetch sessions. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/hot.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/partitions.h"
+#include "frontd/kafka/records.h"
+
+#define AT(name) RAILGUN__START__AT__AT_##name
+
+enum {
+    PAGE_RECORDS_MAX = 65536,
+    PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
+    WAIT_MS_MAX = 60000,
+    RETRY_MS = 100, /* after the waiting has failed */
+    /* instead of a time in ListOffsets: */
+    TIME_END = -1,
+    TIME_FIRST = -2,
+    TIME_NEWEST = -3,
+};
+
+struct fetch {
+    struct kafka_partitions partitions;
+    struct buf records; /* of all partitions */
+    uint64_t bytes_max;
+    uint64_t until_ms;
+    struct wheel_timer timer;
+};
+
+static void fetch_end(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        kafka_tails_forget(&self->partitions.all[i].waiter);
+    }
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    buf_release(&self->records);
+    mem_free(self->partitions.all);
+}
+
+static void fetch_again(struct wheel_timer *timer, void *ud);
+
+static struct fetch *fetch_new(struct kafka_call *call)
+{
+    struct fetch *self = call->state = KAFKA_NEW(call, 1, struct fetch);
+    wheel_timer_init(&self->timer, fetch_again, call);
+    call->on_end = fetch_end;
+    return self;
+}
+
+/* Complete the Read that kafka_partition_begin has begun. `from` is an offset, a count or a
+ * time. */
+static void ask_read(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
+                     uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer)
+{
+    struct buf *body = &call->kafka->scratch;
+    size_t start = pb_begin(body, READ__START);
+    pb_append_varint(body, START__AT, at);
+    if (at == AT(TIMESTAMP)) {
+        pb_append_fixed64(body, START__TS_US, from);
+    } else {
+        pb_append_varint(body, START__OFFSET, from);
+    }
+    pb_end(body, start);
+    pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
+    pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
+    kafka_ask(call, RAILGUN__FRAME__BODY_READ, buf_span(body), answer, partition);
+}
+
+/* One of our offsets in a ReadOk, as Kafka's. */
+static int64_t offset_in(const struct kafka_answer *answer, uint32_t field)
+{
+    return answer->error == 0 ? (int64_t) pb_find_varint(answer->body, field) - 1 : -1;
+}
+
+/* --- Fetch --- */
+
+static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct kafka_partition *partition = ud;
+    size_t at = self->records.size;
+    partition->error = kafka_error_of(answer->error);
+    partition->first_offset = offset_in(answer, READ_OK__FIRST_OFFSET);
+    partition->end_offset = offset_in(answer, READ_OK__END_OFFSET);
+    if (at != 0 && at + answer->batch.size > self->bytes_max) {
+        return; /* the next Fetch gets them */
+    }
+    *call->kafka->fetched +=
+        (uint64_t) kafka_records_write(answer->body, answer->batch, &self->records);
+    partition->records_at = at;
+    partition->records.size = self->records.size - at;
+}
+
+static void write_page(struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct fetch *self = call->state;
+    if (partition->records.size != 0) {
+        partition->records.data = self->records.data + partition->records_at;
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(I64, partition->end_offset),
+                PUT(I64, partition->end_offset), PUT(I64, partition->first_offset, .since = 5),
+                PUT(ARRAY, 0), PUT(I32, -1, .since = 11), PUT_BYTES(BYTES, partition->records));
+}
+
+static void fetch_reply(struct kafka_call *call, enum kafka_error error)
+{
+    const struct fetch *self = call->state;
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, error, .since = 7), PUT(I32, 0, .since = 7));
+    kafka_partitions_write(&self->partitions, call, write_page);
+    kafka_reply(call);
+}
+
+static void fetch_wake(struct kafka_waiter *waiter, bool has_grown)
+{
+    struct kafka_call *call = waiter->ud;
+    struct fetch *self = call->state;
+    uint64_t due_ms = loop_now_ms(call->frontd->loop) + (has_grown ? 0 : RETRY_MS);
+    LIST_ENTRY(waiter, struct kafka_partition, waiter)->is_read = false;
+    if (wheel_timer_is_running(&self->timer) && due_ms < self->timer.due_ms) {
+        wheel_add(loop_wheel(call->frontd->loop), &self->timer, due_ms);
+    }
+}
+
+/* All Reads have their answers: reply, or wait for records. */
+static void fetch_decide(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    struct loop *loop = call->frontd->loop;
+    bool waits = self->records.size == 0 && loop_now_ms(loop) < self->until_ms &&
+                 conn_state(call->session->conn) == CONN_READY;
+    if (waits) {
+        wheel_add(loop_wheel(loop), &self->timer, self->until_ms);
+    }
+    for (size_t i = 0; i < self->partitions.count && waits; i++) {
+        struct kafka_partition *partition = &self->partitions.all[i];
+        const struct catalog_stream *stream =
+            partition->error == KAFKA_OK ? kafka_partition_begin(&self->partitions, call, partition)
+                                         : NULL;
+        waits = stream != NULL;
+        if (waits) {
+            partition->waiter.wake = fetch_wake;
+            partition->waiter.ud = call;
+            kafka_tails_wait(call->kafka, stream, (uint64_t) partition->offset + 1,
+                             &partition->waiter);
+        }
+    }
+    if (!waits) {
+        wheel_cancel(loop_wheel(loop), &self->timer);
+        fetch_reply(call, KAFKA_OK);
+    }
+}
+
+/* Read the partitions that may have records. */
+static void fetch_again(struct wheel_timer *timer, void *ud)
+{
+    struct kafka_call *call = ud;
+    struct fetch *self = call->state;
+    uint64_t share = max_u64(self->bytes_max / max_u64(self->partitions.count, 1), PAGE_BYTES_MIN);
+    (void) timer;
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        struct kafka_partition *partition = &self->partitions.all[i];
+        if (partition->is_read ||
+            kafka_partition_begin(&self->partitions, call, partition) == NULL) {
+            continue;
+        }
+        partition->is_read = true;
+        ask_read(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1,
+                 min_u64((uint64_t) partition->bytes_max, share), on_page);
+    }
+    kafka_then(call, fetch_decide);
+}
+
+static void read_position(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_READ(&call->in, SKIP(I32, .since = 9), GET(I64, &partition->offset),
+               SKIP(I32, .since = 12), SKIP(I64, .since = 5), GET(I32, &partition->bytes_max));
+}
+
+void kafka_fetch(struct kafka_call *call)
+{
+    struct fetch *self = fetch_new(call);
+    int64_t wait_ms = 0;
+    int64_t bytes_min = 0;
+    int64_t bytes_max = 0;
+    int64_t session_epoch = 0;
+    KAFKA_READ(&call->in, SKIP(I32), GET(I32, &wait_ms), GET(I32, &bytes_min), GET(I32, &bytes_max),
+               SKIP(I8), SKIP(I32, .since = 7), GET(I32, &session_epoch, .since = 7));
+    if (session_epoch > 0) { /* it lists only the changes of a session */
+        fetch_reply(call, KAFKA_FETCH_SESSION_ID_NOT_FOUND);
+        return;
+    }
+    self->partitions.has_ids = call->in.version >= 13;
+    kafka_partitions_read(&self->partitions, call, read_position);
+    self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
+    self->until_ms = loop_now_ms(call->frontd->loop) +
+                     (wait_ms > 0 && bytes_min > 0 ? min_u64((uint64_t) wait_ms, WAIT_MS_MAX) : 0);
+    if (call->in.is_bad) {
+        kafka_reply(call);
+    } else {
+        fetch_again(&self->timer, call);
+    }
+}
+
+/* --- ListOffsets --- */
+
+static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct kafka_partition *partition = ud;
+    struct hot_time time = {0};
+    int64_t wanted = partition->time_ms;
+    (void) call;
+    partition->error = kafka_error_of(answer->error);
+    partition->time_ms = -1;
+    if (wanted == TIME_END || wanted == TIME_FIRST) {
+        partition->offset =
+            offset_in(answer, wanted == TIME_END ? READ_OK__END_OFFSET : READ_OK__FIRST_OFFSET);
+    } else if (answer->batch.size != 0 &&
+               hot_time_read(pb_find_bytes(answer->body, READ_OK__TIMES), &time) == 0) {
+        partition->offset = offset_in(answer, READ_OK__BASE_OFFSET);
+        partition->time_ms = (int64_t) (time.ts_us / 1000);
+    }
+}
+
+static void write_offset(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_WRITE(&call->out, PUT(I16, partition->error),
+                PUT(I64, partition->error == KAFKA_OK ? partition->time_ms : -1),
+                PUT(I64, partition->offset), PUT(I32, -1, .since = 4));
+}
+
+static void offsets_reply(struct kafka_call *call)
+{
+    const struct fetch *self = call->state;
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
+    kafka_partitions_write(&self->partitions, call, write_offset);
+    kafka_reply(call);
+}
+
+static void read_time(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->time_ms));
+}
+
+void kafka_list_offsets(struct kafka_call *call)
+{
+    struct fetch *self = fetch_new(call);
+    KAFKA_READ(&call->in, SKIP(I32), SKIP(I8, .since = 2));
+    kafka_partitions_read(&self->partitions, call, read_time);
+    for (size_t i = 0; i < self->partitions.count && !call->in.is_bad; i++) {
+        struct kafka_partition *partition = &self->partitions.all[i];
+        int64_t time_ms = partition->time_ms;
+        if (time_ms < TIME_NEWEST) {
+            partition->error = KAFKA_UNSUPPORTED_VERSION;
+        } else if (kafka_partition_begin(&self->partitions, call, partition) == NULL) {
+            continue;
+        } else if (time_ms >= 0) {
+            ask_read(call, partition, AT(TIMESTAMP),
+                     min_u64((uint64_t) time_ms, INT64_MAX / 1000) * 1000, 1, on_offsets);
+        } else {
+            ask_read(call, partition, AT(LAST_N), time_ms == TIME_NEWEST, 1, on_offsets);
+        }
+    }
+    kafka_then(call, offsets_reply);
+}

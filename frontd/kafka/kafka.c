@@ -1,0 +1,122 @@
+/* kafka: see the header. Owns the table of requests, and answers ApiVersions from it. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/mem.h"
+#include "common/run/log.h"
+#include "common/run/metrics.h"
+
+#include "frontd/kafka/tails.h"
+
+enum { NEVER = INT16_MAX, PARTS = 2 };
+
+static void api_versions(struct kafka_call *call);
+
+/* Produce begins with 0, although its records are refused: otherwise librdkafka does not
+ * compress. */
+static const struct kafka_api apis[] = {
+    {KEY_PRODUCE, 0, 9, 9, kafka_produce},
+    {KEY_FETCH, 4, 13, 12, kafka_fetch},
+    {KEY_LIST_OFFSETS, 1, 7, 6, kafka_list_offsets},
+    {KEY_METADATA, 0, 12, 9, kafka_metadata},
+    {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
+    {KEY_API_VERSIONS, 0, 3, 3, api_versions},
+    {KEY_INIT_PRODUCER_ID, 0, 4, 2, kafka_init_producer_id},
+    {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
+};
+
+/* A client that asks in a newer version gets an error and the list, in version 0. */
+static void api_versions(struct kafka_call *call)
+{
+    struct kafka_out *out = &call->out;
+    const struct kafka_part *parts = call->kafka->parts;
+    bool is_known = call->in.version == out->version;
+    KAFKA_WRITE(out, PUT(I16, is_known ? KAFKA_OK : KAFKA_UNSUPPORTED_VERSION),
+                PUT(ARRAY, (int64_t) (parts[0].api_count + parts[1].api_count)));
+    for (const struct kafka_part *part = parts; part < parts + PARTS; part++) {
+        for (size_t i = 0; i < part->api_count; i++) {
+            const struct kafka_api *api = &part->apis[i];
+            KAFKA_WRITE(out, PUT(I16, api->key), PUT(I16, api->version_min),
+                        PUT(I16, api->version_max), PUT_TAGS());
+        }
+    }
+    KAFKA_WRITE(out, PUT(I32, 0, .since = 1));
+    kafka_reply(call);
+}
+
+static const struct kafka_api *find_api(struct kafka_call *call, int64_t key)
+{
+    const struct kafka_part *parts = call->kafka->parts;
+    for (const struct kafka_part *part = parts; part < parts + PARTS; part++) {
+        for (size_t i = 0; i < part->api_count; i++) {
+            if (part->apis[i].key == key) {
+                call->part = part->state;
+                return &part->apis[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+void kafka_dispatch(struct kafka_call *call)
+{
+    int64_t key = 0;
+    int64_t version = 0;
+    int64_t correlation = 0;
+    KAFKA_READ(&call->in, GET(I16, &key), GET(I16, &version), GET(I32, &correlation),
+               GET_BYTES(NULLABLE, &call->client_id));
+    const struct kafka_api *api = find_api(call, key);
+    bool is_known = api != NULL && version >= api->version_min && version <= api->version_max;
+    ++*call->kafka->requests;
+    if (api == NULL || (!is_known && key != KEY_API_VERSIONS)) {
+        /* The protocol has no reply for this. Clients learn from ApiVersions what they may send. */
+        log_debug("a Kafka request is not supported", "client=%s key=%d version=%d",
+                  call->session->address_text, (int) key, (int) version);
+        call->in.is_bad = true;
+        kafka_reply(call);
+        return;
+    }
+    call->in.version = (int16_t) version;
+    call->out.version = (int16_t) (is_known ? version : 0);
+    call->in.is_flexible = is_known && version >= api->flexible_since;
+    call->out.is_flexible = call->in.is_flexible;
+    KAFKA_READ(&call->in, SKIP(TAGS));
+    KAFKA_WRITE(&call->out, PUT(I32, correlation));
+    if (key != KEY_API_VERSIONS) {
+        KAFKA_WRITE(&call->out, PUT_TAGS());
+    }
+    api->handle(call);
+}
+
+static uint64_t read_connections(void *ud)
+{
+    const struct kafka *self = ud;
+    return self->connections;
+}
+
+struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
+{
+    struct kafka *self = MEM_NEW(struct kafka);
+    struct metrics *metrics = daemon_metrics(frontd->context);
+    self->frontd = frontd;
+    self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL};
+    if (more != NULL) {
+        self->parts[1] = *more;
+    }
+    self->tails = hash64_new();
+    self->requests = metrics_counter(metrics, "railgun_kafka_requests_total");
+    self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total");
+    self->fetched = metrics_counter(metrics, "railgun_kafka_fetched_records_total");
+    self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total");
+    metrics_gauge(metrics, "railgun_kafka_connections", read_connections, self);
+    return self;
+}
+
+void *kafka_free(struct kafka *self)
+{
+    void *state = self->parts[1].state;
+    kafka_tails_destroy(&self->tails);
+    buf_release(&self->scratch);
+    buf_release(&self->plain);
+    mem_free(self);
+    return state;
+}

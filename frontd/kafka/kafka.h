@@ -1,0 +1,16 @@
+/* kafka: serves clients of Kafka's protocol. Each connection is a client inside the process: its
+ * requests become frames of a session. Keeps nothing durable. call.h says how to add a request. */
+#ifndef FRONTD_KAFKA_KAFKA_H
+#define FRONTD_KAFKA_KAFKA_H
+
+#include "frontd/kafka/call.h"
+
+/* `more` has the requests of another room, and must outlive the result. It may be NULL. */
+struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more);
+/* Call it after the connections have closed. Returns the state of `more`. */
+void *kafka_free(struct kafka *self);
+
+/* See gateway_module.begin. */
+void kafka_begin(void *kafka, struct session *session);
+
+#endif

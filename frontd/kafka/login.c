@@ -1,0 +1,104 @@
+/* login: SASL PLAIN, whose password is the token. The user name is not used. Turns the login into
+ * the session's Hello. Must never log a token. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/err.h"
+#include "common/base/str.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/session/auth.h"
+
+static void say_hello(struct kafka_client *client, struct open_call *call, struct span client_id,
+                      const struct span *token, kafka_answer_fn *answer)
+{
+    struct buf hello = {0};
+    if (pb_is_text(client_id)) {
+        pb_append_bytes(&hello, HELLO__CLIENT, client_id);
+    }
+    if (token != NULL) {
+        size_t begin = pb_begin(&hello, HELLO__AUTH);
+        pb_append_bytes(&hello, AUTH__MECHANISM, span_of("token"));
+        pb_append_bytes(&hello, AUTH__DATA, *token);
+        pb_end(&hello, begin);
+    }
+    client->login = LOGIN_ASKED;
+    kafka_queue_frame(client, call, RAILGUN__FRAME__BODY_HELLO, buf_span(&hello), answer, NULL);
+    buf_erase(&hello);
+}
+
+/* A Hello that is refused closes the connection, and a client would only try again and again. So
+ * ask first. Without a login it stays, and each of its requests says what is wrong. */
+void kafka_log_in_locally(struct kafka_client *client, struct span client_id)
+{
+    const Railgun__Hello hello = RAILGUN__HELLO__INIT;
+    const char *detail = NULL;
+    if (auth_greet(client->session, &hello, &detail) == 0) {
+        say_hello(client, NULL, client_id, NULL, NULL);
+    } else {
+        client->login = LOGIN_LACKING;
+        client->session->who.verbs = 0;
+    }
+}
+
+void kafka_sasl_handshake(struct kafka_call *call)
+{
+    struct kafka_client *client = open_call_of(call)->client;
+    struct span mechanism = {0};
+    enum kafka_error error = KAFKA_OK;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &mechanism));
+    if (!span_is(mechanism, "PLAIN")) {
+        error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
+    } else if (client->login == LOGIN_ASKED) {
+        error = KAFKA_ILLEGAL_SASL_STATE;
+    } else {
+        client->login = call->in.version == 0 ? LOGIN_EXPECTS_BYTES : LOGIN_EXPECTS_REQUEST;
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(ARRAY, 1), PUT_BYTES(STRING, span_of("PLAIN")));
+    kafka_reply(call);
+}
+
+static void reply_to_password(struct kafka_call *call, enum kafka_error error, struct span text)
+{
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, text), PUT(BYTES, 0),
+                PUT(I64, 0, .since = 1));
+    kafka_reply(call);
+}
+
+/* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
+static void on_hello(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    bool has_header = call->out.bytes.size > 4;
+    (void) ud;
+    if (has_header && answer->error == ERR_AUTH_FAILED) {
+        reply_to_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
+                          span_of("the password must be a token (rgt1...); this one is wrong, "
+                                  "expired or revoked, or it came without TLS"));
+    } else if (has_header && answer->error == 0) {
+        reply_to_password(call, KAFKA_OK, (struct span){0});
+    } else {
+        kafka_call_end(call, answer->error == 0 ? REPLY_READY : REPLY_CLOSE);
+    }
+}
+
+/* The message is: identity, NUL, user, NUL, password. */
+void kafka_take_password(struct kafka_call *call, struct span message)
+{
+    struct open_call *self = open_call_of(call);
+    (void) str_take(&message, '\0');
+    (void) str_take(&message, '\0');
+    say_hello(self->client, self, call->client_id, &message, on_hello);
+    explicit_bzero(self->request.data, self->request.size);
+}
+
+void kafka_sasl_authenticate(struct kafka_call *call)
+{
+    struct span message = {0};
+    KAFKA_READ(&call->in, GET_BYTES(BYTES, &message));
+    if (open_call_of(call)->client->login == LOGIN_EXPECTS_REQUEST && message.size != 0) {
+        kafka_take_password(call, message);
+    } else {
+        reply_to_password(call, KAFKA_ILLEGAL_SASL_STATE,
+                          span_of("a password must follow SaslHandshake, and only once"));
+    }
+}

@@ -1,0 +1,172 @@
+/* metadata: tells clients the brokers and the topics, and creates topics that they ask for. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/err.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/brokers.h"
+#include "frontd/kafka/topics.h"
+#include "frontd/session/auth.h"
+
+/* Kafka's operations, as bits of "authorized operations". */
+enum {
+    MAY_READ = 1 << 3,
+    MAY_WRITE = 1 << 4,
+    MAY_CREATE = 1 << 5,
+    MAY_DELETE = 1 << 6,
+    MAY_ALTER = 1 << 7 | 1 << 11,    /* also the settings */
+    MAY_DESCRIBE = 1 << 8 | 1 << 10, /* the same */
+};
+
+struct wanted {
+    struct span name; /* null: it is named by its ID */
+    struct span id;
+    enum kafka_error error; /* the reason if it does not exist; 0: no special one */
+};
+
+struct metadata {
+    struct wanted *topics;
+    int64_t count; /* -1: all */
+    int64_t wants_cluster_rights;
+    int64_t wants_topic_rights;
+    const struct kafka_broker *brokers;
+    size_t broker_count;
+};
+
+static bool may(const struct kafka_call *call, enum access_verb verb, struct span topic)
+{
+    return auth_may(call->session, &(struct rules_wish){verb, RULES_STREAM, topic, {0}});
+}
+
+static int64_t topic_rights(const struct kafka_call *call, struct span topic)
+{
+    return MAY_DESCRIBE | (may(call, ACCESS_SUB, topic) ? MAY_READ : 0) |
+           (may(call, ACCESS_PUB, topic) ? MAY_WRITE : 0) |
+           (may(call, ACCESS_ENSURE, topic) ? MAY_CREATE | MAY_ALTER : 0) |
+           (may(call, ACCESS_MANAGE, topic) ? MAY_DELETE : 0);
+}
+
+static void write_topic(struct kafka_call *call, const struct wanted *wanted)
+{
+    const struct metadata *self = call->state;
+    const struct catalog_stream *first = NULL;
+    struct span name = wanted->name;
+    struct span id = wanted->id;
+    enum kafka_error error = KAFKA_UNKNOWN_TOPIC_ID;
+    int64_t count = 0;
+    if (name.size == 0 && (first = kafka_find_topic_id(call, id)) != NULL) {
+        name = first->name;
+    }
+    if (name.data != NULL) {
+        error = kafka_find_partition(call, name, 0, &first);
+    }
+    if (error == KAFKA_OK && first != NULL) {
+        id = uuid_span(&first->id);
+        count = kafka_partition_count(first);
+    } else if (wanted->error != KAFKA_OK) {
+        error = wanted->error;
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name, .before = 12),
+                PUT_BYTES(NULLABLE, name, .since = 12), PUT_BYTES(UUID, id, .since = 10),
+                PUT(I8, 0, .since = 1), PUT(ARRAY, count));
+    for (int64_t i = 0; i < count; i++) {
+        const struct catalog_stream *stream = NULL;
+        bool exists = kafka_find_partition(call, name, i, &stream) == KAFKA_OK;
+        int64_t leader =
+            kafka_leader(call, exists ? stream : first, self->brokers, self->broker_count);
+        KAFKA_WRITE(&call->out, PUT(I16, exists ? KAFKA_OK : KAFKA_LEADER_NOT_AVAILABLE),
+                    PUT(I32, i), PUT(I32, exists ? leader : -1), PUT(I32, -1, .since = 7),
+                    PUT(ARRAY, 1), PUT(I32, leader), PUT(ARRAY, 1), PUT(I32, leader),
+                    PUT(ARRAY, 0, .since = 5), PUT_TAGS());
+    }
+    int64_t rights = self->wants_topic_rights == 0 ? INT32_MIN
+                     : count != 0                  ? topic_rights(call, name)
+                                                   : 0;
+    KAFKA_WRITE(&call->out, PUT(I32, rights, .since = 8), PUT_TAGS());
+}
+
+static void metadata_reply(struct kafka_call *call)
+{
+    struct metadata *self = call->state;
+    struct kafka_out *out = &call->out;
+    self->brokers = kafka_brokers(call, &self->broker_count);
+    KAFKA_WRITE(out, PUT(I32, 0, .since = 3), PUT(ARRAY, (int64_t) self->broker_count));
+    for (size_t i = 0; i < self->broker_count; i++) {
+        const struct kafka_broker *broker = &self->brokers[i];
+        KAFKA_WRITE(out, PUT(I32, broker->id), PUT_BYTES(STRING, broker->host),
+                    PUT(I32, broker->port), PUT(NULLABLE, 0, .since = 1), PUT_TAGS());
+    }
+    KAFKA_WRITE(out, PUT_BYTES(NULLABLE, kafka_cluster_id(call), .since = 2),
+                PUT(I32, self->brokers[0].id, .since = 1));
+    size_t begin = kafka_begin_array(out);
+    int64_t count = 0;
+    for (; count < self->count && !call->in.is_bad; count++) {
+        write_topic(call, &self->topics[count]);
+        /* a short request could name a large topic again and again */
+        call->in.is_bad = out->bytes.size > call->frontd->settings->outbound_bytes_max;
+    }
+    const struct catalog_stream *stream = NULL;
+    struct span after = span_of("");
+    for (; self->count < 0 && (stream = kafka_next_topic(call, after)) != NULL; count++) {
+        after = stream->name;
+        write_topic(call, &(struct wanted){.name = after});
+    }
+    kafka_end_array(out, begin, count);
+    int64_t rights = MAY_DESCRIBE | ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
+    KAFKA_WRITE(out, PUT(I32, self->wants_cluster_rights != 0 ? rights : INT32_MIN, .since = 8,
+                         .before = 11));
+    kafka_reply(call);
+}
+
+static void on_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct wanted *wanted = ud;
+    enum kafka_error error = kafka_error_of(answer->error);
+    bool is_final = error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_POLICY_VIOLATION ||
+                    error == KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    (void) call;
+    wanted->error = is_final ? error : KAFKA_LEADER_NOT_AVAILABLE;
+}
+
+/* Create an unknown topic, or ask about it: it may just have been created through another node, and
+ * the session answers only when it knows. */
+static void ask_for(struct kafka_call *call, struct wanted *wanted, bool creates)
+{
+    struct buf *body = &call->kafka->scratch;
+    buf_reset(body);
+    pb_append_varint(body, creates ? ENSURE__KIND : DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
+    pb_append_bytes(body, creates ? ENSURE__NAME : DESCRIBE__NAME, wanted->name);
+    if (creates) {
+        pb_append_varint(body, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
+        pb_append_bytes(body, ENSURE__STREAM, span_of(""));
+    }
+    kafka_ask(call, creates ? RAILGUN__FRAME__BODY_ENSURE : RAILGUN__FRAME__BODY_DESCRIBE,
+              buf_span(body), on_answer, wanted);
+}
+
+void kafka_metadata(struct kafka_call *call)
+{
+    struct metadata *self = call->state = KAFKA_NEW(call, 1, struct metadata);
+    struct kafka_in *in = &call->in;
+    int64_t creates = 1;
+    KAFKA_READ(in, GET(ARRAY, &self->count));
+    self->count = in->version == 0 && self->count == 0 ? -1 : self->count;
+    self->topics = KAFKA_NEW(call, self->count, struct wanted);
+    for (int64_t i = 0; i < self->count; i++) {
+        KAFKA_READ(in, GET_BYTES(UUID, &self->topics[i].id, .since = 10),
+                   GET_BYTES(NULLABLE, &self->topics[i].name), SKIP(TAGS));
+    }
+    KAFKA_READ(in, GET(I8, &creates, .since = 4),
+               GET(I8, &self->wants_cluster_rights, .since = 8, .before = 11),
+               GET(I8, &self->wants_topic_rights, .since = 8));
+    for (int64_t i = 0; i < self->count && !in->is_bad; i++) {
+        struct wanted *wanted = &self->topics[i];
+        const struct catalog_stream *stream = NULL;
+        if (kafka_find_partition(call, wanted->name, 0, &stream) ==
+            KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
+            ask_for(call, wanted, creates != 0 && may(call, ACCESS_ENSURE, wanted->name));
+        }
+    }
+    kafka_then(call, metadata_reply);
+}

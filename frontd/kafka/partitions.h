@@ -1,0 +1,50 @@
+/* partitions: Produce, Fetch and ListOffsets have a list of topics, each with a list of partitions,
+ * and so have their replies. */
+#ifndef FRONTD_KAFKA_PARTITIONS_H
+#define FRONTD_KAFKA_PARTITIONS_H
+
+#include "frontd/kafka/call.h"
+#include "frontd/kafka/tails.h"
+
+struct kafka_partition {
+    struct span topic; /* its name, or its ID */
+    int64_t index;
+    int64_t offset;
+    int64_t time_ms;
+    int64_t bytes_max;
+    struct span records;
+    enum kafka_error error;
+    struct span problem; /* for people */
+    /* Produce */
+    uint64_t start_key;
+    /* Fetch */
+    int64_t first_offset;
+    int64_t end_offset;
+    size_t records_at; /* in the records of the whole reply */
+    bool is_read;      /* it had no records, and nothing says that it has some now */
+    struct kafka_waiter waiter;
+};
+
+struct kafka_partitions {
+    struct kafka_partition *all;
+    size_t count;
+    size_t capacity;
+    bool has_ids; /* the topics are named by their IDs */
+};
+
+/* Reads or writes the fields of a partition, between its index and its tags. */
+typedef void kafka_partition_fn(struct kafka_call *call, struct kafka_partition *partition);
+
+/* The caller frees self->all. */
+void kafka_partitions_read(struct kafka_partitions *self, struct kafka_call *call,
+                           kafka_partition_fn *read);
+void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,
+                            kafka_partition_fn *write);
+
+/* Find the partition's stream, and begin the body of a Publish or Read for it in the scratch
+ * buffer. Returns NULL, with partition->error set, if there is none. */
+const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions *self,
+                                                   struct kafka_call *call,
+                                                   struct kafka_partition *partition);
+
+#endif

@@ -1,0 +1,117 @@
+/* private: what the files of frontd/kafka share. */
+#ifndef FRONTD_KAFKA_PRIVATE_H
+#define FRONTD_KAFKA_PRIVATE_H
+
+#include "frontd/kafka/kafka.h"
+
+enum kafka_key {
+    KEY_PRODUCE = 0,
+    KEY_FETCH = 1,
+    KEY_LIST_OFFSETS = 2,
+    KEY_METADATA = 3,
+    KEY_SASL_HANDSHAKE = 17,
+    KEY_API_VERSIONS = 18,
+    KEY_INIT_PRODUCER_ID = 22,
+    KEY_SASL_AUTHENTICATE = 36,
+};
+
+struct kafka {
+    struct frontd *frontd;
+    struct kafka_part parts[2];
+    struct hash64 *tails; /* by log group: see tails.h */
+    struct buf scratch;   /* for the body of a frame */
+    struct buf plain;     /* for records after decompression */
+    uint64_t connections;
+    uint64_t *requests;
+    uint64_t *produced;
+    uint64_t *fetched;
+    uint64_t *refused;
+};
+
+enum login {
+    LOGIN_NONE,
+    LOGIN_EXPECTS_REQUEST, /* after SaslHandshake 1 */
+    LOGIN_EXPECTS_BYTES,   /* after SaslHandshake 0: the password comes without a header */
+    LOGIN_LACKING,         /* the client needs a token and has sent none: it has no rights */
+    LOGIN_ASKED,           /* Hello is on its way, or was accepted */
+};
+
+struct kafka_client {
+    struct kafka *kafka;
+    struct session *session;
+    enum login login;
+    struct buf request; /* what has arrived of the next request, with its length */
+    struct list calls;  /* struct open_call, in the order of the requests */
+    size_t call_count;
+    struct list unsent;     /* struct ask: frames that the session has not taken yet */
+    struct hash64 *asks;    /* frames without an answer, by corr */
+    struct hash64 *starts;  /* see produce.c; NULL until needed */
+    uint64_t corr;          /* the last one used */
+    uint64_t kept_bytes;    /* of open calls and unsent frames */
+    uint64_t arrived_bytes; /* since the timer was started */
+    struct wheel_timer timer;
+    bool has_begun; /* it is too late for TLS */
+    bool is_working;
+    bool is_ended;   /* the peer sends no more */
+    bool is_leaving; /* close after the open calls */
+};
+
+enum reply { REPLY_NOT_YET, REPLY_READY, REPLY_NONE, REPLY_CLOSE };
+
+struct open_call {
+    struct kafka_call call;
+    struct kafka_client *client;
+    struct list of_client;
+    struct buf request;
+    struct list asks;  /* without an answer */
+    struct buf memory; /* pointers to free */
+    kafka_step_fn *next;
+    const struct kafka_broker *brokers; /* NULL until needed */
+    size_t broker_count;
+    enum reply reply;
+    bool is_produce;
+    bool lets_next_begin; /* a Produce that has sent all its frames */
+};
+
+static inline struct open_call *open_call_of(const struct kafka_call *call)
+{
+    return (struct open_call *) (uintptr_t) call;
+}
+
+/* --- call.c --- */
+
+/* A new last call of the client, which takes client->request. */
+struct open_call *kafka_call_new(struct kafka_client *client);
+void kafka_call_free(struct open_call *self);
+/* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
+void kafka_call_end(struct kafka_call *call, enum reply reply);
+/* Queue a frame. Without a call, nobody gets the answer. */
+void kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
+                       struct span body, kafka_answer_fn *answer, void *ud);
+/* Pass the first unsent frame to the session. Returns false if it must wait. */
+bool kafka_pass_frame(struct kafka_client *client);
+void kafka_drop_frames(struct kafka_client *client);
+extern const struct outlet kafka_outlet;
+
+/* --- kafka.c --- */
+
+/* Read the header of call->in, and start the handler. */
+void kafka_dispatch(struct kafka_call *call);
+
+/* --- login.c --- */
+
+/* Log in without a token, or set LOGIN_LACKING. */
+void kafka_log_in_locally(struct kafka_client *client, struct span client_id);
+void kafka_take_password(struct kafka_call *call, struct span message);
+
+/* --- handlers --- */
+
+void kafka_sasl_handshake(struct kafka_call *call);
+void kafka_sasl_authenticate(struct kafka_call *call);
+void kafka_metadata(struct kafka_call *call);
+void kafka_produce(struct kafka_call *call);
+void kafka_init_producer_id(struct kafka_call *call);
+void kafka_fetch(struct kafka_call *call);
+void kafka_list_offsets(struct kafka_call *call);
+
+#endif

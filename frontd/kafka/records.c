@@ -1,0 +1,228 @@
+/* records: see the header. Null and empty stay distinct: a null key or value of a header is an
+ * absent field, and a null value is Record.is_null. Must never trust a length. */
+#include "frontd/kafka/records.h"
+
+#include "common/base/crc32c.h"
+#include "common/wire/batch.h"
+#include "common/wire/fields.h"
+#include "common/wire/hot.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/codec.h"
+#include "frontd/kafka/unpack.h"
+
+enum {
+    FORMAT = 2,
+    AT_LENGTH = 8,
+    AT_CHECKSUM = 17,
+    AT_ATTRIBUTES = 21,
+    AT_LAST_DELTA = 23,
+    AT_FIRST_MS = 27,
+    AT_MAX_MS = 35,
+    AT_COUNT = 57,
+    HEADER_SIZE = 61,
+    COMPRESSION_BITS = 7,
+    TRANSACTION_BITS = 3 << 4, /* records or markers of a transaction */
+    HEADERS_MAX = 32,
+};
+
+/* --- from Kafka --- */
+
+static struct span take_bytes(struct kafka_in *in)
+{
+    int64_t size = kafka_take_varint(in);
+    struct span none = {0};
+    return size == -1 ? none : kafka_take(in, (uint64_t) size);
+}
+
+/* Returns NULL, or what is wrong with the record. */
+static const char *read_record(struct kafka_in *records, int64_t first_ms, struct buf *out)
+{
+    struct kafka_in in = {.rest = take_bytes(records)};
+    (void) kafka_take(&in, 1); /* attributes: none are defined */
+    int64_t time_ms = (int64_t) ((uint64_t) first_ms + (uint64_t) kafka_take_varint(&in));
+    (void) kafka_take_varint(&in); /* its number in the batch */
+    struct span key = take_bytes(&in);
+    struct span value = take_bytes(&in);
+    int64_t headers = kafka_take_varint(&in);
+    if (headers > HEADERS_MAX) {
+        return "a record has more than 32 headers";
+    }
+    size_t record = pb_begin(out, RECORD_BATCH__RECORDS);
+    if (value.size != 0) {
+        pb_append_bytes(out, RECORD__PAYLOAD, value);
+    }
+    if (key.data != NULL) {
+        pb_append_bytes(out, RECORD__KEY, key);
+    }
+    for (int64_t i = 0; i < headers; i++) {
+        struct span name = take_bytes(&in);
+        struct span content = take_bytes(&in);
+        if (!pb_is_text(name)) {
+            return "the name of a header is not UTF-8";
+        }
+        size_t header = pb_begin(out, RECORD__HEADERS);
+        pb_append_bytes(out, HEADER__NAME, name);
+        if (content.data != NULL) {
+            pb_append_bytes(out, HEADER__VALUE, content);
+        }
+        pb_end(out, header);
+    }
+    if (time_ms >= 0) {
+        pb_append_varint(out, RECORD__EVENT_MS, (uint64_t) time_ms);
+    }
+    if (value.data == NULL) {
+        pb_append_varint(out, RECORD__IS_NULL, 1);
+    }
+    pb_end(out, record);
+    return in.is_bad || headers < 0 || in.rest.size != 0 ? "a record is malformed" : NULL;
+}
+
+static enum kafka_error refuse(struct kafka_batch *batch, enum kafka_error error, const char *why)
+{
+    batch->problem = why;
+    return error;
+}
+
+enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
+                                    struct buf *out, struct kafka_batch *ret_batch)
+{
+    static const char too_large[] = "without compression, the batch is larger than limits.batch";
+    struct kafka_in in = {.rest = bytes};
+    int64_t length = 0;
+    int64_t format = 0;
+    int64_t checksum = 0;
+    int64_t attributes = 0;
+    int64_t first_ms = 0;
+    *ret_batch = (struct kafka_batch){.producer = -1};
+    KAFKA_READ(&in, SKIP(I64), GET(I32, &length), SKIP(I32), GET(I8, &format));
+    if (!in.is_bad && format != FORMAT) {
+        return refuse(ret_batch, KAFKA_UNSUPPORTED_FOR_MESSAGE_FORMAT,
+                      "only record format 2 (Kafka 0.11 and later) is supported");
+    }
+    KAFKA_READ(&in, GET(I32, &checksum), GET(I16, &attributes), SKIP(I32), GET(I64, &first_ms),
+               SKIP(I64), GET(I64, &ret_batch->producer), GET(I16, &ret_batch->epoch),
+               GET(I32, &ret_batch->sequence), GET(I32, &ret_batch->count));
+    if (in.is_bad || length != (int64_t) bytes.size - AT_LENGTH - 4 || ret_batch->count <= 0) {
+        return refuse(ret_batch, KAFKA_INVALID_RECORD, "a partition must get one batch of records");
+    }
+    if ((uint32_t) checksum !=
+        crc32c_extend(0, span_make(bytes.data + AT_ATTRIBUTES, bytes.size - AT_ATTRIBUTES))) {
+        return refuse(ret_batch, KAFKA_CORRUPT_MESSAGE, "the checksum is wrong");
+    }
+    if ((attributes & TRANSACTION_BITS) != 0) {
+        return refuse(ret_batch, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                      "Kafka's transactions are not supported by Railgun");
+    }
+    if ((attributes & COMPRESSION_BITS) != KAFKA_PLAIN) {
+        enum kafka_error error =
+            kafka_unpack((unsigned) attributes & COMPRESSION_BITS, in.rest, size_max, plain);
+        if (error != KAFKA_OK) {
+            return refuse(ret_batch, error,
+                          error == KAFKA_MESSAGE_TOO_LARGE ? too_large : "cannot decompress");
+        }
+        in.rest = buf_span(plain);
+    }
+    size_t begin = out->size;
+    for (int64_t i = 0; i < ret_batch->count; i++) {
+        const char *problem = read_record(&in, first_ms, out);
+        if (problem != NULL) {
+            return refuse(ret_batch, KAFKA_INVALID_RECORD, problem);
+        }
+        if (out->size - begin > size_max) {
+            return refuse(ret_batch, KAFKA_MESSAGE_TOO_LARGE, too_large);
+        }
+    }
+    return in.rest.size == 0 ? KAFKA_OK
+                             : refuse(ret_batch, KAFKA_INVALID_RECORD, "bytes follow the records");
+}
+
+/* --- to Kafka --- */
+
+static uint8_t *put_bytes(uint8_t *at, struct span bytes, bool is_null)
+{
+    at = kafka_put_varint(at, is_null ? -1 : (int64_t) bytes.size);
+    if (bytes.size != 0) {
+        memcpy(at, bytes.data, bytes.size);
+    }
+    return at + bytes.size;
+}
+
+static void write_record(const struct batch_record *record, int64_t number, int64_t delta_ms,
+                         struct buf *out)
+{
+    /* The length comes first. Most records need two bytes for it; the others are moved. */
+    size_t room = record->raw.size + (8 + 2 * (size_t) record->headers) * PB_VARINT_SIZE_MAX;
+    uint8_t *begin = buf_reserve(out, room);
+    uint8_t *at = begin + 2;
+    uint8_t length[PB_VARINT_SIZE_MAX];
+    struct span rest = record->raw;
+    struct span name;
+    struct span value;
+    *at++ = 0;
+    at = kafka_put_varint(kafka_put_varint(at, delta_ms), number);
+    at = put_bytes(at, record->key, record->key.data == NULL);
+    at = put_bytes(at, record->payload, record->is_null);
+    at = kafka_put_varint(at, record->headers);
+    for (uint32_t i = 0; i < record->headers && batch_header_next(&rest, &name, &value) == 1; i++) {
+        at = put_bytes(put_bytes(at, name, false), value, value.data == NULL);
+    }
+    size_t size = (size_t) (at - begin) - 2;
+    size_t length_size = (size_t) (kafka_put_varint(length, (int64_t) size) - length);
+    if (length_size != 2) {
+        memmove(begin + length_size, begin + 2, size);
+    }
+    memcpy(begin, length, length_size);
+    buf_advance(out, length_size + size);
+}
+
+/* Read the next time of storing. After the last one, `after` is never reached. */
+static struct hot_time next_time(struct span *meta)
+{
+    struct hot_time time = {0};
+    struct span mark;
+    if (!pb_next_bytes(meta, READ_OK__TIMES, &mark) || hot_time_read(mark, &time) != 0) {
+        time.after = UINT32_MAX;
+    }
+    return time;
+}
+
+int64_t kafka_records_write(struct span meta, struct span batch, struct buf *out)
+{
+    int64_t base = (int64_t) pb_find_varint(meta, READ_OK__BASE_OFFSET) - 1;
+    struct hot_time next = next_time(&meta);
+    struct batch_record record;
+    size_t begin = out->size;
+    int64_t stored_ms = 0;
+    int64_t first_ms = 0;
+    int64_t max_ms = 0;
+    int64_t count = 0;
+    if (batch.size == 0) {
+        return 0;
+    }
+    memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no leader epoch, no producer */
+    buf_advance(out, HEADER_SIZE);
+    for (; batch_next(&batch, &record) == 1; count++) {
+        if (count == next.after) {
+            stored_ms = (int64_t) (next.ts_us / 1000);
+            next = next_time(&meta);
+        }
+        int64_t time_ms = record.has_event_ms ? (int64_t) (record.event_ms & INT64_MAX) : stored_ms;
+        first_ms = count == 0 ? time_ms : first_ms;
+        max_ms = time_ms > max_ms ? time_ms : max_ms;
+        write_record(&record, count, time_ms - first_ms, out);
+    }
+    uint8_t *at = out->data + begin;
+    size_t size = out->size - begin;
+    kafka_put_number(at, 8, base);
+    kafka_put_number(at + AT_LENGTH, 4, (int64_t) size - AT_LENGTH - 4);
+    at[AT_CHECKSUM - 1] = FORMAT;
+    kafka_put_number(at + AT_ATTRIBUTES, 2, KAFKA_PLAIN);
+    kafka_put_number(at + AT_LAST_DELTA, 4, count - 1);
+    kafka_put_number(at + AT_FIRST_MS, 8, first_ms);
+    kafka_put_number(at + AT_MAX_MS, 8, max_ms);
+    kafka_put_number(at + AT_COUNT, 4, count);
+    kafka_put_number(at + AT_CHECKSUM, 4,
+                     crc32c_extend(0, span_make(at + AT_ATTRIBUTES, size - AT_ATTRIBUTES)));
+    return count;
+}

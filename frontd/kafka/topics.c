@@ -1,0 +1,116 @@
+/* topics: see the header. Only reads the catalogue. */
+#include "frontd/kafka/topics.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/base/str.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/session/auth.h"
+
+struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX])
+{
+    char end[32];
+    if (partition == 0) {
+        return topic;
+    }
+    size_t size = (size_t) snprintf(end, sizeof(end), "._p%" PRId64, partition);
+    if (topic.size == 0 || topic.size + size > NAME_SIZE_MAX) {
+        return span_of("");
+    }
+    memcpy(room, topic.data, topic.size);
+    memcpy(room + topic.size, end, size);
+    return span_make(room, topic.size + size);
+}
+
+int64_t kafka_partition_of(struct span stream, struct span *ret_topic)
+{
+    const uint8_t *dot = stream.size != 0 ? memrchr(stream.data, '.', stream.size) : NULL;
+    size_t size = dot != NULL ? (size_t) (dot - stream.data) : 0;
+    struct span end = span_make(dot, dot != NULL ? stream.size - size : 0);
+    uint64_t partition = 0;
+    *ret_topic = stream;
+    if (end.size < 4 || !span_begins_with(end, span_of("._p")) || end.data[3] == '0' ||
+        str_to_u64(span_make(end.data + 3, end.size - 3), &partition) != 0 ||
+        partition >= KAFKA_PARTITIONS_MAX) {
+        return 0;
+    }
+    *ret_topic = span_make(stream.data, size);
+    return (int64_t) partition;
+}
+
+const char *kafka_topic_problem(struct span topic)
+{
+    struct span first;
+    return kafka_partition_of(topic, &first) != 0 ? "this is the name of a partition"
+                                                  : name_check(topic);
+}
+
+int64_t kafka_partition_count(const struct catalog_stream *first)
+{
+    struct span labels = pb_find_bytes(first->spec, STREAM_SPEC__LABELS);
+    while (labels.size != 0) {
+        struct span value = str_take(&labels, '\n');
+        uint64_t count = 0;
+        if (span_is(str_take(&value, '='), KAFKA_PARTITIONS_LABEL) &&
+            str_to_u64(value, &count) == 0 && count != 0 && count <= KAFKA_PARTITIONS_MAX) {
+            return (int64_t) count;
+        }
+    }
+    return 1;
+}
+
+static bool sees(const struct session *session, struct span stream)
+{
+    return conn_state(session->conn) != CONN_CONNECTED && auth_sees(session, stream);
+}
+
+enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,
+                                      int64_t partition, const struct catalog_stream **ret_stream)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    struct span namespace_ = call->session->namespace_;
+    char room[NAME_SIZE_MAX];
+    if (kafka_topic_problem(topic) != NULL) {
+        return KAFKA_INVALID_TOPIC;
+    }
+    if (!sees(call->session, topic)) {
+        return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
+    const struct catalog_stream *stream = catalog_find_stream(catalog, namespace_, topic);
+    if (stream != NULL && partition != 0) {
+        stream = partition > 0 && partition < kafka_partition_count(stream)
+                     ? catalog_find_stream(catalog, namespace_,
+                                           kafka_partition_name(topic, partition, room))
+                     : NULL;
+    }
+    *ret_stream = stream;
+    return stream != NULL ? KAFKA_OK : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+static bool is_topic(const struct session *session, const struct catalog_stream *stream)
+{
+    return kafka_topic_problem(stream->name) == NULL && sees(session, stream->name);
+}
+
+const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id)
+{
+    const struct catalog_stream *stream = catalog_find_stream_id(call->frontd->catalog, id);
+    return stream != NULL && span_equal(stream->namespace_, call->session->namespace_) &&
+                   is_topic(call->session, stream)
+               ? stream
+               : NULL;
+}
+
+const struct catalog_stream *kafka_next_topic(const struct kafka_call *call, struct span after)
+{
+    const struct catalog_stream *stream = NULL;
+    while ((stream = catalog_next_stream(call->frontd->catalog, call->session->namespace_, after,
+                                         span_of(""))) != NULL &&
+           !is_topic(call->session, stream)) {
+        after = stream->name;
+    }
+    return stream;
+}
