@@ -7,7 +7,7 @@
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 
-enum { CONFIGURE_FIELDS_MAX = 24 };
+enum { CONFIGURE_FIELDS_MAX = 26 };
 
 /* Fill `specs` with the options that set one field each, of a stream or of a group. Their values go
  * to `values` (NULL: not given). Both have CONFIGURE_FIELDS_MAX items. Returns the number of

@@ -160,7 +160,8 @@ int handle_ensure(struct session *self, const struct frame_view *view, struct pa
     Railgun__Ensure *ensure = NULL;
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__ensure, &ensure);
-    if (result == 0 && spec_rights_allow_keys(self, view, ensure->group_spec)) {
+    if (result == 0 && spec_rights_allow_keys(self, view, ensure->group_spec) &&
+        spec_rights_allow_subjects(self, view, ensure->stream)) {
         bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
         result = is_push ? ensure_push(self, view, ensure) : ensure_ask(self, view, ensure);
     }

@@ -317,3 +317,17 @@ int session_find_group(struct session *self, const struct frame_view *view,
     *ret_group = group;
     return 0;
 }
+
+bool session_has_level(struct session *self, const struct frame_view *view, const char *feature)
+{
+    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
+        return true;
+    }
+    struct buf detail = {0};
+    buf_printf(&detail,
+               "%s needs level 3. When all nodes have this version, run `adminctl cluster upgrade`",
+               feature);
+    (void) session_refuse(self, view, ERR_UNSUPPORTED, buf_text(&detail)); /* returns 0 */
+    buf_release(&detail);
+    return false;
+}

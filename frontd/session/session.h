@@ -138,6 +138,10 @@ void session_corr_close(struct session *self, uint64_t corr);
 /* Remove a finished request from the session. */
 void session_request_end(struct session *self, struct request *request);
 
+/* Returns true if the cluster has level 3. Otherwise the frame is refused, because `feature` needs
+ * it. Call it only when the catalogue is known. */
+bool session_has_level(struct session *self, const struct frame_view *view, const char *feature);
+
 /* --- names --- */
 
 /* Find a stream. `pin` is the stream_id that the client expects, or empty. Returns 0; ERR_AGAIN

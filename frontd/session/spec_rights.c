@@ -2,7 +2,10 @@
  * because programs ensure the same at each start. */
 #include "frontd/session/spec_rights.h"
 
+#include <string.h>
+
 #include "common/base/err.h"
+#include "common/base/topic.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -160,19 +163,43 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
     return problem == NULL || auth_deny(session, view, &wish, problem);
 }
 
-bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
-                            const Railgun__GroupSpec *spec)
+/* A node that is alone raises its level by itself, if its raftd knows the new one. */
+static bool may_use_level(struct session *session, const struct frame_view *view,
+                          const char *feature)
 {
     const struct frontd *frontd = session->frontd;
     const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
-    bool uses_keys = spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
-                                      (spec->filter != NULL && spec->filter[0] != '\0'));
-    if (!uses_keys || catalog_mode(frontd->catalog)->level == CLUSTER_LEVEL_NEWEST ||
-        (frontd->peers->node_count <= 1 &&
-         (raftd == NULL || bus_link_level(raftd) == CLUSTER_LEVEL_NEWEST))) {
-        return true;
+    return (frontd->peers->node_count <= 1 &&
+            (raftd == NULL || bus_link_level(raftd) == CLUSTER_LEVEL_NEWEST)) ||
+           session_has_level(session, view, feature);
+}
+
+bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
+                            const Railgun__GroupSpec *spec)
+{
+    if (spec != NULL &&
+        (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED || text_of(spec->filter).size != 0)) {
+        return may_use_level(session, view, "a keyed or filtered group");
     }
-    return session_refuse(session, view, ERR_UNSUPPORTED,
-                          "a keyed or filtered group needs level 3. When all nodes have this "
-                          "version, run `adminctl cluster upgrade`") != 0;
+    return spec == NULL || text_of(spec->labels).size == 0 ||
+           may_use_level(session, view, "a group with labels");
+}
+
+bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
+                                const Railgun__StreamSpec *spec)
+{
+    const char *rest = spec != NULL && spec->subjects != NULL ? spec->subjects : "";
+    bool is_plain = spec == NULL || (rest[0] == '\0' && text_of(spec->labels).size == 0);
+    while (rest[0] != '\0' && session->who.rules != NULL) {
+        struct rules_wish wish = {
+            ACCESS_SUB, RULES_TOPIC, span_make(rest, strcspn(rest, " ")), {0}};
+        if (topic_check_matcher(wish.name) != NULL) {
+            break; /* raftd refuses it */
+        }
+        if (!auth_allows_wish(session, view, &wish)) {
+            return false;
+        }
+        rest += wish.name.size + (rest[wish.name.size] == ' ');
+    }
+    return is_plain || may_use_level(session, view, "a stream with labels or subjects");
 }

@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"
+#include "raftd/spec/subjects.h"
 
 struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
 {
@@ -243,6 +244,20 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
                                   : NULL;
 }
 
+const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
+                                     const struct catalog_stream *stream, const struct spec *spec)
+{
+    struct span subjects = span_of(spec_text(spec, SPEC_STREAM_SUBJECTS));
+    const struct catalog_stream *other;
+    for (size_t at = 0; subjects.size != 0 && (other = hash_next(self->streams, &at)) != NULL;) {
+        if (other != stream && span_equal(catalog_stream_namespace(other), namespace_) &&
+            subjects_overlap(subjects, span_of(spec_text(&other->spec, SPEC_STREAM_SUBJECTS)))) {
+            return "subjects: they overlap with those of another stream";
+        }
+    }
+    return NULL;
+}
+
 void catalog_decide(const struct catalog *self, const struct ensure_request *request,
                     struct ensure_decision *ret_decision)
 {
@@ -264,9 +279,14 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         const char *problem = ret_decision->action == ENSURE_DO_CREATE
                                   ? catalog_streams_problem(self, request)
                                   : NULL;
+        int error = problem != NULL ? ERR_QUOTA : ERR_BAD_CONFIG;
+        if (problem == NULL && ret_decision->action != ENSURE_DO_NOTHING) {
+            problem = catalog_subjects_problem(self, request->namespace_, stream,
+                                               &ret_decision->effective);
+        }
         if (problem != NULL) {
             ensure_decision_release(ret_decision);
-            ensure_decide_error(ERR_QUOTA, problem, ret_decision);
+            ensure_decide_error(error, problem, ret_decision);
         }
     } else if (stream == NULL) {
         int error = catalog_missing(self, request->namespace_, request->name);

@@ -148,7 +148,7 @@ struct catalog_outcome {
     struct uuid stream_id;         /* the stream that was deleted or undeleted */
     uint64_t due_us;               /* deletes: end of the grace period; 0: the stream is removed */
     enum spec_kind kind;           /* locks: the kind of the object */
-    uint32_t locked;               /* locks: the fields, as in lock_paths */
+    uint64_t locked;               /* locks: the fields, as in lock_paths */
     uint32_t node;                 /* CATALOG_CLUSTER: the number of the changed node */
     bool is_join;                  /* CATALOG_CLUSTER: a node asked to join */
     bool is_drain;                 /* CATALOG_CLUSTER: the node is drained */
@@ -173,10 +173,10 @@ int catalog_apply(struct catalog *self, uint64_t index, struct span command,
 
 /* Convert paths to a set of fields; "dedup" covers all fields in it. Returns 0, or ERR_BAD_REQUEST
  * with the first unknown path. */
-int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint32_t *ret_mask,
+int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint64_t *ret_mask,
               const char **ret_unknown);
 /* Convert a set of fields to paths, which are never freed. Returns their number. */
-size_t lock_paths(enum spec_kind kind, uint32_t mask, char *ret_paths[SPEC_FIELDS_MAX]);
+size_t lock_paths(enum spec_kind kind, uint64_t mask, char *ret_paths[SPEC_FIELDS_MAX]);
 
 /* Load a saved state before anything is applied: streams, then their groups, and the state last.
  * Each function takes an encoded message. Returns 0 or ERR_BAD_FORMAT (then discard the catalogue).

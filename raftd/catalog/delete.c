@@ -265,7 +265,13 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     } else if (outcome->error == 0) {
         INVARIANT(deleted != NULL); /* the stream was found above */
         outcome->stream_id = *catalog_stream_sender(deleted);
-        catalog_undelete_stream(self, deleted);
+        outcome->detail =
+            catalog_subjects_problem(self, span_of(message->namespace_), deleted, &deleted->spec);
+        if (outcome->detail != NULL) {
+            outcome->error = ERR_BAD_CONFIG;
+        } else {
+            catalog_undelete_stream(self, deleted);
+        }
     }
     return 0;
 }

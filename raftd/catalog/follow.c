@@ -43,7 +43,7 @@ static void follow_name(struct catalog *self, struct catalog_stream *stream)
 static int follow_known_stream(struct catalog *self, struct catalog_stream *stream,
                                const Railgun__CatalogStream *message)
 {
-    uint32_t locked = 0;
+    uint64_t locked = 0;
     const char *unknown;
     struct spec spec;
     struct catalog_placement *placement;

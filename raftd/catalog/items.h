@@ -61,7 +61,7 @@ struct catalog_stream {
     uint64_t created_us;
     uint64_t deleted_us; /* 0: not deleted */
     uint64_t deleted_steady_us;
-    uint32_t locked;                  /* fields that an Ensure does not change, one bit each */
+    uint64_t locked;                  /* fields that an Ensure does not change, one bit each */
     struct catalog_replicas founders; /* empty: the stream began with one replica, on node 1 */
     bool grows; /* its one founder is not the user's choice: it gets more replicas when it can */
     struct catalog_placement *placement; /* owned; NULL: its replicas are `founders` */
@@ -79,7 +79,7 @@ struct catalog_group {
     uint64_t id;
     uint64_t version;
     uint64_t created_us;
-    uint32_t locked; /* locked fields, one bit each */
+    uint64_t locked; /* locked fields, one bit each */
     struct spec spec;
     uint64_t snapshot; /* in a follower: the last snapshot that contained the group */
 };

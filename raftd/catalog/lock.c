@@ -14,16 +14,16 @@ static bool lock_covers(const char *path, const char *row)
     return strncmp(path, row, size) == 0 && (row[size] == '\0' || row[size] == '.');
 }
 
-int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint32_t *ret_mask,
+int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint64_t *ret_mask,
               const char **ret_unknown)
 {
     unsigned row_count;
     const struct spec_field *rows = spec_fields(kind, &row_count);
-    uint32_t mask = 0;
+    uint64_t mask = 0;
     for (size_t i = 0; i < count; i++) {
-        uint32_t found = 0;
+        uint64_t found = 0;
         for (unsigned row = 0; paths[i][0] != '\0' && row < row_count; row++) {
-            found |= lock_covers(paths[i], rows[row].path) ? UINT32_C(1) << row : 0;
+            found |= lock_covers(paths[i], rows[row].path) ? UINT64_C(1) << row : 0;
         }
         if (found == 0) {
             *ret_unknown = paths[i];
@@ -35,7 +35,7 @@ int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint32_t *r
     return 0;
 }
 
-size_t lock_paths(enum spec_kind kind, uint32_t mask, char *ret_paths[SPEC_FIELDS_MAX])
+size_t lock_paths(enum spec_kind kind, uint64_t mask, char *ret_paths[SPEC_FIELDS_MAX])
 {
     unsigned row_count;
     size_t count = 0;
@@ -52,7 +52,7 @@ int catalog_apply_lock(struct catalog *self, const Railgun__CatalogLock *message
                        struct catalog_outcome *outcome)
 {
     const Railgun__Lock *what = message->lock;
-    uint32_t mask = 0;
+    uint64_t mask = 0;
     const char *unknown;
     if (what == NULL || message->namespace_ == NULL || what->name == NULL ||
         (what->kind != RAILGUN__KIND__KIND_STREAM && what->group == NULL)) {
@@ -75,7 +75,7 @@ int catalog_apply_lock(struct catalog *self, const Railgun__CatalogLock *message
         outcome->error = ERR_NOT_FOUND;
         return 0;
     }
-    uint32_t *locked = group != NULL ? &group->locked : &stream->locked;
+    uint64_t *locked = group != NULL ? &group->locked : &stream->locked;
     *locked = what->has_unlock && what->unlock ? *locked & ~mask : *locked | mask;
     outcome->locked = *locked;
     catalog_tell(self, &(struct catalog_change){.kind = group != NULL ? CATALOG_GROUP_PUT

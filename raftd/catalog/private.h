@@ -32,6 +32,9 @@ struct catalog {
     void *ud;
 };
 
+/* Why `stream` (NULL: a new one) cannot have the subjects of `spec`, or NULL. */
+const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
+                                     const struct catalog_stream *stream, const struct spec *spec);
 /* Why no stream can be created in this namespace, or NULL. */
 const char *catalog_streams_problem(const struct catalog *self,
                                     const struct ensure_request *request);

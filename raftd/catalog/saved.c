@@ -25,7 +25,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
 
     Railgun__CatalogStream *message = NULL;
     struct uuid id;
-    uint32_t locked = 0;
+    uint64_t locked = 0;
     struct catalog_replicas founders;
     struct catalog_placement *placement = NULL;
     const char *unknown;
@@ -83,7 +83,7 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
     INVARIANT(self->applied == 0 || self->follows);
 
     Railgun__CatalogGroup *message = NULL;
-    uint32_t locked = 0;
+    uint64_t locked = 0;
     const char *unknown;
     if (SCAN_UNPACK(bytes, railgun__catalog_group, &message) != 0) {
         return ERR_BAD_FORMAT;

@@ -239,6 +239,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         if (error == 0 && spec_uses_keys(&request->wanted)) {
             error = level_need(self, "a keyed or filtered group", problem);
         }
+        if (error == 0 && spec_uses_labels(&request->wanted)) {
+            error = level_need(self, "a specification with labels or subjects", problem);
+        }
         error = error == 0 && for_transactions ? level_need(self, "a transaction", problem) : error;
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);

@@ -28,7 +28,7 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
 {
     const Railgun__Lock *what = request->lock;
     const char *reason = NULL;
-    uint32_t mask;
+    uint64_t mask;
     if (what == NULL || !what->has_kind || !ensure_kind(what->kind, ret_kind) ||
         *ret_kind == SPEC_EXCHANGE) {
         buf_append_text(problem, "kind: must be stream or group");
@@ -47,7 +47,8 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
     error = lock_read(*ret_kind, what->paths, what->n_paths, &mask, &reason);
     if (error != 0) {
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
-    } else if (*ret_kind == SPEC_GROUP && mask >> SPEC_GROUP_MAX_WAITING != 0) {
+    } else if (*ret_kind == SPEC_GROUP ? mask >> SPEC_GROUP_MAX_WAITING != 0
+                                       : mask >> SPEC_STREAM_LABELS != 0) {
         error = level_need(self, "a lock of this field", problem);
     }
     return error;

@@ -188,7 +188,7 @@ static bool is_default_replicas(const struct spec *wanted, unsigned field)
 }
 
 /* Returns true if a field that is not locked differs. */
-static bool ensure_compare(const struct spec *current, const struct spec *wanted, uint32_t locked,
+static bool ensure_compare(const struct spec *current, const struct spec *wanted, uint64_t locked,
                            struct ensure_decision *decision)
 {
     unsigned count;
@@ -236,7 +236,7 @@ static void ensure_decide_missing(const struct ensure_request *request,
 
 /* A higher version: apply all changes or none. */
 static void ensure_decide_higher(const struct ensure_request *request, const struct spec *current,
-                                 uint32_t locked, struct ensure_decision *decision)
+                                 uint64_t locked, struct ensure_decision *decision)
 {
     bool immutable = ensure_has_class(decision, ENSURE_CLASS_IMMUTABLE);
     bool shrinks = ensure_has_class(decision, ENSURE_CLASS_SHRINKS) && !request->allow_data_loss;
@@ -283,7 +283,7 @@ static bool ensure_has_keyed_distance(const struct spec *current, const struct s
 }
 
 void ensure_decide(const struct ensure_request *request, const struct spec *current,
-                   uint64_t current_version, uint32_t locked, struct ensure_decision *ret_decision)
+                   uint64_t current_version, uint64_t locked, struct ensure_decision *ret_decision)
 {
     struct ensure_decision *decision = ret_decision;
     memset(decision, 0, sizeof(*decision));

@@ -81,7 +81,7 @@ struct ensure_decision {
  * operator has locked, one bit each. They are not changed, and differences in them are listed as
  * locked but are no reason to refuse. The caller releases the decision. */
 void ensure_decide(const struct ensure_request *request, const struct spec *current,
-                   uint64_t current_version, uint32_t locked, struct ensure_decision *ret_decision);
+                   uint64_t current_version, uint64_t locked, struct ensure_decision *ret_decision);
 /* Make a decision that is only an error. */
 void ensure_decide_error(int error, const char *detail, struct ensure_decision *ret_decision);
 void ensure_decision_release(struct ensure_decision *self);

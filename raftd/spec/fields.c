@@ -7,6 +7,7 @@
 #include "common/base/key_filter.h"
 #include "common/base/name.h"
 #include "common/wire/push_secret.h"
+#include "raftd/spec/subjects.h"
 
 /* Upper limits of all fields: far above real use, far below an overflow. */
 #define SPEC_YEARS_100_MS UINT64_C(3153600000000)
@@ -108,6 +109,9 @@ static const struct spec_field spec_stream_fields[] = {
     [SPEC_STREAM_RESTORING] = BOOL("restoring", SPEC_ENDING, TOP, STREAM_M, restoring),
     [SPEC_STREAM_EPOCHS_ABOVE] =
         NUMBER("epochs_above", SPEC_ENDING, 0, 0, UINT64_C(1) << 62, TOP, STREAM_M, epochs_above),
+    [SPEC_STREAM_LABELS] = TEXT("labels", SPEC_TEXT, 2, SPEC_LABELS_MAX, TOP, STREAM_M, labels),
+    [SPEC_STREAM_SUBJECTS] =
+        TEXT("subjects", SPEC_TEXT, 3, SUBJECTS_SIZE_MAX, TOP, STREAM_M, subjects),
 };
 
 static const struct spec_field spec_group_fields[] = {
@@ -172,6 +176,7 @@ static const struct spec_field spec_group_fields[] = {
     [SPEC_GROUP_MAX_WAITING] = NUMBER("max_waiting", SPEC_DYNAMIC, SPEC_WAITING_DEFAULT, 1, 1000000,
                                       TOP, GROUP_M, max_waiting),
     [SPEC_GROUP_FILTER] = TEXT("filter", SPEC_TEXT, 6, KEY_FILTER_SIZE_MAX, TOP, GROUP_M, filter),
+    [SPEC_GROUP_LABELS] = TEXT("labels", SPEC_TEXT, 7, SPEC_LABELS_MAX, TOP, GROUP_M, labels),
 };
 
 /* The fields of exchanges. 0 means the server's own limit. */

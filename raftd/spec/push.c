@@ -6,10 +6,10 @@
 #include "common/base/err.h"
 #include "common/wire/push_secret.h"
 
-#define BIT(field) (UINT32_C(1) << (field))
-static const uint32_t MAKER = BIT(SPEC_GROUP_PUSH_MAKER) | BIT(SPEC_GROUP_PUSH_MAKER_CREATED);
-static const uint32_t SECRETS = BIT(SPEC_GROUP_PUSH_SECRET) | BIT(SPEC_GROUP_PUSH_OLD_SECRET);
-static const uint32_t TARGET = BIT(SPEC_GROUP_PUSH_URL) | BIT(SPEC_GROUP_PUSH_FORMAT);
+#define BIT(field) (UINT64_C(1) << (field))
+static const uint64_t MAKER = BIT(SPEC_GROUP_PUSH_MAKER) | BIT(SPEC_GROUP_PUSH_MAKER_CREATED);
+static const uint64_t SECRETS = BIT(SPEC_GROUP_PUSH_SECRET) | BIT(SPEC_GROUP_PUSH_OLD_SECRET);
+static const uint64_t TARGET = BIT(SPEC_GROUP_PUSH_URL) | BIT(SPEC_GROUP_PUSH_FORMAT);
 
 bool spec_is_push(const struct spec *self)
 {

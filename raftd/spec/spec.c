@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "raftd/spec/push.h"
+#include "raftd/spec/subjects.h"
 
 static const struct spec_field *spec_row(const struct spec *self, unsigned field)
 {
@@ -72,7 +73,7 @@ bool spec_is_given(const struct spec *self, unsigned field)
 void spec_set(struct spec *self, unsigned field, uint64_t value)
 {
     self->numbers[field] = value;
-    self->given |= UINT32_C(1) << field;
+    self->given |= UINT64_C(1) << field;
 }
 
 void spec_set_text(struct spec *self, unsigned field, const char *text)
@@ -120,10 +121,10 @@ void spec_fill(struct spec *self)
 }
 
 /* If the member's limit equals the group's limit, it follows when the group's limit changes. */
-static bool spec_member_follows(const struct spec *self, const struct spec *from, uint32_t allowed)
+static bool spec_member_follows(const struct spec *self, const struct spec *from, uint64_t allowed)
 {
-    uint32_t rows =
-        UINT32_C(1) << SPEC_GROUP_MAX_IN_FLIGHT | UINT32_C(1) << SPEC_GROUP_MAX_IN_FLIGHT_MEMBER;
+    uint64_t rows =
+        UINT64_C(1) << SPEC_GROUP_MAX_IN_FLIGHT | UINT64_C(1) << SPEC_GROUP_MAX_IN_FLIGHT_MEMBER;
     return self->kind == SPEC_GROUP && (allowed & rows) == rows &&
            spec_is_given(from, SPEC_GROUP_MAX_IN_FLIGHT) &&
            !spec_is_given(from, SPEC_GROUP_MAX_IN_FLIGHT_MEMBER) &&
@@ -131,7 +132,7 @@ static bool spec_member_follows(const struct spec *self, const struct spec *from
                self->numbers[SPEC_GROUP_MAX_IN_FLIGHT];
 }
 
-void spec_merge(struct spec *self, const struct spec *from, uint32_t allowed)
+void spec_merge(struct spec *self, const struct spec *from, uint64_t allowed)
 {
     INVARIANT(self->kind == from->kind);
     if (spec_member_follows(self, from, allowed)) {
@@ -237,6 +238,13 @@ bool spec_uses_keys(const struct spec *self)
             (waiting != 0 && waiting != SPEC_WAITING_DEFAULT));
 }
 
+bool spec_uses_labels(const struct spec *self)
+{
+    return self->kind == SPEC_STREAM
+               ? self->numbers[SPEC_STREAM_LABELS] != 0 || self->numbers[SPEC_STREAM_SUBJECTS] != 0
+               : self->kind == SPEC_GROUP && self->numbers[SPEC_GROUP_LABELS] != 0;
+}
+
 /* --- limits --- */
 
 static int spec_refuse_unbuilt(const struct spec *self, unsigned field, struct buf *problem)
@@ -276,6 +284,8 @@ static int spec_check_text(const struct spec *self, unsigned field, struct buf *
         row->type == SPEC_NAME && text[0] != '\0' ? name_check(span_of(text)) : NULL;
     if (self->kind == SPEC_GROUP && field == SPEC_GROUP_FILTER) {
         reason = key_filter_check(span_of(text));
+    } else if (self->kind == SPEC_STREAM && field == SPEC_STREAM_SUBJECTS) {
+        reason = subjects_check(span_of(text));
     }
     if (strlen(text) > row->max) {
         buf_printf(problem, "%s: has %zu bytes; the maximum is %" PRIu64, row->path, strlen(text),

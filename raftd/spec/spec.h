@@ -36,6 +36,8 @@ enum spec_stream_field {
     SPEC_STREAM_DELETE_GRACE,
     SPEC_STREAM_RESTORING,
     SPEC_STREAM_EPOCHS_ABOVE,
+    SPEC_STREAM_LABELS,
+    SPEC_STREAM_SUBJECTS,
     SPEC_STREAM_FIELD_COUNT
 };
 
@@ -72,6 +74,7 @@ enum spec_group_field {
     SPEC_GROUP_PUSH_OLD_SECRET,
     SPEC_GROUP_MAX_WAITING,
     SPEC_GROUP_FILTER,
+    SPEC_GROUP_LABELS,
     SPEC_GROUP_FIELD_COUNT
 };
 
@@ -84,12 +87,13 @@ enum spec_exchange_field {
 };
 
 enum {
-    SPEC_FIELDS_MAX = 32, /* each has a bit in a uint32_t */
-    SPEC_TEXTS_MAX = 7,
+    SPEC_FIELDS_MAX = 36, /* each has a bit in a uint64_t */
+    SPEC_TEXTS_MAX = 8,
     SPEC_LIST_MAX = 16, /* values in a list */
     SPEC_DESCRIPTION_MAX = 1024,
     SPEC_FENCE_MAX = 128,
     SPEC_URL_MAX = 2048,
+    SPEC_LABELS_MAX = 8192,
     SPEC_WAITING_DEFAULT = 100000,
 };
 
@@ -148,7 +152,7 @@ const struct spec_field *spec_fields(enum spec_kind kind, unsigned *ret_count);
 /* The values. `given` has a bit for each field that is set; in stored specs, all are set. */
 struct spec {
     enum spec_kind kind;
-    uint32_t given;
+    uint64_t given;
     uint64_t numbers[SPEC_FIELDS_MAX]; /* values by field; for a list or text: its length */
     char *texts[SPEC_TEXTS_MAX];       /* texts by slot; owned; NULL stands for "" */
     uint64_t *list;                    /* owned; no kind has more than one list */
@@ -162,7 +166,7 @@ bool spec_is_given(const struct spec *self, unsigned field);
 /* Set fields that are not given to their default. */
 void spec_fill(struct spec *self);
 /* Copy the fields that `from` gives and that are in `allowed` (one bit each). */
-void spec_merge(struct spec *self, const struct spec *from, uint32_t allowed);
+void spec_merge(struct spec *self, const struct spec *from, uint64_t allowed);
 
 /* Do the two specs have different values in this field? Both must give it. */
 bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned field);
@@ -178,6 +182,8 @@ int spec_check(const struct spec *self, struct buf *problem);
 bool spec_is_keyed(const struct spec *self);
 /* Is it a group that earlier releases would misread: keyed, or with a filter or max_waiting? */
 bool spec_uses_keys(const struct spec *self);
+/* Has it labels or subjects, which earlier releases would lose? */
+bool spec_uses_labels(const struct spec *self);
 
 /* --- conversion to messages --- */
 /* Messages may be NULL. The caller releases the result. */

@@ -171,6 +171,9 @@ static void spec_to_stream(const struct spec *self, struct spec_message *to)
     railgun__dedup_spec__init(&to->dedup);
     unsigned used = spec_to_parts(self, parts);
     to->stream.dedup = (used >> SPEC_PART_DEDUP & 1) != 0 ? &to->dedup : NULL;
+    /* Without these, a stream is written as by earlier releases. */
+    to->stream.labels = self->numbers[SPEC_STREAM_LABELS] != 0 ? to->stream.labels : NULL;
+    to->stream.subjects = self->numbers[SPEC_STREAM_SUBJECTS] != 0 ? to->stream.subjects : NULL;
 }
 
 static void spec_to_group(const struct spec *self, struct spec_message *to)
@@ -190,6 +193,7 @@ static void spec_to_group(const struct spec *self, struct spec_message *to)
     bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
     to->group.push = (used >> SPEC_PART_PUSH & 1) != 0 && !is_plain ? &to->push : NULL;
     to->group.filter = self->numbers[SPEC_GROUP_FILTER] != 0 ? to->group.filter : NULL;
+    to->group.labels = self->numbers[SPEC_GROUP_LABELS] != 0 ? to->group.labels : NULL;
     if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_WAITING_DEFAULT) {
         to->group.has_max_waiting = false;
     }

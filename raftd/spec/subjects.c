@@ -1,0 +1,75 @@
+/* subjects: see the header. The catalogue's replay depends on subjects_overlap, so its answers
+ * must never change. */
+#include "raftd/spec/subjects.h"
+
+#include <string.h>
+
+#include "common/base/topic.h"
+
+struct matcher {
+    struct span words[TOPIC_WORDS_MAX];
+    size_t count;
+};
+
+/* Take the text before the next space. `rest` must not be empty. */
+static struct span take_matcher(struct span *rest)
+{
+    const uint8_t *space = memchr(rest->data, ' ', rest->size);
+    struct span matcher =
+        span_make(rest->data, space != NULL ? (size_t) (space - rest->data) : rest->size);
+    size_t taken = matcher.size + (space != NULL);
+    *rest = span_make(rest->data + taken, rest->size - taken);
+    return matcher;
+}
+
+const char *subjects_check(struct span text)
+{
+    static const char spaces[] = "one space must be between two subjects, and nowhere else";
+    const char *reason = text.size != 0 && text.data[text.size - 1] == ' ' ? spaces : NULL;
+    for (unsigned count = 0; reason == NULL && text.size != 0; count++) {
+        struct span matcher = take_matcher(&text);
+        reason = count == SUBJECTS_MAX ? "more than 64 subjects"
+                 : matcher.size == 0   ? spaces
+                                       : topic_check_matcher(matcher);
+    }
+    return reason;
+}
+
+static bool matchers_overlap(const struct matcher *a, const struct matcher *b)
+{
+    /* [i][j]: some words can take `a` up to its word i, and `b` up to its word j */
+    bool reached[TOPIC_WORDS_MAX + 2][TOPIC_WORDS_MAX + 2] = {{true}};
+    for (size_t i = 0; i <= a->count; i++) {
+        for (size_t j = 0; j <= b->count; j++) {
+            if (!reached[i][j]) {
+                continue;
+            }
+            if ((i < a->count && span_is(a->words[i], "#")) ||
+                (j < b->count && span_is(b->words[j], "#"))) {
+                reached[i + 1][j] = true; /* the `#` ends, or takes the other one's word */
+                reached[i][j + 1] = true;
+            } else if (i < a->count && j < b->count &&
+                       (span_is(a->words[i], "*") || span_is(b->words[j], "*") ||
+                        span_equal(a->words[i], b->words[j]))) {
+                reached[i + 1][j + 1] = true;
+            }
+        }
+    }
+    return reached[a->count][b->count];
+}
+
+bool subjects_overlap(struct span one, struct span other)
+{
+    struct matcher a;
+    struct matcher b;
+    while (one.size != 0 && other.size != 0) {
+        a.count = topic_split(take_matcher(&one), a.words);
+        for (struct span rest = other; rest.size != 0;) {
+            b.count = topic_split(take_matcher(&rest), b.words);
+            if (matchers_overlap(&a, &b)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

@@ -1,0 +1,16 @@
+/* subjects: the field `subjects` of a stream: matchers of topics, separated by single spaces. */
+#ifndef RAFTD_SPEC_SUBJECTS_H
+#define RAFTD_SPEC_SUBJECTS_H
+
+#include <stdbool.h>
+
+#include "common/base/span.h"
+
+enum { SUBJECTS_SIZE_MAX = 8192, SUBJECTS_MAX = 64 };
+
+/* Returns NULL if the text is valid or empty, otherwise a short reason for people. */
+const char *subjects_check(struct span text);
+/* Is there a subject that both match? `$` is not special. Both must be valid. */
+bool subjects_overlap(struct span one, struct span other);
+
+#endif
