@@ -31,6 +31,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_follow = groups_follow,
     .groups_cut = groups_cut,
     .groups_settled_upto = groups_settled_upto,
+    .groups_matched_upto = groups_matched_upto,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
     .outputs_append_info = outputs_append_info,

@@ -53,6 +53,9 @@ void groups_cut(struct groups *self, uint64_t from);
 /* The number of durable groups that are not being deleted. All of them have settled everything up
  * to *ret_offset. */
 size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset);
+/* Lower *offset to before the first record that the filter of no durable group matches. Returns
+ * false if it is lower only because not all records could be read now. */
+bool groups_matched_upto(const struct groups *self, uint64_t *offset);
 size_t groups_count(const struct groups *self);
 /* Append lag, messages in flight and members of a group, as fields of a ListItem. */
 void groups_append_counts(const struct groups *self, uint64_t group_id, struct buf *item);
@@ -140,6 +143,7 @@ void member_handle_ack(struct member *member, struct bus_message *message);
 void member_handle_extend(struct member *member, struct bus_message *message);
 void member_handle_txn(struct member *member, struct bus_message *message);
 void member_handle_credit(struct member *member, struct bus_message *message);
+void member_handle_end_credit(struct member *member, struct bus_message *message);
 
 /* The daemon's table of members, by link and consumer id. groups_handle_attach adds members;
  * member_handle_detach and groups_link_down remove them. */

@@ -178,17 +178,19 @@ static void look_at(struct retention *self, struct retained *retained, uint64_t 
 }
 
 /* Find out what all groups have settled. Groups without a position have settled nothing, and only
- * the catalogue knows them. */
-static void acked_facts(struct stream *stream, struct retention_facts *facts)
+ * the catalogue knows them. Returns false if a later check may find more. */
+static bool acked_facts(struct stream *stream, struct retention_facts *facts)
 {
     const struct logd *logd = stream->logd;
     if (!logd_catalog_is_current(logd)) {
         logd->retention->waits_for_catalog = true;
-        return;
+        return true;
     }
     size_t count =
         stream->logd->listeners->groups_settled_upto(stream->groups, &facts->settled_upto);
     facts->has_groups = count != 0 && stream->groups_known <= count;
+    return !facts->has_groups ||
+           logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
 }
 
 static uint64_t age_late_ms(uint64_t max_age_ms)
@@ -225,9 +227,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         .next_offset = stream->next_offset,
         .bytes = trim_live_bytes(stream),
     };
-    if (limits->acked) {
-        acked_facts(stream, &facts);
-    }
+    bool is_complete = !limits->acked || acked_facts(stream, &facts);
     if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes) {
         facts.bytes_cut = trim_offset_after(stream, facts.bytes - limits->max_bytes);
     }
@@ -246,7 +246,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         again_ms += age_late_ms(limits->max_age_ms);
         again_ms = again_ms < RETENTION_NEVER_MS ? again_ms : RETENTION_NEVER_MS;
     }
-    return again_ms;
+    return is_complete ? again_ms : step_ms;
 }
 
 void retention_look(struct stream *stream)

@@ -11,7 +11,7 @@
  *   max_age_ms   by stored times, exact to the batch. Removal may be late by 1 % of max_age_ms, or
  *                by 1 s if that is longer, but never by more than 60 s
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
- *                forces its other limits
+ *                forces its other limits. It stops at a record that no group's filter matches
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
  * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease
