@@ -199,6 +199,8 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
         member_handle_extend(member, message);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN) {
         member_handle_txn(member, message);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT) {
+        member_handle_end_credit(member, message);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_CREDIT) {
         member_handle_credit(member, message);
     } else {
@@ -289,6 +291,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
             return;
         }
         break;
+    case RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT:
     case RAILGUN__BUS_TYPE__BUS_LOG_EXTEND:
         dispatch_member(self, link, message);
         return;

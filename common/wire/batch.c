@@ -222,7 +222,6 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
         return ERR_TOO_LARGE;
     }
     summary->with_id += extent.has_id ? 1 : 0;
-    summary->of_level_3 += record.has_event_ms || record.is_null ? 1 : 0;
     summary->payload_bytes += record.payload.size;
     return 0;
 }

@@ -36,7 +36,6 @@ struct batch_record {
 struct batch_summary {
     uint32_t records;
     uint32_t with_id;
-    uint32_t of_level_3; /* records with event_ms or is_null */
     uint64_t payload_bytes;
 };
 

@@ -119,6 +119,11 @@ int hot_publish_read(struct span body, struct hot_publish *ret_publish)
             valid = is_varint(&field);
             publish.oldest = field.value;
             break;
+        case PUBLISH__AFTER:
+            valid = is_varint(&field);
+            publish.has_after = true;
+            publish.after = field.value;
+            break;
         case PUBLISH__AGAIN:
             valid = is_varint(&field);
             publish.is_again = field.value != 0;

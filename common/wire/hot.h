@@ -35,6 +35,8 @@ struct hot_publish {
     uint64_t number;
     uint64_t oldest;
     bool is_again; /* the client has sent this publish before */
+    bool has_after;
+    uint64_t after;
 };
 int hot_publish_read(struct span body, struct hot_publish *ret_publish);
 

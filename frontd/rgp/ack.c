@@ -1,12 +1,16 @@
-/* ack: Ack, Extend and Credit of consumers. Their bytes go on to logd unchanged; only the channel
- * is looked up here. If the session to logd has ended, one-way frames are dropped, and requests
- * end with TIMEOUT. */
+/* ack: Ack, Extend, Credit and Pull of consumers. Acks go on to logd unchanged; only the channel is
+ * looked up here. If the session to logd has ended, one-way frames are dropped, and requests end
+ * with TIMEOUT. */
 #include "frontd/rgp/handle.h"
+
+#include <assert.h>
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "frontd/stream/channel.h"
@@ -146,5 +150,32 @@ int handle_credit(struct session *self, const struct frame_view *view, struct pa
     } else if (subscription != NULL) {
         subscription_grant(subscription, credit.messages, bytes);
     } /* otherwise the channel was cancelled before this frame arrived */
+    return 0;
+}
+
+static_assert(PULL__MESSAGES == CREDIT__MESSAGES && PULL__BYTES == CREDIT__BYTES, "one reader");
+
+int handle_pull(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    struct hot_credit credit;
+    (void) owner;
+    if (scan_check(view->body, &railgun__pull__descriptor, NULL) != 0 ||
+        hot_credit_read(view->body, &credit) != 0) {
+        return ERR_PROTOCOL;
+    }
+    struct channel *channel = session_find_channel(self, view->channel);
+    if (channel == NULL || channel->corr != 0 || channel->sm.state == CHANNEL_CLOSING) {
+        return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+    }
+    if (view->corr == 0 || session_corr_is_open(self, view->corr) || channel->pull != NULL) {
+        return session_refuse(self, view, ERR_BAD_REQUEST,
+                              "a Pull needs a free corr, and the last one must be answered");
+    }
+    if (session_has_level(self, view, "Pull")) {
+        credit_grant(&channel->credit, credit.messages,
+                     credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes));
+        channel_touch(channel);
+        pull_begin(channel, view->corr, (uint32_t) pb_find_varint(view->body, PULL__WAIT_MS));
+    }
     return 0;
 }

@@ -32,6 +32,9 @@ static int control_ask(struct session *self, const struct frame_view *view,
     if (result == 0 && name.size == 0) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "which group?");
     }
+    if (result == 0 && control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, "op: not valid"); /* it has extra bits */
+    }
     if (result == 0 && control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
         return session_refuse(self, view, ERR_DENIED, "only pushd reports on a push");
     }

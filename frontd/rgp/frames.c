@@ -156,7 +156,7 @@ static bool is_refused_after_removal(const struct session *self, const struct fr
     return self->is_owner && removal_is_known(self->frontd->removal) &&
            (kind->verb == ACCESS_PUB || kind->verb == ACCESS_ENSURE ||
             kind->verb == ACCESS_MANAGE || view->field == BODY(CONSUME) ||
-            view->field == BODY(TXN));
+            view->field == BODY(TXN) || view->field == BODY(GROUP_CONTROL));
 }
 
 int session_frame(void *ud, struct span frame, struct payload *owner)
@@ -174,7 +174,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     if (view.field == BODY(ES_PUBLISH) || view.field == BODY(REQUEST)) {
         routers_check_pause(self->frontd->routers); /* must run after the frame was read */
     }
-    const struct frame_kind *kind = frame_kind(view.field);
+    const struct frame_kind *kind = frame_kind_of(&view);
     if (kind == NULL) {
         /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
         return session_refuse(self, &view, ERR_UNKNOWN_FRAME, NULL);

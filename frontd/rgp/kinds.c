@@ -6,6 +6,7 @@
 
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 #include "frontd/rgp/handle.h"
 
@@ -37,6 +38,7 @@
     FROM_CLIENT(CLUSTER, handle_cluster, ACCESS_OPERATE, ABOUT_NOTHING)                            \
     /* no check: these are about channels and requests that the client was allowed to open */      \
     FROM_CLIENT(CREDIT, handle_credit, ACCESS_FREE, ABOUT_NOTHING)                                 \
+    FROM_CLIENT(PULL, handle_pull, ACCESS_FREE, ABOUT_NOTHING)                                     \
     FROM_CLIENT(ACK, handle_ack, ACCESS_FREE, ABOUT_NOTHING)                                       \
     FROM_CLIENT(EXTEND, handle_extend, ACCESS_FREE, ABOUT_NOTHING)                                 \
     FROM_CLIENT(CANCEL, handle_cancel, ACCESS_FREE, ABOUT_NOTHING)                                 \
@@ -64,7 +66,6 @@
     FROM_SERVER(CANCEL_OK)                                                                         \
     FROM_SERVER(SETTLE_OK)                                                                         \
     FROM_SERVER(TXN_OK)                                                                            \
-    FROM_SERVER(PULL)                                                                              \
     FROM_SERVER(PULL_OK)                                                                           \
     FROM_SERVER(ENSURE_OK)                                                                         \
     FROM_SERVER(DESCRIBE_OK)                                                                       \
@@ -103,4 +104,14 @@ const struct frame_kind *frame_kind(uint32_t field)
 {
     bool is_known = field < sizeof(kinds) / sizeof(kinds[0]) && kinds[field].handle != NULL;
     return is_known ? &kinds[field] : NULL;
+}
+
+const struct frame_kind *frame_kind_of(const struct frame_view *view)
+{
+    static const struct frame_kind set_floor = {handle_set_floor, ACCESS_CONSUME,
+                                                ABOUT_STREAM_GROUP};
+    bool sets_floor =
+        view->field == RAILGUN__FRAME__BODY_GROUP_CONTROL &&
+        pb_find_varint(view->body, GROUP_CONTROL__OP) == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;
+    return sets_floor ? &set_floor : frame_kind(view->field);
 }

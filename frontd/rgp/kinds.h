@@ -24,5 +24,7 @@ struct frame_kind {
 
 /* `field` is a field of Frame.body. Returns NULL if clients do not send such frames. */
 const struct frame_kind *frame_kind(uint32_t field);
+/* The same for this frame: some operations have a row of their own. */
+const struct frame_kind *frame_kind_of(const struct frame_view *view);
 
 #endif

@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/hot.h"
 
@@ -35,11 +36,32 @@ static const char *publish_problem(const struct settings *settings,
     if (publish->fence.size > FENCE_BYTES_MAX) {
         return "fence is too long";
     }
+    if (publish->has_after &&
+        (publish->producer == 0 || publish->number == 0 || publish->number == publish->after ||
+         (publish->number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
+        return "after: needs an atomic publish with a producer and another number, below 2^32";
+    }
     if (publish->batch.size > settings->batch_bytes_max) {
         *ret_error = ERR_TOO_LARGE;
         return "batch";
     }
     return NULL;
+}
+
+/* An earlier release would ignore `after`, and lose event_ms and is_null when it copies a record. */
+static bool publish_has_level(struct session *self, const struct frame_view *view,
+                              const struct hot_publish *publish)
+{
+    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
+        return true;
+    }
+    struct span rest = publish->batch;
+    struct batch_record record = {0};
+    bool is_new = publish->has_after;
+    while (!is_new && batch_next(&rest, &record) == 1) {
+        is_new = record.has_event_ms || record.is_null;
+    }
+    return !is_new || session_has_level(self, view, "a publish with event_ms, is_null or after");
 }
 
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -63,6 +85,9 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);
+    if (result == 0 && !publish_has_level(self, view, &publish)) {
+        return 0;
+    }
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.is_again);
     }
@@ -71,7 +96,8 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
                               "the stream has no deduplication; only a new stream can get it, "
                               "with the field dedup.mode");
     }
-    if (result == 0 && publish.is_again && !publish.needs_dedup && !stream->is_replicated) {
+    if (result == 0 && publish.is_again && !publish.needs_dedup && !publish.has_after &&
+        !stream->is_replicated) {
         return session_refuse(self, view, ERR_TIMEOUT, "it was sent before, and may be stored");
     }
     if (result == 0) {

@@ -238,7 +238,7 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     uint64_t messages = 0;
     uint64_t bytes = 0;
     credit_forget_told(&channel->credit);
-    if (!comeback_waits(channel)) {
+    if (!comeback_waits(channel) && !pull_is_ending(channel)) {
         (void) credit_tell(
             &channel->credit,
             credit_share(settings->outbound_bytes_max, channel->session->channel_count,
@@ -276,6 +276,9 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     }
     if (consume->takes_skips) {
         pb_append_varint(out, LOG_ATTACH__TAKES_SKIPS, 1);
+    }
+    if (consume->counts_remaining) {
+        pb_append_varint(out, LOG_ATTACH__COUNTS_REMAINING, 1);
     }
 }
 

@@ -138,6 +138,7 @@ void channel_remove(struct channel *self)
 {
     struct session *session = self->session;
     sm_move(&self->sm, CHANNEL_GONE);
+    pull_finish(self);
     session_corr_close(session, self->corr);
     (void) hash64_remove(session->by_number, self->number);
     (void) hash64_remove(session->frontd->channels->by_consumer, self->consumer);
@@ -187,7 +188,7 @@ static bool channel_tell(struct channel *self, struct bus_link *link)
     struct credit credit = self->credit;
     uint64_t messages = 0;
     uint64_t bytes = 0;
-    if (self->sm.state != CHANNEL_OPEN || comeback_waits(self) ||
+    if (self->sm.state != CHANNEL_OPEN || comeback_waits(self) || pull_is_ending(self) ||
         !credit_tell(&credit, channel_share(self), &messages, &bytes)) {
         return true;
     }

@@ -29,6 +29,7 @@
 
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/credit.h"
+#include "frontd/stream/pull.h"
 #include "frontd/session/session.h"
 
 enum channel_state {
@@ -58,6 +59,7 @@ struct channel {
     struct buf consume;
     struct credit credit;
     struct comeback comeback;
+    struct pull *pull;      /* the open Pull; NULL: none */
     uint64_t since_ms;      /* time of Consume, or when the member was lost */
     uint64_t log_group;     /* log group of the stream; 0: not attached yet */
     bool is_replicated;     /* the stream has several replicas */

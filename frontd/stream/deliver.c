@@ -37,6 +37,7 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     if (credit_is_held_back(&channel->credit)) {
         channel_touch(channel);
     }
+    pull_delivered(channel);
 }
 
 /* Close a consumer that logd has ended, unless it can go on at the next leader. */

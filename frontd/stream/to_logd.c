@@ -239,6 +239,9 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     if (!publish->atomic) {
         pb_append_varint(meta, LOG_PUBLISH__ATOMIC, 0);
     }
+    if (publish->has_after) {
+        pb_append_varint(meta, LOG_PUBLISH__AFTER, publish->after);
+    }
     pb_append_varint(meta, LOG_PUBLISH__REVISION, catalog_revision(self->frontd->catalog));
     pb_append_bytes(meta, LOG_PUBLISH__STREAM_ID, uuid_span(&stream->id));
     bool is_led = has_leader(self, stream);

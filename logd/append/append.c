@@ -165,6 +165,20 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     return PUBLISH_GONE;
 }
 
+/* The publish does not follow the newest one of its producer. */
+static enum publish_step publish_refuse_gap(struct append *self, struct publish *publish)
+{
+    if (!stream_is_open(publish->stream)) {
+        return PUBLISH_NO_ROOM; /* its producers are not known yet */
+    }
+    publish_refuse(self, publish,
+                   &(struct answer_error){
+                       .error = ERR_WRONG_OFFSET,
+                       .next_offset = publish->stream->next_offset,
+                       .detail = "after: that is not the producer's newest stored publish"});
+    return PUBLISH_GONE;
+}
+
 /* Returns true if the publish was sent before and needs no proposal; *ret_step says what
  * happened. */
 static bool publish_is_known(struct append *self, struct publish *publish,
@@ -177,6 +191,11 @@ static bool publish_is_known(struct append *self, struct publish *publish,
     }
     if (stream->origins == NULL) {
         stream->origins = origins_new();
+    }
+    if (publish->chained.is_set &&
+        !origins_unwrap(stream->origins, &publish->chained, &publish->origin)) {
+        *ret_step = publish_refuse_gap(self, publish);
+        return true;
     }
     switch (origins_find(stream->origins, &publish->origin, &stored)) {
     case ORIGINS_STORED:
@@ -465,10 +484,12 @@ static void publish_take_expect(struct publish *publish, const struct hot_expect
 static bool publish_is_sent_again(const struct publish_meta *meta, const struct stream *stream)
 {
     struct origins_stored stored;
-    if (meta->origin.producer == 0 || stream->origins == NULL) {
+    struct origin origin = meta->origin;
+    if (origin.producer == 0 || stream->origins == NULL ||
+        (meta->chained.is_set && !origins_unwrap(stream->origins, &meta->chained, &origin))) {
         return false;
     }
-    enum origins_state state = origins_find(stream->origins, &meta->origin, &stored);
+    enum origins_state state = origins_find(stream->origins, &origin, &stored);
     return state == ORIGINS_STORED || state == ORIGINS_PENDING;
 }
 
@@ -501,6 +522,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->stream = stream;
     publish->atomic = meta.atomic;
     publish->origin = meta.origin;
+    publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;
     publish->batch = slice_ref(&message->body);
     uint32_t record;

@@ -40,6 +40,10 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
         case LOG_PUBLISH__OLDEST:
             result.origin.oldest = field.value;
             break;
+        case LOG_PUBLISH__AFTER:
+            result.chained.is_set = true;
+            result.chained.after = (uint32_t) field.value;
+            break;
         case LOG_PUBLISH__TERM:
             result.term = field.value;
             break;
@@ -49,6 +53,12 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
     }
     if (result.origin.number == 0) {
         result.origin.producer = 0; /* without a number there is no origin */
+    }
+    result.chained.number = (uint32_t) result.origin.number;
+    result.chained.oldest = (uint32_t) result.origin.oldest;
+    if (result.chained.is_set && (result.origin.producer == 0 || result.chained.number == 0 ||
+                                  result.chained.number == result.chained.after)) {
+        return ERR_PROTOCOL;
     }
     if (more == 0) {
         *ret_meta = result;
@@ -247,7 +257,8 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
         publish->total = summary.records;
         publish->count = summary.records;
         publish->with_id = summary.with_id;
-        return 0;
+        /* if all records were duplicates, no entry would tell the next publish of this one */
+        return publish->chained.is_set && summary.with_id != 0 ? ERR_UNSUPPORTED : 0;
     }
     if (!publish->atomic && (error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST)) {
         return publish_pick(publish, &limits);

@@ -44,6 +44,7 @@ struct publish {
     bool atomic;
     struct origin origin; /* only in clusters in which streams can have several replicas */
     bool is_past;         /* a later publish of its producer is stored, so this one must not be */
+    struct origins_chained chained;
     /* uint32_t for each record of `batch`: its place in the batch that was sent; empty if both
      * batches are the same */
     struct buf picked;
@@ -92,6 +93,7 @@ struct publish_meta {
     struct span stream_id;
     bool atomic;
     struct origin origin;
+    struct origins_chained chained;
     uint64_t term; /* only the leader of this term may take the publish; 0: any leader */
 };
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta);

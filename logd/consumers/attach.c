@@ -92,6 +92,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .priority = wish->priority,
         .comeback = wish->comeback,
         .takes_skips = wish->takes_skips,
+        .counts_remaining = pb_find_varint(message->meta, LOG_ATTACH__COUNTS_REMAINING) != 0,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
         .is_transactional = pb_find_varint(message->meta, LOG_ATTACH__TRANSACTIONAL) != 0,
@@ -141,6 +142,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     struct member *member =
         member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
     member->takes_skips = attach->takes_skips;
+    member->counts_remaining = attach->counts_remaining;
     group_member_set_standing(hosted->group, &member->share, attach->priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
     member->share.is_transactional = attach->is_transactional && !hosted->is_in_memory;

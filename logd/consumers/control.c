@@ -25,7 +25,21 @@ struct control {
     struct hot_range range;
     uint64_t member;
     struct span report;
+    struct span note;
 };
+
+/* Setting the floor is a seek to the offset after it. Without a floor, `to` is START_DEFAULT. */
+static void floor_as_seek(struct span request, struct control *control)
+{
+    struct pb_field field;
+    control->to = (struct start){0};
+    control->on_gap = START_GAP_FIRST;
+    while (pb_next(&request, &field) == 1) {
+        if (field.number == GROUP_CONTROL__FLOOR) {
+            control->to = (struct start){.at = START_OFFSET, .offset = field.value + 1};
+        }
+    }
+}
 
 static int control_read(struct span meta, struct control *ret_control)
 {
@@ -47,6 +61,7 @@ static int control_read(struct span meta, struct control *ret_control)
             PB_TO(GROUP_CONTROL__RANGE, &range), PB_TO(GROUP_CONTROL__MEMBER, &control.member),
             PB_TO(GROUP_CONTROL__ON_GAP, &on_gap), PB_TO(GROUP_CONTROL__REPORT, &control.report));
     }
+    control.note = pb_find_bytes(inner, GROUP_CONTROL__NOTE);
     control.has_spec = control.spec.data != NULL;
     control.has_range = range.data != NULL;
     control.on_gap = (enum start_gap) on_gap;
@@ -56,6 +71,9 @@ static int control_read(struct span meta, struct control *ret_control)
     if (error != 0 || start_read(to, &control.to) != 0 || on_gap > START_GAP_LATEST ||
         control.range.first > control.range.last) {
         return ERR_BAD_REQUEST;
+    }
+    if (control.op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+        floor_as_seek(inner, &control);
     }
     *ret_control = control;
     return 0;
@@ -93,12 +111,36 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
     return 0;
 }
 
+static int control_set_floor(struct groups *self, struct hosted *hosted,
+                             const struct control *control)
+{
+    bool has_floor = control->to.at == START_OFFSET;
+    if (hosted->is_expiring) {
+        return ERR_OVERLOADED;
+    }
+    int error = group_member_count(hosted->group) != 0 ? ERR_FENCED
+                : has_floor                            ? control_seek(self, hosted, control)
+                                                       : 0;
+    if (error != 0) {
+        return error;
+    }
+    struct buf note = {0};
+    pb_append_bytes(&note, GROUP_NOTE__TEXT, control->note);
+    if (has_floor) {
+        pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
+    }
+    group_set_note(hosted->group, buf_span(&note));
+    buf_release(&note);
+    groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
+    return 0;
+}
+
 /* Check the parts of the request that do not depend on the group. Returns NULL if they are
  * valid. */
 static const char *control_problem(const struct control *control)
 {
     if (control->op < RAILGUN__GROUP_CONTROL__OP__PAUSE ||
-        control->op > RAILGUN__GROUP_CONTROL__OP__REPORT) {
+        control->op > RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
         return "op: PAUSE, RESUME, SEEK or RELEASE is needed";
     }
     if (control->op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_DEFAULT) {
@@ -128,6 +170,9 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
         error = control_seek(self, hosted, control);
         break;
+    case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
+        error = control_set_floor(self, hosted, control);
+        break;
     case RAILGUN__GROUP_CONTROL__OP__RELEASE:
         if (control->member != 0 && !control->has_range &&
             groups_put_back(self, hosted, control->member, ret_released)) {
@@ -156,7 +201,7 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     groups_tick(self, hosted);
     int error = control_do(self, hosted, control, &released, &changed);
     if (error != 0) {
-        groups_refuse(self, ticket, error, NULL);
+        groups_refuse(self, ticket, error, error == ERR_FENCED ? "the group has consumers" : NULL);
         return;
     }
     groups_end_members(self, hosted);
@@ -184,6 +229,7 @@ static int control_unopened(struct groups *self, const struct control *control,
     };
     switch (control->op) {
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
+    case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         opening.start = control->to;
         opening.on_gap = control->on_gap;
         return groups_open(self, message, &opening, ret_detail);

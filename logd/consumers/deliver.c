@@ -117,6 +117,7 @@ static void page_send(struct groups *self, struct hosted *hosted, const struct g
         return;
     }
     groups_deliver_begin(&self->meta, hosted->group, read);
+    groups_append_remaining(self, page, last + 1);
     for (size_t i = 0; i < again->count && again->items[i].first <= last; i++) {
         groups_deliver_again(&self->meta, &again->items[i], last);
     }
@@ -315,6 +316,7 @@ void groups_wake(struct groups *self)
             }
         } while (!self->is_settling && is_readable &&
                  groups_watch_turn(self, hosted, progress(self) != before, end));
+        groups_end_credits(self, hosted, is_readable && pages < GROUPS_WAKE_PAGES);
         full_tell(self, hosted);
         groups_check_one(self, hosted);
         uint64_t at_ms = group_next_ms(hosted->group);

@@ -126,6 +126,18 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
     }
 }
 
+static void info_append_note(struct buf *meta, struct span note)
+{
+    struct pb_field field;
+    while (pb_next(&note, &field) == 1) {
+        if (field.number == GROUP_NOTE__TEXT) {
+            pb_append_bytes(meta, GROUP_INFO__NOTE, field.bytes);
+        } else if (field.number == GROUP_NOTE__FLOOR) {
+            pb_append_varint(meta, GROUP_INFO__NOTE_FLOOR, field.value);
+        }
+    }
+}
+
 static void info_append(struct groups *self, struct hosted *hosted)
 {
     struct buf *meta = &self->meta;
@@ -172,6 +184,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
+    info_append_note(meta, buf_span(&state->note));
     push_report_append_info(&hosted->push, hosted->group, meta);
 }
 

@@ -166,6 +166,7 @@ static bool gathered_send(struct gathering *self, struct hosted *hosted)
         return false;
     }
     gathered_encode(self, &self->groups->meta);
+    groups_append_remaining(self->groups, self->page, self->at);
     if (!groups_deliver_send(self->groups, self->page, picked)) {
         return false;
     }

@@ -139,6 +139,7 @@ void member_destroy(struct member **self, bool count_failed)
     if (member->hosted != NULL) {
         member_leave(member, count_failed);
     }
+    member_end_credit(member);
     list_remove(&member->cancel_node);
     if (member->link != NULL) {
         member_unlink(member);
@@ -158,6 +159,7 @@ void member_cancel(struct member *self, int error)
     self->cancel_last =
         self->hosted->is_in_memory ? group_state_floor(group_replicated(self->hosted->group)) : 0;
     member_leave(self, false);
+    member_end_credit(self);
     self->cancel_error = error;
     list_push_back(&self->groups->cancels, &self->cancel_node);
 }

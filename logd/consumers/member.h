@@ -47,11 +47,13 @@ struct member {
     bool knows_handover;     /* its frontd was told of a handover, and of no role since */
     bool comes_back;         /* it drains only to attach through another frontd */
     bool takes_skips;        /* its client can read deliveries with gaps */
+    bool counts_remaining;   /* its client wants Deliver.remaining */
     bool is_revived;         /* idle.c has attached this member again */
     int cancel_error;        /* the reason, if the member was cancelled */
     uint64_t cancel_last;    /* everything up to here was acknowledged; 0: not reported */
     struct list cancel_node; /* member of groups.cancels */
     struct list drain_node;  /* member of groups.draining */
+    uint64_t end_ticket;     /* of a request to end its credit; 0: none waits */
     uint64_t drain_ticket;
     uint64_t drain_until_ms;
     uint16_t drain_type;
@@ -77,6 +79,8 @@ void member_destroy(struct member **self, bool count_failed);
 void member_unlink(struct member *self);
 /* Leave the group, which is ending; the consumer is told as soon as the link takes it. */
 void member_cancel(struct member *self, int error);
+/* If a request waits to end the member's credit, do that now. */
+void member_end_credit(struct member *member);
 /* Tell the cancelled members. Returns true when all were told. */
 bool members_tell_cancelled(struct groups *groups);
 

@@ -100,6 +100,7 @@ struct attach {
     bool created;
     bool start_given;
     bool takes_skips;
+    bool counts_remaining;
     bool is_transactional;
     uint32_t priority;
     struct comeback comeback;
@@ -143,6 +144,7 @@ struct groups {
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
     size_t attach_count;
     size_t sync_count;
+    size_t ending_count;          /* members with an end_ticket */
     size_t member_count;          /* members with a link */
     size_t saved_bytes;           /* size of the last groups_save */
     struct ranges *dropped;       /* ids of groups deleted since the process started; NULL: none */
@@ -237,6 +239,12 @@ void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct
 /* In gaps.c: deliver a page of a keyed or filtered group. Errors as groups_read. */
 int groups_deliver_with_gaps(struct groups *self, struct hosted *hosted,
                              const struct group_page *page, uint64_t *ret_corrupt_last);
+
+/* In pull.c: answer the requests to end credit, after an attempt to deliver. `is_idle`: the group
+ * has nothing more to deliver now. */
+void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle);
+/* Append Deliver.remaining to self->meta, if the member wants it. `next` follows the page. */
+void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next);
 
 /* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);

@@ -75,6 +75,13 @@ void group_seek(struct group *self, uint64_t floor)
     group_members_changed(self);
 }
 
+void group_set_note(struct group *self, struct span note)
+{
+    group_start(self);
+    buf_reset(&self->note_new);
+    buf_append(&self->note_new, note);
+}
+
 uint64_t group_release_range(struct group *self, uint64_t number, uint64_t first, uint64_t last)
 {
     uint64_t released = 0;

@@ -31,6 +31,7 @@ static void group_stop(struct group *self)
     ranges_destroy(&self->tries_new);
     ranges_destroy(&self->delayed);
     ranges_destroy(&self->delayed_new);
+    buf_release(&self->note_new);
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
     deaths_release(self);
@@ -224,6 +225,13 @@ void group_grant(struct group *self, struct group_member *member, uint64_t messa
                                ? bytes_max
                                : member->credit_bytes + bytes_more;
     exclusive_granted(member);
+    group_member_changed(self, member);
+}
+
+void group_end_credit(struct group *self, struct group_member *member)
+{
+    member->credit_messages = 0;
+    member->credit_bytes = 0;
     group_member_changed(self, member);
 }
 

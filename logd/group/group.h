@@ -118,6 +118,8 @@ void group_leave(struct group *self, struct group_member *member, bool count_fai
 /* Give the member more credit. */
 void group_grant(struct group *self, struct group_member *member, uint64_t messages,
                  uint64_t bytes);
+/* Take all its credit away. */
+void group_end_credit(struct group *self, struct group_member *member);
 /* The member's link is full, or has room again. */
 void group_block(struct group *self, struct group_member *member, bool is_blocked);
 /* Deliver nothing more to the member. It leaves when it holds nothing. */
@@ -228,6 +230,8 @@ uint32_t group_pause_reason(const struct group *self); /* a GroupPause */
 /* Continue after `floor`: everything up to it counts as acknowledged, and everything above it as
  * never delivered. Members no longer hold any messages. */
 void group_seek(struct group *self, uint64_t floor);
+/* Replace the note by this encoded GroupNote. */
+void group_set_note(struct group *self, struct span note);
 /* Make messages in [first, last] ready without counting a failure: those held by `member`, or all
  * that are held or delayed if `member` is 0. Returns how many. */
 uint64_t group_release_range(struct group *self, uint64_t member, uint64_t first, uint64_t last);

@@ -49,6 +49,7 @@ struct group_state {
     uint64_t gap_records;       /* records removed from the stream before they were settled */
     struct group_dead dead;     /* dying and dead messages count as acknowledged */
     struct group_behind behind; /* so do messages that were passed over */
+    struct buf note;            /* encoded GroupNote; empty: none */
 };
 
 void group_state_init(struct group_state *self, uint64_t id);

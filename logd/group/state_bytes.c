@@ -17,7 +17,7 @@ static const uint32_t acks_order[] = {
     ENTRY_ACKS__OF_GROUP__DEAD,       ENTRY_ACKS__OF_GROUP__BURIED,
     ENTRY_ACKS__OF_GROUP__REPLAYED,   ENTRY_ACKS__OF_GROUP__DROPPED,
     ENTRY_ACKS__OF_GROUP__EPOCH,      ENTRY_ACKS__OF_GROUP__PAUSED,
-    ENTRY_ACKS__OF_GROUP__BEHIND};
+    ENTRY_ACKS__OF_GROUP__BEHIND,     ENTRY_ACKS__OF_GROUP__NOTE};
 
 /* --- writing --- */
 
@@ -76,6 +76,9 @@ void group_state_encode(const struct group_state *self, struct buf *out)
         pb_append_varint(out, GROUP_STATE__GAP_RECORDS, self->gap_records);
     }
     group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
+    if (self->note.size != 0) {
+        pb_append_bytes(out, GROUP_STATE__NOTE, buf_span(&self->note));
+    }
 }
 
 /* --- reading --- */
@@ -184,6 +187,18 @@ static int apply_paused(struct group_state *self, const struct pb_field *field)
     return 0;
 }
 
+static int apply_note(struct group_state *self, const struct pb_field *field)
+{
+    if (field->type != PB_BYTES) {
+        return ERR_BAD_FORMAT;
+    }
+    if (self != NULL) {
+        buf_reset(&self->note);
+        buf_append(&self->note, field->bytes);
+    }
+    return 0;
+}
+
 static int apply_seek(struct group_state *self, const struct pb_field *field)
 {
     uint64_t position;
@@ -212,6 +227,8 @@ static int acks_field(struct group_state *self, const struct pb_field *field)
         return apply_paused(self, field);
     case ENTRY_ACKS__OF_GROUP__SEEK_FLOOR:
         return apply_seek(self, field);
+    case ENTRY_ACKS__OF_GROUP__NOTE:
+        return apply_note(self, field);
     case ENTRY_ACKS__OF_GROUP__RESUMED:
         return apply_resumed(self, field);
     case ENTRY_ACKS__OF_GROUP__BEHIND:
@@ -297,6 +314,8 @@ static int state_field(struct group_state *self, const struct pb_field *field)
         return group_epoch_apply(&self->epoch, field);
     case GROUP_STATE__PAUSED:
         return apply_paused(self, field);
+    case GROUP_STATE__NOTE:
+        return apply_note(self, field);
     case GROUP_STATE__BEHIND:
         return group_behind_apply(&self->behind, field);
     default:

@@ -9,6 +9,7 @@
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -18,6 +19,7 @@ enum {
     /* Limit for all producers together. It is needed because some producers never report which of
      * their publishes were answered, so all of theirs are kept. */
     STORED_TOTAL_MAX = 4 * STORED_MAX,
+    CHAINED_KEPT = 5, /* so many earlier publishes with `after` are kept, even if answered */
 };
 
 struct producer {
@@ -168,6 +170,38 @@ enum origins_state origins_find(const struct origins *self, const struct origin 
     }
     *ret_stored = *stored;
     return ORIGINS_STORED;
+}
+
+/* The highest number up to `limit` with these lower bits; 0: there is none. */
+static uint64_t unwrap_below(uint32_t low, uint64_t limit)
+{
+    uint32_t back = (uint32_t) limit - low;
+    return back <= limit ? limit - back : 0;
+}
+
+bool origins_unwrap(const struct origins *self, const struct origins_chained *chained,
+                    struct origin *origin)
+{
+    const struct producer *producer = hash64_get(self->producers, origin->producer);
+    uint64_t newest =
+        max_u64(proposed_number(self, origin->producer), producer != NULL ? producer->newest : 0);
+    origin->oldest = 0;
+    if (newest == 0) {
+        origin->number = chained->number;
+        return chained->number == chained->oldest;
+    }
+    if (chained->after != (uint32_t) newest) {
+        struct origins_stored stored;
+        origin->number = unwrap_below(chained->number, newest);
+        return origin->number != 0 && origins_find(self, origin, &stored) != ORIGINS_PAST;
+    }
+    origin->number = newest + (uint32_t) (chained->number - chained->after);
+    if (producer != NULL && producer->count >= CHAINED_KEPT) {
+        origin->oldest =
+            min_u64(producer->stored[producer->first + producer->count - CHAINED_KEPT].number,
+                    unwrap_below(chained->oldest, origin->number));
+    }
+    return true;
 }
 
 void origins_propose(struct origins *self, const struct origin *origin)

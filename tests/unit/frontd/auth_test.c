@@ -131,6 +131,7 @@ static const struct permission {
     {BODY(PONG), "*"},
     /* These frames belong to channels and requests that the client was allowed to open. */
     {BODY(CREDIT), "*"},
+    {BODY(PULL), "*"},
     {BODY(ACK), "*"},
     {BODY(EXTEND), "*"},
     {BODY(TXN), "*"}, /* each output needs `pub`: tests/system/txn/nodes_test.c */

@@ -188,7 +188,7 @@ TEST(a_lock_of_a_part_locks_all_its_fields)
     char *paths[] = {dedup};
     char *found[SPEC_FIELDS_MAX];
     const char *unknown;
-    uint32_t mask = 0;
+    uint64_t mask = 0;
     ck_assert_int_eq(lock_read(SPEC_STREAM, paths, 1, &mask, &unknown), 0);
     ck_assert_uint_eq(lock_paths(SPEC_STREAM, mask, found), 7);
     ck_assert_str_eq(found[0], "dedup.mode");

@@ -247,7 +247,7 @@ static void check_cell(const struct cell *cell, size_t number, size_t mode)
     stored(&current);
     unsigned field = 0;
     ck_assert(cell->locked == NULL || spec_field_find(SPEC_STREAM, cell->locked, &field));
-    uint32_t locked = cell->locked != NULL ? UINT32_C(1) << field : 0;
+    uint64_t locked = cell->locked != NULL ? UINT64_C(1) << field : 0;
     struct ensure_decision decision CLOSED_BY(ensure_decision_release);
     ensure_decide(&request, cell->stored != 0 ? &current : NULL, cell->stored, locked, &decision);
     char outcome = outcome_of(&decision);

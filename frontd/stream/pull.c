@@ -1,0 +1,109 @@
+/* pull: see the header. Must never answer while logd may still have credit. */
+#include "frontd/stream/pull.h"
+
+#include "common/base/mem.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/stream/channel.h"
+
+enum { RETRY_MS = 100 };
+
+struct pull {
+    uint64_t corr;
+    struct credit before; /* the channel's numbers at the beginning */
+    bool is_ending;
+    struct wheel_timer timer; /* does not run while logd is asked */
+};
+
+bool pull_is_ending(const struct channel *channel)
+{
+    return channel->pull != NULL && channel->pull->is_ending;
+}
+
+void pull_finish(struct channel *channel)
+{
+    struct session *session = channel->session;
+    struct pull *pull = channel->pull;
+    struct credit *credit = &channel->credit;
+    struct buf body = {0};
+    if (pull == NULL) {
+        return;
+    }
+    uint64_t corr = pull->corr;
+    pb_append_varint(&body, PULL_OK__MESSAGES,
+                     credit->delivered_messages - pull->before.delivered_messages);
+    pb_append_varint(&body, PULL_OK__BYTES, credit->delivered_bytes - pull->before.delivered_bytes);
+    *credit = (struct credit){0};
+    wheel_cancel(loop_wheel(session->frontd->loop), &pull->timer);
+    MEM_FREE(channel->pull);
+    session_corr_close(session, corr);
+    if (!session->is_dead) {
+        session_send(session, channel->number, corr, RAILGUN__FRAME__BODY_PULL_OK, buf_span(&body));
+    }
+    buf_release(&body);
+}
+
+static void credit_ended(struct request *request, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    struct channel *channel = channels_find(request->frontd->channels, request->consumer);
+    if (channel == NULL || channel->pull == NULL) {
+        return;
+    }
+    if (outcome == BUS_OK && reply->status == 0) {
+        pull_finish(channel);
+    } else {
+        loop_timer_start(request->frontd->loop, &channel->pull->timer, RETRY_MS);
+    }
+}
+
+static void pull_end(struct wheel_timer *timer, void *ud)
+{
+    struct channel *channel = ud;
+    struct frontd *frontd = channel->session->frontd;
+    channels_flush(frontd->channels); /* logd must get the credit first */
+    channel->pull->is_ending = true;
+    if (channel->sm.state == CHANNEL_LOST) {
+        pull_finish(channel); /* the credit has ended with the member */
+    } else if (channel->logd == NULL) {
+        loop_timer_start(frontd->loop, timer, RETRY_MS);
+    } else {
+        struct request *request = request_take(frontd->requests);
+        request->frontd = frontd;
+        request->done = credit_ended;
+        channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT, (struct span){0}, 0);
+    }
+}
+
+static bool is_used_up(const struct credit *credit)
+{
+    return credit->delivered_messages >= credit->granted_messages ||
+           credit->delivered_bytes >= credit->granted_bytes;
+}
+
+void pull_begin(struct channel *channel, uint64_t corr, uint64_t wait_ms)
+{
+    struct pull *pull = MEM_NEW(struct pull);
+    pull->corr = corr;
+    pull->before = channel->credit;
+    wheel_timer_init(&pull->timer, pull_end, channel);
+    channel->pull = pull;
+    session_corr_open(channel->session, corr);
+    if (wait_ms == 0 || is_used_up(&channel->credit)) {
+        pull_end(&pull->timer, channel);
+    } else {
+        loop_timer_start(channel->session->frontd->loop, &pull->timer, wait_ms);
+    }
+}
+
+void pull_delivered(struct channel *channel)
+{
+    struct pull *pull = channel->pull;
+    if (pull != NULL && !pull->is_ending && is_used_up(&channel->credit)) {
+        wheel_cancel(loop_wheel(channel->session->frontd->loop), &pull->timer);
+        pull_end(&pull->timer, channel);
+    }
+}
