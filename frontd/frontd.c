@@ -59,6 +59,7 @@
 #include "frontd/gateway/ports.h"
 #include "frontd/kafka/kafka.h"
 #include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/nats/nats.h"
 #include "frontd/web/server.h"
 #include "frontd/api/messaging.h"
 #include "frontd/api/records.h"
@@ -92,6 +93,7 @@ static const struct gateway_module kafka_module = {
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
     &kafka_module,
+    &nats_module,
     NULL,
 };
 

@@ -243,7 +243,7 @@ static int es_sub(struct ctl *ctl, int argc, char **argv)
          "send messages with the same key to the same member of the group"},
         {"count", 'n', OPTION_NUMBER, &count, "N", "end after N messages"},
         {"idle", 0, OPTION_DURATION, &idle_ms, "TIME", "end after TIME without a message"},
-        {"policy", 0, OPTION_CHOICE, &policy, "drop-old|drop-new|conflate|disconnect",
+        {"policy", 0, OPTION_CHOICE, &policy, "drop-old|drop-new|conflate|disconnect|wait",
          "what the server does if we are too slow (default: drop-old)"},
         {"queue", 0, OPTION_NUMBER, &max_messages, "N",
          "size of the queue in the server (default and maximum: 10,000)"},

@@ -166,7 +166,7 @@ static void subscription_free(struct rg_subscription *self)
 
 static int options_check(const struct rg_subscribe_options *options)
 {
-    if ((unsigned) options->policy > RG_DISCONNECT) {
+    if (((unsigned) options->policy & ~(unsigned) RG_NO_ECHO) > RG_WAIT) {
         return error_note(ERR_USAGE, "rg_subscribe: unknown policy %d", (int) options->policy);
     }
     if (options->matcher_count > 64) {
@@ -213,9 +213,11 @@ static int request_build(struct buf *out, const char *client_name,
     request.matchers = matchers;
     request.group = text_of(options->group);
     request.consumer = text_of(options->name != NULL ? options->name : client_name);
-    request.has_policy = options->policy != RG_DROP_OLD;
+    unsigned policy = (unsigned) options->policy & ~(unsigned) RG_NO_ECHO;
+    request.has_no_echo = request.no_echo = policy != (unsigned) options->policy;
+    request.has_policy = policy != RG_DROP_OLD;
     /* both enums have the same numbers */
-    request.policy = (Railgun__EsSubscribe__Policy) options->policy;
+    request.policy = (Railgun__EsSubscribe__Policy) policy;
     request.has_max_messages = options->max_messages != 0;
     request.max_messages = options->max_messages;
     request.has_max_bytes = options->max_bytes != 0;

@@ -145,6 +145,23 @@ const char *rules_verb_name(enum access_verb verb)
     return "describe";
 }
 
+/* A word such as `orders*` is refused: it would be no wildcard, and a rule to deny would miss. */
+static bool pattern_is_valid(struct span text, enum rules_kind kind)
+{
+    struct span words[TOPIC_WORDS_MAX];
+    if (text.size == 0 || topic_check_matcher(text) != NULL) {
+        return false;
+    }
+    for (size_t i = topic_split(text, words); i-- > 0;) {
+        if (!is_wild(words[i]) && (memchr(words[i].data, '*', words[i].size) != NULL ||
+                                   memchr(words[i].data, '#', words[i].size) != NULL)) {
+            return false;
+        }
+    }
+    return topic_is_plain(text) ||
+           (kind == RULES_TOPIC && memchr(text.data, '>', text.size) == NULL);
+}
+
 /* Read "stream:PATTERN[@GROUP]" or "topic:PATTERN". */
 static const char *resource_read(struct span text, enum rules_kind *ret_kind, struct span *ret_name,
                                  struct span *ret_group)
@@ -158,11 +175,11 @@ static const char *resource_read(struct span text, enum rules_kind *ret_kind, st
     *ret_name = text;
     if (*ret_kind == RULES_STREAM && cut(&text, '@', ret_name)) {
         *ret_group = text;
-        if (text.size == 0 || topic_check_matcher(text) != NULL) {
+        if (!pattern_is_valid(text, RULES_STREAM)) {
             return "the group after @ is no valid pattern";
         }
     }
-    return ret_name->size == 0 || topic_check_matcher(*ret_name) != NULL
+    return !pattern_is_valid(*ret_name, *ret_kind)
                ? "the pattern is not valid: it has words, * and #, separated by dots"
                : NULL;
 }

@@ -3,8 +3,9 @@
 #include "common/base/topic.h"
 
 #include "common/base/invariant.h"
+#include "common/base/json.h"
 
-static bool topic_byte_is_allowed(uint8_t byte)
+static bool topic_byte_is_plain(uint8_t byte)
 {
     return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
            (byte >= '0' && byte <= '9') || byte == '_' || byte == '-';
@@ -15,27 +16,23 @@ static bool word_is_wildcard(struct span word)
     return word.size == 1 && (word.data[0] == '*' || word.data[0] == '#');
 }
 
-static const char *word_check(struct span word, bool is_first, bool may_be_wildcard)
+static const char *word_check(struct span word, bool may_be_wildcard)
 {
     if (word.size == 0) {
         return "empty word";
     }
-    if (may_be_wildcard && word_is_wildcard(word)) {
-        return NULL;
+    if (word_is_wildcard(word)) {
+        return may_be_wildcard ? NULL : "only matchers may have wildcards";
     }
-    for (size_t i = 0; i < word.size; i++) {
+    if (word.size == 1 && word.data[0] == '>') {
+        return "'>' alone is no word";
+    }
+    for (size_t i = 0, size = 1; i < word.size; i += size) {
         uint8_t byte = word.data[i];
-        if (topic_byte_is_allowed(byte) || (byte == '$' && is_first && i == 0)) {
-            continue;
+        size = byte < 0x80 ? 1 : utf8_size(span_make(word.data + i, word.size - i));
+        if (size == 0 || byte <= ' ' || byte == 0x7f || (byte == 0xc2 && word.data[i + 1] < 0xa0)) {
+            return "character not allowed: use UTF-8 without spaces and control characters";
         }
-        if (byte == '$') {
-            return "'$' is only allowed at the start of the first word";
-        }
-        if (byte == '*' || byte == '#') {
-            return may_be_wildcard ? "a wildcard must be a separate word"
-                                   : "only matchers may have wildcards";
-        }
-        return "character not allowed: use letters, digits, '_', '-' and '.'";
     }
     return NULL;
 }
@@ -55,7 +52,7 @@ static const char *topic_check_words(struct span text, bool may_have_wildcards)
             end++;
         }
         const char *reason =
-            word_check(span_make(text.data + begin, end - begin), words == 0, may_have_wildcards);
+            word_check(span_make(text.data + begin, end - begin), may_have_wildcards);
         if (reason != NULL) {
             return reason;
         }
@@ -123,15 +120,60 @@ bool topic_matches(struct span matcher, struct span topic)
     return (reached >> word_count & 1) != 0;
 }
 
-/* Wildcards are always whole words. */
+/* Is the byte at this position a whole word `*` or `#`? */
+static bool is_wildcard_at(struct span matcher, size_t i)
+{
+    return (matcher.data[i] == '*' || matcher.data[i] == '#') &&
+           (i == 0 || matcher.data[i - 1] == '.') &&
+           (i + 1 == matcher.size || matcher.data[i + 1] == '.');
+}
+
 bool topic_has_wildcard(struct span matcher)
 {
     for (size_t i = 0; i < matcher.size; i++) {
-        if (matcher.data[i] == '*' || matcher.data[i] == '#') {
+        if (is_wildcard_at(matcher, i)) {
             return true;
         }
     }
     return false;
+}
+
+bool topic_is_plain(struct span matcher)
+{
+    for (size_t i = 0; i < matcher.size; i++) {
+        uint8_t byte = matcher.data[i];
+        if (!topic_byte_is_plain(byte) && byte != '.' && (byte != '$' || i != 0) &&
+            !is_wildcard_at(matcher, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+const char *topic_check_reply(struct span reply_to)
+{
+    return topic_is_reply(reply_to) && reply_to.size > 1
+               ? topic_check(span_make(reply_to.data + 1, reply_to.size - 1))
+               : "not '>' and a topic";
+}
+
+struct span topic_split_inbox(struct span subject, struct span *ret_key)
+{
+    size_t start = strlen(TOPIC_INBOX);
+    const uint8_t *dot = span_begins_with(subject, span_of(TOPIC_INBOX))
+                             ? memchr(subject.data + start, '.', subject.size - start)
+                             : NULL;
+    size_t size = dot != NULL ? (size_t) (dot - subject.data) : subject.size;
+    *ret_key = span_make(dot != NULL ? dot + 1 : NULL, dot != NULL ? subject.size - size - 1 : 0);
+    return span_make(subject.data, size);
+}
+
+bool topic_is_inbox(struct span matcher)
+{
+    size_t start = strlen(TOPIC_INBOX);
+    return matcher.size > start && span_begins_with(matcher, span_of(TOPIC_INBOX)) &&
+           memchr(matcher.data + start, '.', matcher.size - start) == NULL &&
+           !is_wildcard_at(matcher, start);
 }
 
 static size_t word_append(char *out, size_t size, const void *word, size_t word_size)

@@ -11,14 +11,35 @@
 
 enum { TOPIC_SIZE_MAX = 255, TOPIC_WORDS_MAX = 16 };
 
-/* A topic has at most 255 bytes of [A-Za-z0-9_-] in at most 16 words, separated by single dots. The
- * empty topic has no words. The first word may begin with `$`, which is for the system: no wildcard
- * matches that word. Returns NULL if it is valid, otherwise a short reason for people. */
+/* A topic has at most 255 bytes in at most 16 words, separated by single dots. A word is UTF-8
+ * without spaces and control characters, and not `*`, `#` or `>` alone. The empty topic has no
+ * words. A first word that begins with `$` is for the system: no wildcard matches it. Returns NULL
+ * if it is valid, otherwise a short reason for people. */
 const char *topic_check(struct span topic);
 
 /* A matcher is a topic in which a word may also be `*` or `#`. The empty matcher matches only the
  * empty topic. */
 const char *topic_check_matcher(struct span matcher);
+
+/* Has this valid matcher only wildcards and words of [A-Za-z0-9_-], after an optional `$`? */
+bool topic_is_plain(struct span matcher);
+
+/* A reply_to may be this byte and a topic, to which replies are then published. */
+enum { TOPIC_REPLY_PREFIX = '>' };
+static inline bool topic_is_reply(struct span reply_to)
+{
+    return reply_to.size != 0 && reply_to.data[0] == TOPIC_REPLY_PREFIX;
+}
+/* Like topic_check, for such a reply_to. */
+const char *topic_check_reply(struct span reply_to);
+
+/* Each reply to a NATS client has a new subject, _INBOX.id.rest. To need only one route, it travels
+ * as the topic _INBOX.id with the key `rest`. */
+#define TOPIC_INBOX "_INBOX."
+/* Returns the topic. For other subjects that is the subject itself, and the key is empty. */
+struct span topic_split_inbox(struct span subject, struct span *ret_key);
+/* Is this _INBOX.id, without a wildcard? */
+bool topic_is_inbox(struct span matcher);
 
 /* Split a valid topic or matcher into its words. Returns their number. */
 size_t topic_split(struct span topic, struct span ret_words[TOPIC_WORDS_MAX]);
@@ -28,7 +49,7 @@ size_t topic_split(struct span topic, struct span ret_words[TOPIC_WORDS_MAX]);
  * counts. */
 bool topic_matches(struct span matcher, struct span topic);
 
-/* Does the matcher contain `*` or `#`? */
+/* Does the matcher have a word `*` or `#`? */
 bool topic_has_wildcard(struct span matcher);
 
 /* Write the normal form of a matcher, so that matchers for the same topics have the same bytes: in

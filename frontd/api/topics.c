@@ -235,7 +235,8 @@ static void subscribe(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = subscription_answer};
     /* in the order of EsSubscribe.Policy */
-    static const char *const policies[] = {"drop-old", "drop-new", "conflate", "disconnect", NULL};
+    static const char *const policies[] = {"drop-old",   "drop-new", "conflate",
+                                           "disconnect", "wait",     NULL};
     struct span name = param(call, "policy");
     struct buf body = {0};
     bool is_sticky = false;
@@ -245,7 +246,7 @@ static void subscribe(struct web_call *call)
         policy++;
     }
     if (policies[policy] == NULL) {
-        web_fail(call, ERR_BAD_REQUEST, "policy: drop-old, drop-new, conflate or disconnect");
+        web_fail(call, ERR_BAD_REQUEST, "policy: drop-old, drop-new, conflate, disconnect or wait");
     } else if (str_ends_with(web_param(call, "topic"), ".")) {
         web_fail(call, ERR_BAD_REQUEST, "the matcher ends with a dot; in a URL, write # as %23");
     } else if (web_param_flag(call, "sticky", &is_sticky) &&

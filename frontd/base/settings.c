@@ -33,6 +33,8 @@ static const struct conf_key keys[] = {
      "Port for NATS clients. 0: any free port, written to RUN_DIR/frontd-INSTANCE.nats.port."},
     {"nats.advertise", CONF_STRING, AT(nats.advertise), "", 0, 253, false,
      "Like listen.advertise, for NATS clients. Empty: the host of listen.advertise."},
+    {"nats.tls", CONF_BOOL, AT(nats_needs_tls), "false", 0, 0, false,
+     "NATS clients on this machine must use TLS, too. Otherwise they cannot."},
     {"kafka.enabled", CONF_BOOL, AT(kafka.is_enabled), "false", 0, 0, false,
      "Serve Kafka clients instead of native ones. Set it for one instance, not in the shared "
      "file."},

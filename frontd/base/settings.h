@@ -28,6 +28,7 @@ struct settings {
     char *listen_local; /* the role of local clients without a token, or "none" */
     char *http_origins; /* separated by commas or spaces */
     struct gateway_settings nats;
+    bool nats_needs_tls;
     struct gateway_settings kafka;
 
     uint64_t connections_max;

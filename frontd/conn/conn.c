@@ -297,6 +297,7 @@ void conn_restart(struct conn *self, void *ud)
     }
     self->ud = ud;
     self->room_below = 0;
+    self->allowed_bytes = 0;
 }
 
 static void conn_drop_input(struct conn *self)
@@ -463,7 +464,8 @@ static void conn_queued(struct conn *self, int result)
     if (result != 0) {
         /* no memory, so a frame may be incomplete: nothing more can be sent */
         conn_close(self);
-    } else if (self->out.bytes > set->options.outbound_bytes_max + set->options.frame_bytes_max) {
+    } else if (self->out.bytes > set->options.outbound_bytes_max + set->options.frame_bytes_max &&
+               self->out.bytes > self->allowed_bytes) {
         conn_fail(self, ERR_OVERLOADED, "replies are not read");
     } else if (outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max) {
         struct largest largest = {0};
@@ -489,6 +491,11 @@ void conn_send(struct conn *self, const struct span *parts, size_t part_count,
         result = outq_put_slice(&self->out, tail);
     }
     conn_queued(self, result);
+}
+
+void conn_allow_outbound(struct conn *self, uint64_t bytes)
+{
+    self->allowed_bytes = bytes;
 }
 
 uint64_t conn_outbound_bytes(const struct conn *self)

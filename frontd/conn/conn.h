@@ -140,6 +140,8 @@ void conn_set_draining(struct conn *self);
  * OVERLOADED. */
 void conn_send(struct conn *self, const struct span *parts, size_t part_count,
                const struct slice *tail);
+/* Allow this much output, if that is more than outbound_bytes_max. */
+void conn_allow_outbound(struct conn *self, uint64_t bytes);
 uint64_t conn_outbound_bytes(const struct conn *self);
 /* Call on_room when less than half of the allowed output is queued. */
 void conn_want_room(struct conn *self);

@@ -57,7 +57,8 @@ struct conn {
     bool is_ended;    /* the peer has closed its side */
     bool is_end_held; /* do not finish yet: see conn_hold_end */
     struct outq out;
-    uint64_t room_below; /* call on_room when less than this is queued; 0: do not call it */
+    uint64_t allowed_bytes; /* see conn_allow_outbound */
+    uint64_t room_below;    /* call on_room when less than this is queued; 0: do not call it */
 
     /* Received frames that the session has not taken yet. If there are two slices, the first is a
      * single frame that was assembled. While a frame is pending, nothing is read. */

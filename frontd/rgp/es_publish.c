@@ -107,8 +107,8 @@ static int publish_other(struct publish *self, const struct es_message *message)
 {
     struct frontd *frontd = self->session->frontd;
     const struct route *route = NULL;
-    if (message->reply_to.size != 0) {
-        publish_bad(self, ERR_BAD_REQUEST, "reply_to: set by the server only");
+    if (message->reply_to.size != 0 && topic_check_reply(message->reply_to) != NULL) {
+        publish_bad(self, ERR_BAD_REQUEST, "reply_to: clients may only set '>' and a topic");
         return 0;
     }
     if (!auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
@@ -237,11 +237,13 @@ static int publish_refuse_bad(const struct publish *self)
 static void publish_answer(const struct publish *self, struct buf *matched)
 {
     struct buf body = {0};
-    if (self->count != 0) {
+    bool is_reply = self->view->field == RAILGUN__FRAME__BODY_REPLY; /* see reply.c */
+    if (self->count != 0 && !is_reply) {
         pb_append_bytes(&body, ES_PUBLISH_OK__MATCHED, buf_span(matched));
     }
     session_send(self->session, self->view->channel, self->view->corr,
-                 RAILGUN__FRAME__BODY_ES_PUBLISH_OK, buf_span(&body));
+                 is_reply ? RAILGUN__FRAME__BODY_REPLY_OK : RAILGUN__FRAME__BODY_ES_PUBLISH_OK,
+                 buf_span(&body));
     buf_release(&body);
 }
 
@@ -313,6 +315,7 @@ static uint64_t publish_pass(const struct publish *self, struct buf *matched)
             .count = at->count,
             .owner = self->owner,
             .origin = ROUTE_LOCAL,
+            .publisher = self->session,
         };
         const struct route *route = at->route;
         for (at++; at != end && routes_are_same(route, at->route) &&

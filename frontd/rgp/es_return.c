@@ -4,6 +4,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
@@ -63,7 +64,10 @@ static int return_one(struct session *session, struct exchange *exchange, struct
             return ERR_AGAIN;
         }
     }
-    if (message->reply_to.size != 0 &&
+    if (topic_is_reply(message->reply_to) && topic_check_reply(message->reply_to) != NULL) {
+        return 0;
+    }
+    if (message->reply_to.size != 0 && !topic_is_reply(message->reply_to) &&
         !responses_take_back(frontd->responses, session, message->reply_to, &run)) {
         return 0; /* the request has ended */
     }

@@ -19,6 +19,7 @@
 #include "frontd/routes/exchange.h"
 #include "frontd/responses/reply_to.h"
 #include "frontd/session/auth.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
 
@@ -121,6 +122,11 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
             (void) snprintf(problem->text, sizeof(problem->text), "matcher %zu: %s", i, reason);
             return false;
         }
+        if (!topic_is_plain(matcher) && catalog_is_known(self->frontd->catalog) &&
+            catalog_mode(self->frontd->catalog)->level < 3) { /* older routerds would refuse it */
+            return problem_set(problem, ERR_UNSUPPORTED,
+                               "matcher: only letters, digits, '_' and '-' before level 3");
+        }
         if (!auth_allows_topic(self, ACCESS_SUB, matcher)) {
             return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
         }
@@ -168,6 +174,10 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
         return problem_set(problem, ERR_BAD_REQUEST, "policy: unknown");
     }
     options->policy = subscribe->has_policy ? (unsigned) subscribe->policy : 0;
+    if (options->policy == SUBSCRIPTION_WAIT && subscribe->credit != NULL) {
+        return problem_set(problem, ERR_BAD_REQUEST, "policy WAIT: has no queue, so no credit");
+    }
+    options->no_echo = subscribe->no_echo != 0;
     options->messages_max =
         (uint32_t) limited(subscribe->max_messages, settings->es_queue_messages_max);
     options->bytes_max = (uint32_t) limited(subscribe->max_bytes, settings->es_queue_bytes_max);
@@ -224,6 +234,9 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
         goto out;
     }
     options.matchers = buf_span(&matchers);
+    if (options.policy == SUBSCRIPTION_WAIT) {
+        conn_allow_outbound(self->conn, PACE_OUTBOUND_BYTES_MAX);
+    }
     subscription_open(self, exchange, &options);
 out:
     buf_release(&matchers);

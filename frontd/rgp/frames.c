@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -78,6 +79,9 @@ static int frame_check(struct session *self, const struct frame_view *view,
         return 0;
     }
     int result = frame_wish(view, kind, &wish);
+    if (result == 0 && wish.kind == RULES_TOPIC && topic_is_inbox(wish.name)) {
+        return 0; /* the handler checks each topic */
+    }
     if (result == 0) {
         return !auth_allows_wish(self, view, &wish);
     }

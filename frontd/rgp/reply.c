@@ -2,10 +2,13 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/topic.h"
 #include "common/wire/es.h"
+#include "common/wire/fields.h"
 
 #include "frontd/responses/reply_to.h"
 #include "frontd/responses/responses.h"
+#include "frontd/routers/routers.h"
 #include "frontd/session/auth.h"
 
 /* Like request_check in request.c. */
@@ -29,6 +32,40 @@ static int reply_check(const struct es_reply *reply, const char **ret_problem)
     return result;
 }
 
+/* A reply to a topic is published there, with the rights of the responder. */
+static int reply_publish(struct session *self, const struct frame_view *view,
+                         const struct es_reply *reply)
+{
+    struct span subject = span_make(reply->reply_to.data + 1, reply->reply_to.size - 1);
+    struct span key;
+    struct span topic = topic_split_inbox(subject, &key);
+    struct span rest = reply->message;
+    struct span name;
+    struct span value;
+    struct buf headers = {0};
+    struct buf body = {0};
+    if (topic_check_reply(reply->reply_to) != NULL) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
+    }
+    while (es_header_next(&rest, &name, &value) == 1) {
+        es_header_append(&headers, name, value);
+    }
+    es_append(&body, topic, pb_find_bytes(reply->message, ES_MESSAGE__PAYLOAD),
+              topic_is_inbox(topic) ? key : pb_find_bytes(reply->message, ES_MESSAGE__KEY),
+              buf_span(&headers), (struct span){0});
+    struct payload *owner = payload_copy(buf_span(&body));
+    int result = ERR_OVERLOADED;
+    if (owner != NULL) {
+        struct frame_view publish = {view->channel, view->corr, view->field, payload_span(owner)};
+        routers_check_pause(self->frontd->routers);
+        result = handle_es_publish(self, &publish, owner);
+    }
+    payload_unref(&owner);
+    buf_release(&headers);
+    buf_release(&body);
+    return result;
+}
+
 int handle_reply(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct es_reply reply;
@@ -45,6 +82,9 @@ int handle_reply(struct session *self, const struct frame_view *view, struct pay
     }
     if (result != 0) {
         return session_refuse(self, view, result, problem);
+    }
+    if (topic_is_reply(reply.reply_to)) {
+        return reply_publish(self, view, &reply);
     }
     if (!reply_to_is_address(reply.reply_to)) {
         problem = session_name_problem("reply_to", reply.reply_to, text, sizeof(text));

@@ -105,6 +105,7 @@ static int request_send(struct asked *asked, struct exchange *exchange, const st
         .owner = payload,
         .request = asked->number,
         .origin = ROUTE_LOCAL,
+        .publisher = asked->session,
         /* at least 1, because the request may be due already */
         .timeout_ms = asked->due_ms > now_ms ? (uint32_t) (asked->due_ms - now_ms) : 1,
     };

@@ -65,6 +65,7 @@ static size_t matcher_literal_size(struct span matcher)
     while (size < matcher.size && matcher.data[size] != '*' && matcher.data[size] != '#') {
         size++;
     }
+    /* `*` and `#` may also be part of a word: then the text is only shorter than it could be */
     return size > 0 && size < matcher.size ? size - 1 : size;
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/base/topic.h"
 #include "common/daemon/freshness.h"
 
 #include "frontd/catalog/kept_users.h"
@@ -282,6 +283,9 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
 {
     if (session->who.rules == NULL && (session->who.verbs & verb) != 0) {
         return true;
+    }
+    if (topic_is_inbox(matcher)) {
+        return true; /* its ID is the secret */
     }
     struct rules_wish wish = {verb, RULES_TOPIC, matcher, {0}};
     const char *problem = wish_problem(session, &wish);

@@ -36,12 +36,16 @@ struct inlet {
     uint64_t charged; /* bytes of output caused in turn `turn` */
     uint64_t turn;
     uint64_t progress_ms; /* when a waiting frame, or a part of one, was last processed */
+    struct list of_paused;
+    uint64_t pause_cause;
+    struct wheel_timer pause_timer;
 };
 
 struct inlets {
     struct frontd *frontd;
     struct list waiting;
     struct list blocked;
+    struct list paused;
     uint64_t bytes;
     uint64_t turn;
     struct inlet_memo *memo; /* the memo of the frame whose step is running */
@@ -66,6 +70,7 @@ struct inlets *inlets_new(struct frontd *frontd)
     self->turn = 1;
     list_init(&self->waiting);
     list_init(&self->blocked);
+    list_init(&self->paused);
     wheel_timer_init(&self->run_timer, inlets_run_fire, self);
     wheel_timer_init(&self->late_timer, inlets_late_fire, self);
     loop_on_turn_end(frontd->loop, inlets_turn_end, self);
@@ -106,6 +111,14 @@ void inlets_progress(void *inlets)
     }
 }
 
+static void inlet_resume(struct wheel_timer *timer, void *ud)
+{
+    struct inlet *self = ud;
+    wheel_cancel(loop_wheel(self->session->frontd->loop), timer);
+    list_remove(&self->of_paused);
+    inlets_progress(self->session->frontd->inlets);
+}
+
 static struct inlet *session_inlet(struct session *session)
 {
     struct inlet *self = session->inlet;
@@ -115,6 +128,8 @@ static struct inlet *session_inlet(struct session *session)
         list_init(&self->entries);
         list_init(&self->of_waiting);
         list_init(&self->of_blocked);
+        list_init(&self->of_paused);
+        wheel_timer_init(&self->pause_timer, inlet_resume, self);
         session->inlet = self;
     }
     return self;
@@ -126,6 +141,26 @@ void inlet_charge(struct session *session, uint64_t bytes)
     uint64_t turn = session->frontd->inlets->turn;
     self->charged = self->turn == turn ? self->charged + bytes : bytes;
     self->turn = turn;
+}
+
+void inlet_pause(struct session *session, uint64_t cause, uint64_t ms)
+{
+    struct inlet *self = session_inlet(session);
+    self->pause_cause = cause;
+    if (!list_is_linked(&self->of_paused)) {
+        list_push_back(&session->frontd->inlets->paused, &self->of_paused);
+        loop_timer_start(session->frontd->loop, &self->pause_timer, ms);
+    }
+}
+
+void inlets_resume(struct inlets *self, uint64_t cause)
+{
+    LIST_FOREACH (&self->paused, node) {
+        struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_paused);
+        if (inlet->pause_cause == cause) {
+            inlet_resume(&inlet->pause_timer, inlet);
+        }
+    }
 }
 
 static bool inlet_is_spent(const struct inlet *self, const struct inlets *inlets)
@@ -202,6 +237,9 @@ int inlet_take(struct session *session, const struct frame_view *view, struct pa
     struct inlet *self = session_inlet(session);
     struct inlet_memo memo = {0};
     uint64_t cost = view->body.size + ENTRY_OVERHEAD;
+    if (list_is_linked(&self->of_paused)) {
+        return inlet_block(self, inlets);
+    }
     if (inlet_is_spent(self, inlets)) {
         (void) inlet_block(self, inlets);
         inlets_progress(inlets);
@@ -267,6 +305,9 @@ static bool inlet_run(struct inlet *self, struct inlets *inlets)
         struct inlet_entry *entry = LIST_ENTRY(self->entries.next, struct inlet_entry, of_inlet);
         if (conn_state(self->session->conn) >= CONN_CLOSING) {
             return false; /* the waiting frames of this connection are dropped */
+        }
+        if (list_is_linked(&self->of_paused)) {
+            return false;
         }
         if (steps == STEPS_PER_TURN || inlet_is_spent(self, inlets)) {
             return true;
@@ -384,6 +425,6 @@ void inlet_close(struct session *session)
     }
     list_remove(&self->of_waiting);
     list_remove(&self->of_blocked);
+    inlet_resume(&self->pause_timer, self);
     MEM_FREE(session->inlet);
-    inlets_progress(inlets);
 }

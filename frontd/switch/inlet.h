@@ -42,6 +42,9 @@ struct inlet_memo *inlet_memo(struct frontd *frontd);
  * turn, its next frames wait for the next turn. */
 void inlet_charge(struct session *session, uint64_t bytes);
 
+/* Let the session's next frames wait for this long, or until inlets_resume with this `cause`. */
+void inlet_pause(struct session *session, uint64_t cause, uint64_t ms);
+
 /* All inlets with waiting frames. */
 struct inlets;
 struct inlets *inlets_new(struct frontd *frontd);
@@ -49,6 +52,7 @@ struct inlets *inlets_new(struct frontd *frontd);
 void inlets_destroy(struct inlets **self);
 /* There are new routes or there is room: retry all waiting frames in the next turn. */
 void inlets_progress(void *inlets);
+void inlets_resume(struct inlets *self, uint64_t cause);
 uint64_t inlets_waiting_bytes(const struct inlets *self);
 
 #endif

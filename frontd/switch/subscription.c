@@ -16,6 +16,7 @@
 
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/messages.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
 
@@ -69,8 +70,10 @@ static uint64_t session_output_max(const struct session *session)
 /* Returns how many bytes can be sent now. */
 static uint64_t subscription_room(const struct subscription *self)
 {
-    uint64_t max = session_output_max(self->session);
-    uint64_t bytes = conn_outbound_bytes(self->session->conn);
+    bool waits = self->policy == SUBSCRIPTION_WAIT;
+    uint64_t max = waits ? self->session->frontd->settings->frame_bytes_max - FRAME_OVERHEAD
+                         : session_output_max(self->session);
+    uint64_t bytes = waits ? 0 : conn_outbound_bytes(self->session->conn);
     if (self->state != SUBSCRIPTION_OPEN || bytes >= max || !subscription_is_receiving(self)) {
         return 0;
     }
@@ -176,6 +179,9 @@ static void subscription_put(struct subscription *self, struct run *run, size_t 
     subscription_send(self, messages, owner);
     subscription_account_out(self, size, count);
     subscription_tell_request(self, run->origin, run->request, run->timeout_ms);
+    if (self->policy == SUBSCRIPTION_WAIT) {
+        pace_sent(self->session, run->publisher, size);
+    }
 }
 
 /* --- the queue --- */
@@ -319,8 +325,16 @@ static __attribute__((noinline)) uint32_t subscription_offer_slowly(struct subsc
     return put + queued;
 }
 
+static bool is_unwanted_echo(const struct subscription *self, const struct run *run)
+{
+    return self->no_echo && run->publisher == self->session;
+}
+
 uint32_t subscription_offer(struct subscription *self, struct run *run)
 {
+    if (is_unwanted_echo(self, run)) {
+        return 0;
+    }
     self->registration.exchange->counts.matched += run->count;
     if (self->queue == NULL && self->credit == NULL &&
         run->messages.size <= subscription_room(self)) {
@@ -366,7 +380,7 @@ uint32_t subscription_take(struct subscription *self, struct run *run)
 {
     uint32_t put = 0;
     size_t size = 0;
-    if (!subscription_is_receiving(self)) {
+    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run)) {
         return 0;
     }
     if (self->queue == NULL) {
@@ -565,6 +579,7 @@ void subscriptions_session_room(struct session *session)
     struct subscription *last = NULL;
     list_init(&due);
     list_init(&stuck);
+    pace_room(session);
     while (!list_is_empty(&session->subscriptions)) {
         struct list *node = session->subscriptions.next;
         if (LIST_ENTRY(node, struct subscription, of_session)->queue == NULL) {

@@ -49,6 +49,7 @@ struct subscription_options {
         matchers;      /* encoded `matchers` fields of RouteSubscription, in normal form; copied */
     struct span group; /* copied */
     bool sticky_by_key;
+    bool no_echo;
     unsigned policy; /* enum subscription_policy */
     uint32_t messages_max;
     uint32_t bytes_max;
@@ -77,8 +78,9 @@ struct run {
     uint64_t request;
     unsigned origin; /* the frontd that sent the messages; ROUTE_LOCAL: this one */
     uint32_t timeout_ms;
-    bool is_shared;      /* the run goes to several subscriptions, which may share the copy */
-    const uint8_t *last; /* start of the last message; NULL: not known yet */
+    struct session *publisher; /* NULL: not on this frontd, or not known any more */
+    bool is_shared;            /* the run goes to several subscriptions, which may share the copy */
+    const uint8_t *last;       /* start of the last message; NULL: not known yet */
 };
 void run_release(struct run *run);
 /* Give a run to a subscription without a group. Returns how many of its messages were sent or

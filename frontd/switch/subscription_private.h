@@ -58,6 +58,7 @@ struct subscription {
     uint32_t bytes_max;
     uint8_t policy; /* enum subscription_policy */
     uint8_t state;
+    bool no_echo;
     char texts[]; /* the texts of the matchers and the group */
 };
 

@@ -523,6 +523,7 @@ uint32_t subscription_queue_offer(struct subscription_queue *self,
     case SUBSCRIPTION_DISCONNECT:
         return offer_drop_new(self, limits, run, messages, count);
     case SUBSCRIPTION_DROP_OLD:
+    case SUBSCRIPTION_WAIT:
     case SUBSCRIPTION_POLICY_COUNT:
         break;
     }

@@ -41,6 +41,7 @@ enum subscription_policy {
     SUBSCRIPTION_CONFLATE,
     /* the queue drops new messages, and the subscription closes the connection */
     SUBSCRIPTION_DISCONNECT,
+    SUBSCRIPTION_WAIT, /* has a queue only until it is confirmed */
     SUBSCRIPTION_POLICY_COUNT,
 };
 

@@ -115,7 +115,8 @@ bool matcher_text_matches(struct span text, const struct matcher_topic *topic)
         } else {
             reached = literal_step(reached, word, topic);
         }
-        if (at == 0 && topic->is_system && (word.data[0] == '#' || word.data[0] == '*')) {
+        if (at == 0 && topic->is_system && word.size == 1 &&
+            (word.data[0] == '#' || word.data[0] == '*')) {
             return false;
         }
         at += word.size + 1;

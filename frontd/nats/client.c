@@ -1,0 +1,324 @@
+/* client: a connection that uses NATS: INFO, the login, the order of commands, pings and errors.
+ * Must never take a command before the earlier ones are in effect, if the client could tell. */
+#include "frontd/nats/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/topic.h"
+
+#include "frontd/conn/listener.h"
+#include "frontd/gateway/ports.h"
+
+enum {
+    PING_HEARTBEATS = 12, /* two minutes, as clients expect */
+    PINGS_MAX = 2,
+    RECORD_OVERHEAD = 2048, /* subjects, a message ID, and the encoding of headers */
+    OWN_NUMBER_MAX = (1 << 30) - 1,
+};
+
+static void send_text(struct nats_client *self, const char *text)
+{
+    struct span part = span_of(text);
+    conn_send(self->gateway.conn, &part, 1, NULL);
+}
+
+uint32_t nats_next_number(struct nats_client *self)
+{
+    do {
+        self->last_number = self->last_number % OWN_NUMBER_MAX + 1;
+    } while (hash64_get(self->by_channel, self->last_number) != NULL);
+    return self->last_number;
+}
+
+/* --- errors --- */
+
+static void append_printable(struct buf *out, struct span text)
+{
+    for (size_t i = 0; i < min_u64(text.size, TOPIC_SIZE_MAX); i++) {
+        buf_append_byte(out, text.data[i] < ' ' ? '?' : text.data[i]);
+    }
+}
+
+void nats_refuse(struct nats_client *self, const char *what, struct span subject,
+                 struct span reason)
+{
+    struct buf line = {0};
+    ++*self->nats->refused;
+    buf_printf(&line, "-ERR 'Permissions Violation for %s to \"", what);
+    append_printable(&line, subject);
+    buf_append_text(&line, "\": ");
+    append_printable(&line, reason);
+    buf_append_text(&line, "'\r\n");
+    send_text(self, buf_text(&line));
+    buf_release(&line);
+}
+
+/* Clients give up for good after most texts. So failures that pass are not reported: the client
+ * then connects again. */
+static void client_last(struct gateway_client *gateway, int error, const char *detail)
+{
+    struct buf line = {0};
+    const char *text = error == ERR_PROTOCOL         ? detail
+                       : error == ERR_AUTH_FAILED    ? "Authorization Violation"
+                       : error == ERR_AUTH_EXPIRED   ? "User Authentication Expired"
+                       : error == ERR_HELLO_REQUIRED ? "Authentication Timeout"
+                       : error == ERR_HEARTBEAT_LOST ? "Stale Connection"
+                       : error == ERR_QUOTA          ? "Maximum Connections Exceeded"
+                                                     : NULL;
+    if (text != NULL) {
+        buf_printf(&line, "-ERR '%s'\r\n", text);
+        send_text((struct nats_client *) gateway, buf_text(&line));
+        buf_release(&line);
+    }
+}
+
+/* --- INFO and CONNECT --- */
+
+/* TLS is required or not offered: nats.js would use an optional one, and distrust it. */
+static bool needs_tls(const struct nats_client *self)
+{
+    return self->nats->frontd->settings->nats_needs_tls || gateway_needs_tls(&self->gateway);
+}
+
+static void send_info(struct nats_client *self)
+{
+    const struct frontd *frontd = self->nats->frontd;
+    const struct session *session = self->gateway.session;
+    struct buf line = {0};
+    buf_printf(&line,
+               "INFO {\"server_id\":\"%s\",\"server_name\":\"railgun-%" PRIu64 "\","
+               "\"version\":\"2.10.0\",\"proto\":1,\"go\":\"\",\"headers\":true,"
+               "\"max_payload\":%" PRIu64 ",\"client_id\":%" PRIu64 ",\"port\":%u,\"host\":",
+               self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
+               listener_port(ports_listener(frontd, nats_module.name)));
+    json_string(&line, span_of(frontd->settings->listen_address));
+    buf_append_text(&line, gateway_needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
+    buf_append_text(&line, needs_tls(self) ? ",\"tls_required\":true" : "");
+    buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
+    buf_append_text(&line, "}\r\n");
+    send_text(self, buf_text(&line));
+    buf_release(&line);
+}
+
+static void log_in(struct nats_client *self, struct span text)
+{
+    struct nats_options options = self->options;
+    struct buf json = {0};
+    struct buf program = {0};
+    self->has_connected = true;
+    buf_append(&json, text);
+    if (!nats_options_read(&json, &options)) {
+        conn_fail(self->gateway.conn, ERR_PROTOCOL, "Parser Error");
+    } else if (needs_tls(self) && !conn_is_encrypted(self->gateway.conn)) {
+        conn_fail(self->gateway.conn, ERR_PROTOCOL, "Secure Connection - TLS Required");
+    } else if (options.has_signature) {
+        conn_fail(self->gateway.conn, ERR_PROTOCOL,
+                  "Authorization Violation: Railgun takes tokens, no NKeys or JWTs");
+    } else {
+        buf_append(&program, options.name.size != 0 ? options.name : options.language);
+        gateway_login(&self->gateway, options.token, buf_span(&program));
+    }
+    options.token = options.name = options.language = (struct span){0};
+    options.takes_no_responders &= options.takes_headers;
+    self->options = options;
+    buf_erase(&json);
+    buf_release(&program);
+}
+
+static void client_login(struct gateway_client *gateway, int error, struct span detail)
+{
+    (void) detail;
+    client_last(gateway, error, NULL);
+}
+
+static void client_tick(struct wheel_timer *timer, void *ud)
+{
+    struct nats_client *self = ud;
+    const struct frontd *frontd = self->nats->frontd;
+    if (!self->has_connected) {
+        conn_fail(self->gateway.conn, ERR_HELLO_REQUIRED, NULL);
+    } else if (self->pings++ > PINGS_MAX) {
+        conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
+    } else if (self->pings > 1) {
+        send_text(self, "PING\r\n");
+    }
+    loop_timer_start(frontd->loop, timer, PING_HEARTBEATS * frontd->settings->heartbeat_ms);
+}
+
+/* --- commands --- */
+
+/* A subscription must see the messages after it, and no earlier ones. PONG follows everything. */
+static bool must_wait(struct nats_client *self, const struct nats_command *command)
+{
+    if (command->op == NATS_PUB) {
+        return self->unconfirmed != 0;
+    }
+    if (command->op == NATS_PONG || command->op == NATS_EMPTY) {
+        return false;
+    }
+    nats_flush(self);
+    return !list_is_empty(&self->batches) || (command->op == NATS_PING && self->unconfirmed != 0);
+}
+
+/* Returns false if the command must wait. */
+static bool take(struct nats_client *self, const struct nats_command *command)
+{
+    if (!self->gateway.is_logged_in && command->op != NATS_EMPTY) {
+        if (!self->has_connected) { /* people who type the commands leave out CONNECT */
+            log_in(self, command->op == NATS_CONNECT ? command->message.payload : span_of("{}"));
+        }
+        return false;
+    }
+    if (must_wait(self, command)) {
+        return false;
+    }
+    switch (command->op) {
+    case NATS_PUB:
+        nats_publish(self, &command->message);
+        break;
+    case NATS_SUB:
+        nats_subscribe(self, command);
+        break;
+    case NATS_UNSUB:
+        nats_unsubscribe(self, command);
+        break;
+    case NATS_PING:
+        send_text(self, "PONG\r\n");
+        return true;
+    case NATS_CONNECT:
+        break;
+    case NATS_PONG:
+    case NATS_EMPTY:
+        return true;
+    }
+    if (self->options.is_verbose) {
+        send_text(self, "+OK\r\n");
+    }
+    return true;
+}
+
+static size_t client_input(struct gateway_client *gateway, struct span *input)
+{
+    struct nats_client *self = (struct nats_client *) gateway;
+    struct nats_command command;
+    self->pings = 0;
+    int result = nats_parse(*input, self->nats->payload_max, &command);
+    if (result == ERR_INCOMPLETE && (gateway->is_logged_in || command.size <= NATS_LINE_SIZE_MAX)) {
+        return command.size;
+    }
+    if (result == ERR_PROTOCOL) {
+        conn_fail(gateway->conn, result, command.problem);
+        return GATEWAY_WAIT;
+    }
+    command.op = result == 0 ? command.op : NATS_PUB; /* a large one comes after the login */
+    self->is_waiting = !take(self, &command);
+    if (self->is_waiting) {
+        return GATEWAY_WAIT;
+    }
+    *input = span_make(input->data + command.size, input->size - command.size);
+    return 0;
+}
+
+static void client_turn(struct gateway_client *gateway)
+{
+    struct nats_client *self = (struct nats_client *) gateway;
+    nats_subscriptions_sweep(self);
+    nats_flush(self);
+}
+
+static void client_frame(struct gateway_client *gateway, const struct gateway_frame *frame)
+{
+    struct nats_client *self = (struct nats_client *) gateway;
+    if (frame->channel != 0) {
+        nats_channel_frame(self, frame);
+    } else if (frame->corr != 0) {
+        nats_published(self, frame);
+    } else if (frame->type == BODY(GO_AWAY) && self->options.takes_info) {
+        self->is_leaving = true;
+        send_info(self);
+    }
+    if (self->is_waiting && frame->corr != 0) {
+        gateway_wake(gateway);
+    }
+}
+
+/* --- life cycle --- */
+
+static void client_closed(struct gateway_client *gateway)
+{
+    struct nats_client *self = (struct nats_client *) gateway;
+    wheel_cancel(loop_wheel(gateway->frontd->loop), &self->timer);
+    nats_batches_free(self);
+    nats_subscriptions_free(self);
+    self->nats->connections--;
+    mem_free(self);
+}
+
+static void nats_begin(void *state, struct session *session)
+{
+    static const struct gateway_events events = {
+        .on_input = client_input,
+        .on_turn = client_turn,
+        .on_login = client_login,
+        .on_frame = client_frame,
+        .on_last = client_last,
+        .on_closed = client_closed,
+    };
+    struct nats_client *self = MEM_NEW(struct nats_client);
+    self->nats = state;
+    self->nats->connections++;
+    self->options = (struct nats_options){.is_verbose = true, .has_echo = true};
+    self->by_sid = hash_new();
+    self->by_subject = hash_new();
+    self->by_channel = hash64_new();
+    list_init(&self->batches);
+    list_init(&self->wild);
+    list_init(&self->ended);
+    gateway_begin(&self->gateway, session, nats_module.name, &events);
+    wheel_timer_init(&self->timer, client_tick, self);
+    loop_timer_start(session->frontd->loop, &self->timer,
+                     session->frontd->settings->hello_timeout_ms);
+    send_info(self);
+}
+
+static uint64_t read_connections(void *ud)
+{
+    return ((const struct nats *) ud)->connections;
+}
+
+static void *nats_start(struct frontd *frontd)
+{
+    struct nats *self = MEM_NEW(struct nats);
+    struct metrics *metrics = daemon_metrics(frontd->context);
+    struct uuid id = uuid_random();
+    uint64_t record_max = frontd->settings->record_bytes_max;
+    self->frontd = frontd;
+    self->payload_max = record_max - min_u64(RECORD_OVERHEAD, record_max * 3 / 4);
+    uuid_format(&id, self->id);
+    self->received = metrics_counter(metrics, "railgun_nats_received_total");
+    self->refused = metrics_counter(metrics, "railgun_nats_refused_total");
+    self->sent = metrics_counter(metrics, "railgun_nats_sent_total");
+    metrics_gauge(metrics, "railgun_nats_connections", read_connections, self);
+    return self;
+}
+
+static void nats_stop(void *state)
+{
+    struct nats *self = state;
+    buf_release(&self->out);
+    buf_release(&self->block);
+    buf_release(&self->headers);
+    mem_free(self);
+}
+
+const struct gateway_module nats_module = {
+    .name = "nats",
+    .refusal = "-ERR 'Maximum Connections Exceeded'\r\n",
+    .start = nats_start,
+    .stop = nats_stop,
+    .begin = nats_begin,
+};

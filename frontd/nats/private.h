@@ -1,0 +1,80 @@
+/* private: a NATS connection, shared by client.c (commands, login, errors), publish.c and
+ * subscribe.c. */
+#ifndef FRONTD_NATS_PRIVATE_H
+#define FRONTD_NATS_PRIVATE_H
+
+#include "common/wire/client.pb-c.h"
+
+#include "frontd/nats/nats.h"
+#include "frontd/nats/wire.h"
+
+#define BODY(name) RAILGUN__FRAME__BODY_##name
+
+/* What all connections share. */
+struct nats {
+    struct frontd *frontd;
+    char id[UUID_TEXT_SIZE];
+    uint64_t payload_max;
+    struct buf out;     /* these three are empty between uses */
+    struct buf block;   /* headers on their way out */
+    struct buf headers; /* headers on their way in */
+    uint64_t connections;
+    uint64_t *received;
+    uint64_t *sent;
+    uint64_t *refused;
+};
+
+struct nats_client {
+    struct gateway_client gateway;
+    struct nats *nats;
+    struct nats_options options; /* without its texts */
+    bool has_connected;
+    bool is_leaving; /* it was told to use another server */
+    bool is_waiting; /* a command waits for answers */
+    unsigned pings;  /* sent since the last command */
+    struct wheel_timer timer;
+    uint32_t last_number; /* corrs and channels come from one sequence */
+
+    struct buf messages; /* the open EsPublish */
+    struct batch *batch; /* NULL: none is open */
+    struct list batches; /* sent, and not answered yet */
+
+    struct hash *by_sid;
+    struct hash *by_subject; /* a subscription for each subject without wildcards */
+    struct hash64 *by_channel;
+    struct list wild;  /* subscriptions with wildcards */
+    struct list ended; /* subscriptions whose channel is still open */
+    uint64_t unconfirmed;
+};
+
+/* --- client.c --- */
+
+uint32_t nats_next_number(struct nats_client *self);
+/* Report a refusal in the only form after which clients stay connected. `what` is "Publish" or
+ * "Subscription". */
+void nats_refuse(struct nats_client *self, const char *what, struct span subject,
+                 struct span reason);
+
+/* --- publish.c --- */
+
+void nats_publish(struct nats_client *self, const struct nats_message *message);
+/* Send the open batch. */
+void nats_flush(struct nats_client *self);
+/* Handle an answer on channel 0. */
+void nats_published(struct nats_client *self, const struct gateway_frame *frame);
+void nats_batches_free(struct nats_client *self);
+
+/* --- subscribe.c --- */
+
+void nats_subscribe(struct nats_client *self, const struct nats_command *command);
+void nats_unsubscribe(struct nats_client *self, const struct nats_command *command);
+/* Handle a frame on a subscription's channel. */
+void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame);
+/* Write a message for this connection's subscriptions that match `to`. Returns false if there is
+ * none. If `message` is NULL, it only looks. */
+bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message);
+/* Close the channels of ended subscriptions. */
+void nats_subscriptions_sweep(struct nats_client *self);
+void nats_subscriptions_free(struct nats_client *self);
+
+#endif

@@ -1,0 +1,187 @@
+/* publish: PUB and HPUB. Consecutive messages form one EsPublish, whose receipt tells which
+ * requests have no responders. The session refuses such a frame as a whole, so each message is
+ * checked here first. Owns the batches until they are answered. */
+#include "frontd/nats/private.h"
+
+#include "common/base/mem.h"
+#include "common/base/topic.h"
+#include "common/wire/es.h"
+#include "common/wire/fields.h"
+
+#include "frontd/responses/reply_to.h"
+#include "frontd/session/auth.h"
+
+enum {
+    BATCH_BYTES = 64 << 10,
+    BATCH_MESSAGES_MAX = 1000, /* their routes must fit into the smallest route cache */
+};
+
+struct batch {
+    struct list of_client;
+    uint32_t corr;
+    uint32_t count;
+    /* Protobuf fields with the reply subjects. A field's number is 1 + the index of its message. */
+    struct buf replies;
+    size_t subject_size;
+    uint8_t subject[TOPIC_SIZE_MAX]; /* of the last message */
+};
+
+static void batch_free(struct batch *self)
+{
+    list_remove(&self->of_client);
+    buf_release(&self->replies);
+    mem_free(self);
+}
+
+void nats_flush(struct nats_client *self)
+{
+    struct batch *batch = self->batch;
+    if (batch != NULL) {
+        self->batch = NULL;
+        batch->corr = nats_next_number(self);
+        list_push_back(&self->batches, &batch->of_client);
+        gateway_send(&self->gateway, 0, batch->corr, BODY(ES_PUBLISH), buf_span(&self->messages),
+                     (struct span){0});
+        buf_release(&self->messages);
+    }
+}
+
+/* Answer a native request. If it has ended, the reply is lost, as for an inbox without a SUB. */
+static void reply(struct nats_client *self, const struct nats_message *message, struct span headers)
+{
+    struct buf body = {0};
+    struct span none = {0};
+    nats_flush(self);
+    pb_append_bytes(&body, REPLY__REPLY_TO, message->subject);
+    es_append(&body, none, message->payload, none, headers, none);
+    gateway_send(&self->gateway, 0, 0, BODY(REPLY), buf_span(&body), none);
+    buf_release(&body);
+}
+
+static const char *subject_problem(const struct nats_client *self, struct span subject,
+                                   struct span topic, struct span key)
+{
+    const struct batch *batch = self->batch;
+    if (batch != NULL && span_equal(subject, span_make(batch->subject, batch->subject_size))) {
+        return NULL;
+    }
+    const char *problem = topic_check(subject);
+    if (problem == NULL && key.size > es_limits_default().key_bytes_max) {
+        return "more than 128 bytes after the ID of the inbox";
+    }
+    if (problem == NULL && !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
+        return "no role or rule allows it";
+    }
+    return problem;
+}
+
+static const char *add(struct nats_client *self, const struct nats_message *message,
+                       struct span headers)
+{
+    uint8_t address[1 + TOPIC_SIZE_MAX];
+    struct span key;
+    struct span topic = topic_split_inbox(message->subject, &key);
+    struct span reply_to = {0};
+    const char *problem = subject_problem(self, message->subject, topic, key);
+    if (problem != NULL) {
+        return problem;
+    }
+    if (message->reply.size != 0) {
+        if (topic_check(message->reply) != NULL) {
+            return "the reply subject is not valid";
+        }
+        address[0] = TOPIC_REPLY_PREFIX;
+        memcpy(address + 1, message->reply.data, message->reply.size);
+        reply_to = span_make(address, 1 + message->reply.size);
+    }
+    if (self->batch == NULL) {
+        self->batch = MEM_NEW(struct batch);
+        list_init(&self->batch->of_client);
+    }
+    struct batch *batch = self->batch;
+    batch->count++;
+    batch->subject_size = message->subject.size;
+    memcpy(batch->subject, message->subject.data, message->subject.size);
+    if (reply_to.size != 0 && self->options.takes_no_responders) {
+        pb_append_bytes(&batch->replies, batch->count, message->reply);
+    }
+    es_append(&self->messages, topic, message->payload, key, headers, reply_to);
+    if (self->messages.size >= BATCH_BYTES || batch->count == BATCH_MESSAGES_MAX) {
+        nats_flush(self);
+    }
+    return NULL;
+}
+
+void nats_publish(struct nats_client *self, const struct nats_message *message)
+{
+    struct buf *headers = &self->nats->headers;
+    struct reply_to address;
+    const char *problem =
+        message->headers.size != 0 ? nats_headers_read(message->headers, headers) : NULL;
+    ++*self->nats->received;
+    if (problem == NULL && reply_to_read(message->subject, &address) == 0) {
+        reply(self, message, buf_span(headers));
+    } else if (problem == NULL) {
+        problem = add(self, message, buf_span(headers));
+    }
+    buf_reset(headers);
+    if (problem != NULL) {
+        nats_refuse(self, "Publish", message->subject, span_of(problem));
+    }
+}
+
+static void tell_no_responders(struct nats_client *self, const struct batch *batch,
+                               struct span matched)
+{
+    struct nats_message status = {.headers = span_of("NATS/1.0 503\r\n\r\n")};
+    struct span replies = buf_span(&batch->replies);
+    struct pb_field field;
+    uint32_t number = 0;
+    uint64_t receivers = 1;
+    while (pb_next(&replies, &field) == 1) {
+        while (number < field.number && pb_take_varint(&matched, &receivers)) {
+            number++;
+        }
+        if (receivers == 0) {
+            status.subject = field.bytes;
+            (void) nats_send_here(self, field.bytes, &status); /* it may listen elsewhere */
+        }
+    }
+}
+
+void nats_published(struct nats_client *self, const struct gateway_frame *frame)
+{
+    LIST_FOREACH (&self->batches, node) {
+        struct batch *batch = LIST_ENTRY(node, struct batch, of_client);
+        if (batch->corr != frame->corr) {
+            continue;
+        }
+        if (frame->type == BODY(ERROR)) {
+            struct buf reason = {0};
+            struct span detail = pb_find_bytes(frame->body, ERROR__DETAIL);
+            buf_append(&reason,
+                       detail.size != 0 ? detail : pb_find_bytes(frame->body, ERROR__TEXT));
+            if (batch->count > 1) {
+                buf_printf(&reason, " (also for %u earlier messages)", batch->count - 1);
+            }
+            nats_refuse(self, "Publish", span_make(batch->subject, batch->subject_size),
+                        buf_span(&reason));
+            buf_release(&reason);
+        } else {
+            tell_no_responders(self, batch, pb_find_bytes(frame->body, ES_PUBLISH_OK__MATCHED));
+        }
+        batch_free(batch);
+        return;
+    }
+}
+
+void nats_batches_free(struct nats_client *self)
+{
+    if (self->batch != NULL) {
+        batch_free(self->batch);
+    }
+    LIST_FOREACH (&self->batches, node) {
+        batch_free(LIST_ENTRY(node, struct batch, of_client));
+    }
+    buf_release(&self->messages);
+}

@@ -1,0 +1,335 @@
+/* subscribe: SUB and UNSUB, and the way from EsDeliver to MSG and HMSG. Each SUB is a channel with
+ * the policy WAIT. Owns the subscriptions. Frees them only in nats_subscriptions_sweep, because
+ * they may end while messages are being written. */
+#include "frontd/nats/private.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/topic.h"
+#include "common/wire/es.h"
+#include "common/wire/fields.h"
+
+enum {
+    OUT_BYTES = 32 << 10,   /* written to the connection at once */
+    COPIED_BYTES_MAX = 512, /* a larger payload is not collected first */
+    LINE_OVERHEAD = 64,     /* the operation, spaces and sizes */
+    SID_SIZE_MAX = 255,
+};
+
+struct nats_subscription {
+    /* `wild` or `ended` of the client, or the ring of those with the same subject */
+    struct list of_index;
+    struct span sid;
+    struct span subject;
+    struct buf group;
+    struct buf unused; /* messages for its group that came after the end */
+    uint64_t sent;
+    uint64_t max; /* 0: no limit */
+    uint32_t channel;
+    bool is_wild;
+    bool is_confirmed;
+    bool is_ended;
+    uint8_t texts[];
+};
+
+/* --- the tables --- */
+
+static void index_add(struct nats_client *self, struct nats_subscription *one)
+{
+    struct nats_subscription *same = hash_get(self->by_subject, one->subject);
+    (void) hash_put(self->by_sid, one->sid, one); /* the keys are new */
+    (void) hash64_put(self->by_channel, one->channel, one);
+    list_init(&one->of_index);
+    if (one->is_wild || same != NULL) {
+        list_push_back(one->is_wild ? &self->wild : &same->of_index, &one->of_index);
+    } else {
+        (void) hash_put(self->by_subject, one->subject, one);
+    }
+}
+
+static void end(struct nats_client *self, struct nats_subscription *one)
+{
+    if (one->is_ended) {
+        return;
+    }
+    one->is_ended = true;
+    (void) hash_remove(self->by_sid, one->sid);
+    if (hash_get(self->by_subject, one->subject) == one) {
+        struct nats_subscription *next =
+            LIST_ENTRY(one->of_index.next, struct nats_subscription, of_index);
+        (void) hash_remove(self->by_subject, one->subject);
+        if (next != one) {
+            (void) hash_put(self->by_subject, next->subject, next);
+        }
+    }
+    list_remove(&one->of_index);
+    list_push_back(&self->ended, &one->of_index);
+    gateway_wake(&self->gateway);
+}
+
+static void subscription_free(struct nats_subscription *self)
+{
+    buf_release(&self->group);
+    buf_release(&self->unused);
+    mem_free(self);
+}
+
+void nats_subscriptions_sweep(struct nats_client *self)
+{
+    struct list *node = NULL;
+    struct span none = {0};
+    while ((node = list_pop_front(&self->ended)) != NULL) {
+        struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
+        gateway_send(&self->gateway, one->channel, 0, BODY(CANCEL), none, none);
+        if (one->unused.size != 0) {
+            struct buf head = {0};
+            pb_append_bytes(&head, ES_RETURN__GROUP, buf_span(&one->group));
+            gateway_send(&self->gateway, 0, 0, BODY(ES_RETURN), buf_span(&head),
+                         buf_span(&one->unused));
+            buf_release(&head);
+        }
+        self->unconfirmed -= !one->is_confirmed;
+        (void) hash64_remove(self->by_channel, one->channel);
+        subscription_free(one);
+    }
+}
+
+void nats_subscriptions_free(struct nats_client *self)
+{
+    struct nats_subscription *one = NULL;
+    for (size_t cursor = 0; (one = hash64_next(self->by_channel, &cursor)) != NULL;) {
+        subscription_free(one);
+    }
+    hash64_destroy(&self->by_channel);
+    hash_destroy(&self->by_sid);
+    hash_destroy(&self->by_subject);
+}
+
+/* --- commands --- */
+
+/* Members of a group get whole inboxes. So those with other subjects in one must be in another. */
+static void name_group(struct buf *out, const struct nats_command *command)
+{
+    struct buf name = {0};
+    struct span key;
+    (void) topic_split_inbox(command->message.subject, &key);
+    buf_append(&name, command->queue);
+    if (key.size != 0) {
+        buf_append_byte(&name, ' ');
+        buf_append(&name, key);
+    }
+    gateway_group_name(out, buf_span(&name));
+    buf_release(&name);
+}
+
+static void send_subscribe(struct nats_client *self, const struct nats_subscription *one,
+                           struct span matcher)
+{
+    struct buf body = {0};
+    pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS, matcher);
+    if (one->group.size != 0) {
+        pb_append_bytes(&body, ES_SUBSCRIBE__GROUP, buf_span(&one->group));
+    }
+    pb_append_varint(&body, ES_SUBSCRIBE__POLICY, RAILGUN__ES_SUBSCRIBE__POLICY__WAIT);
+    pb_append_varint(&body, ES_SUBSCRIBE__NO_ECHO, !self->options.has_echo);
+    gateway_send(&self->gateway, one->channel, one->channel, BODY(ES_SUBSCRIBE), buf_span(&body),
+                 (struct span){0});
+    buf_release(&body);
+}
+
+void nats_subscribe(struct nats_client *self, const struct nats_command *command)
+{
+    struct span subject = command->message.subject;
+    struct span sid = command->sid;
+    struct buf matcher = {0};
+    const char *problem =
+        sid.size > SID_SIZE_MAX ? "the sid is too long" : nats_matcher(subject, &matcher);
+    if (problem != NULL) {
+        nats_refuse(self, "Subscription", subject, span_of(problem));
+    } else if (hash_get(self->by_sid, sid) == NULL) { /* NATS ignores a repeated sid, too */
+        struct nats_subscription *one = mem_new(sizeof(*one) + subject.size + sid.size);
+        one->subject = span_make(memcpy(one->texts, subject.data, subject.size), subject.size);
+        one->sid = span_make(memcpy(one->texts + subject.size, sid.data, sid.size), sid.size);
+        one->is_wild = topic_has_wildcard(subject) || subject.data[subject.size - 1] == '>';
+        one->channel = nats_next_number(self);
+        if (command->queue.size != 0) {
+            name_group(&one->group, command);
+        }
+        index_add(self, one);
+        self->unconfirmed++;
+        send_subscribe(self, one, buf_span(&matcher));
+    }
+    buf_release(&matcher);
+}
+
+void nats_unsubscribe(struct nats_client *self, const struct nats_command *command)
+{
+    struct nats_subscription *one = hash_get(self->by_sid, command->sid);
+    if (one != NULL && command->max > one->sent) {
+        one->max = command->max;
+    } else if (one != NULL) {
+        end(self, one);
+        nats_subscriptions_sweep(self);
+    }
+}
+
+/* --- messages --- */
+
+static uint8_t *put_word(uint8_t *at, struct span word)
+{
+    if (word.size == 0) {
+        return at;
+    }
+    *at = ' ';
+    return mempcpy(at + 1, word.data, word.size);
+}
+
+static uint8_t *put_size(uint8_t *at, size_t size)
+{
+    uint8_t digits[20];
+    size_t first = sizeof(digits);
+    do {
+        digits[--first] = (uint8_t) ('0' + size % 10);
+        size /= 10;
+    } while (size != 0);
+    return put_word(at, span_make(digits + first, sizeof(digits) - first));
+}
+
+static void write_out(struct nats_client *self, struct span tail)
+{
+    struct buf *out = &self->nats->out;
+    const struct span parts[] = {buf_span(out), tail};
+    if (out->size != 0) {
+        conn_send(self->gateway.conn, parts, tail.size != 0 ? 2 : 1, NULL);
+    }
+    buf_reset(out);
+}
+
+/* Call write_out after the last one. */
+static void write_message(struct nats_client *self, struct nats_subscription *one,
+                          const struct nats_message *message)
+{
+    struct buf *out = &self->nats->out;
+    struct span headers = message->headers;
+    headers.size = self->options.takes_headers ? headers.size : 0;
+    uint8_t *start = buf_reserve(out, message->subject.size + one->sid.size + message->reply.size +
+                                          LINE_OVERHEAD);
+    uint8_t *at = headers.size != 0 ? mempcpy(start, "HMSG", 4) : mempcpy(start, "MSG", 3);
+    at = put_word(put_word(put_word(at, message->subject), one->sid), message->reply);
+    at = headers.size != 0 ? put_size(at, headers.size) : at;
+    at = mempcpy(put_size(at, headers.size + message->payload.size), "\r\n", 2);
+    buf_advance(out, (size_t) (at - start));
+    buf_append(out, headers);
+    if (message->payload.size > COPIED_BYTES_MAX || out->size >= OUT_BYTES) {
+        write_out(self, message->payload);
+    } else {
+        buf_append(out, message->payload);
+    }
+    buf_append(out, span_make("\r\n", 2));
+    ++*self->nats->sent;
+    if (++one->sent == one->max) {
+        end(self, one);
+    }
+}
+
+/* The subject of a message in an inbox: its topic and its key. Empty if that is not valid. */
+static struct span inbox_subject(const struct es_message *message, uint8_t room[TOPIC_SIZE_MAX])
+{
+    if (message->key.size == 0) {
+        return message->topic;
+    }
+    struct span subject = {room, message->topic.size + 1 + message->key.size};
+    if (subject.size > TOPIC_SIZE_MAX) {
+        return (struct span){0};
+    }
+    uint8_t *at = mempcpy(room, message->topic.data, message->topic.size);
+    *at = '.';
+    memcpy(at + 1, message->key.data, message->key.size);
+    subject.size = topic_check(subject) == NULL ? subject.size : 0;
+    return subject;
+}
+
+static void deliver(struct nats_client *self, struct nats_subscription *one, struct span messages)
+{
+    struct buf *block = &self->nats->block;
+    struct es_limits limits = es_limits_default();
+    struct es_message native;
+    uint8_t room[TOPIC_SIZE_MAX];
+    limits.message_bytes_max = UINT64_MAX;
+    while (!one->is_ended && es_next(&messages, &limits, &native) == 1) {
+        struct nats_message message = {native.topic, native.reply_to, {0}, native.payload};
+        if (topic_is_inbox(native.topic)) {
+            message.subject = inbox_subject(&native, room);
+            if (!nats_matches(one->subject, message.subject)) {
+                continue;
+            }
+        }
+        if (topic_is_reply(message.reply)) {
+            message.reply = span_make(message.reply.data + 1, message.reply.size - 1);
+        }
+        if (native.headers != 0) {
+            nats_headers_write(native.raw, block);
+            message.headers = buf_span(block);
+        }
+        write_message(self, one, &message);
+        buf_reset(block);
+    }
+    write_out(self, (struct span){0});
+    if (one->group.size != 0) {
+        buf_append(&one->unused, messages);
+    }
+}
+
+static bool send_if_free(struct nats_client *self, struct list *node,
+                         const struct nats_message *message, bool *has_served_queue)
+{
+    struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
+    if (message != NULL && (one->group.size == 0 || !*has_served_queue)) {
+        *has_served_queue |= one->group.size != 0;
+        write_message(self, one, message);
+    }
+    return true;
+}
+
+bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message)
+{
+    struct nats_subscription *first = hash_get(self->by_subject, to);
+    bool has_served_queue = false;
+    bool is_found = false;
+    if (first != NULL) {
+        LIST_FOREACH (&first->of_index, node) {
+            (void) send_if_free(self, node, message, &has_served_queue);
+        }
+        is_found = send_if_free(self, &first->of_index, message, &has_served_queue);
+    }
+    LIST_FOREACH (&self->wild, node) {
+        if (nats_matches(LIST_ENTRY(node, struct nats_subscription, of_index)->subject, to)) {
+            is_found = send_if_free(self, node, message, &has_served_queue);
+        }
+    }
+    write_out(self, (struct span){0});
+    return is_found;
+}
+
+void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame)
+{
+    struct nats_subscription *one = hash64_get(self->by_channel, frame->channel);
+    if (one == NULL) {
+        return;
+    }
+    if (frame->type == BODY(ES_DELIVER)) {
+        deliver(self, one, frame->body);
+    } else if (frame->type == BODY(ES_SUBSCRIBE_OK)) {
+        one->is_confirmed = true;
+        self->unconfirmed--;
+    } else if (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL)) {
+        const struct err_info *info = err_find((int) pb_find_varint(frame->body, ERROR__CODE));
+        if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
+            conn_finish(self->gateway.conn); /* only then do clients subscribe again */
+        } else {
+            nats_refuse(self, "Subscription", one->subject,
+                        pb_find_bytes(frame->body, ERROR__DETAIL));
+        }
+        end(self, one);
+    }
+}

@@ -1,0 +1,226 @@
+"""NATS core: the protocol byte by byte, then nats.js, nats.go and libnats."""
+
+import json
+import re
+import socket
+import ssl
+import subprocess
+import tempfile
+import threading
+from pathlib import Path
+
+from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
+
+
+class Raw:
+    """A client that sends bytes as they are."""
+
+    def __init__(self, node: Node, ca: str = "", **options: object) -> None:
+        host, port = node.address("nats").split(":")
+        self.socket = socket.create_connection((host, int(port)), PATIENCE)
+        self.file = self.socket.makefile("rb")
+        self.info = json.loads(self.file.readline().removeprefix(b"INFO"))
+        if ca:
+            context = ssl.create_default_context(cadata=ca)
+            self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
+            self.file = self.socket.makefile("rb")
+        usual = {"verbose": False, "headers": True, "no_responders": True, "protocol": 1}
+        self.send(f"CONNECT {json.dumps(usual | options)}\r\n")
+
+    def send(self, text: str) -> None:
+        """Send the text."""
+        self.socket.sendall(text.encode())
+
+    def ask(self, text: str = "") -> str:
+        """Send the text and a PING. Return what comes before PONG, or before the end."""
+        self.send(text + "PING\r\n")
+        lines = []
+        while (line := self.file.readline()) not in (b"PONG\r\n", b""):
+            lines.append(line.decode())
+        return "".join(lines)
+
+    def line(self) -> str:
+        """Wait for a line."""
+        return self.file.readline().decode()
+
+
+def token_of(node: Node, name: str, *options: str) -> str:
+    """Add a user, and return its token."""
+    found = re.search(r"rgt1[\w.-]+", node.adminctl("user", "add", name, *options))
+    assert found
+    return found[0]
+
+
+def test_subjects_and_wildcards_match_as_in_nats(node: Node) -> None:
+    client = Raw(node)
+    assert client.ask("sub  a.*\t1\r\nSUB a.> 2\r\nPUB a 0\r\n\r\nPUB a.b.c 1\r\nx\r\n") == (
+        "MSG a.b.c 2 1\r\nx\r\n"
+    )
+    odd = "user.ann@example:80.ä*#$"
+    assert client.ask(f"SUB {odd} 3\r\nPUB {odd} 0\r\n\r\n") == f"MSG {odd} 3 0\r\n\r\n"
+
+
+def test_a_subscription_gets_only_what_lies_between_sub_and_unsub(node: Node) -> None:
+    text = "PUB o 1\r\n1\r\nSUB o 1\r\nPUB o 1\r\n2\r\nUNSUB 1\r\nPUB o 1\r\n3\r\n"
+    assert Raw(node).ask(text * 20) == "MSG o 1 1\r\n2\r\n" * 20
+
+
+def test_commands_may_arrive_in_any_pieces(node: Node) -> None:
+    client = Raw(node)
+    client.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    for letter in "SUB p 1\r\nPUB p 2\r\nhi\r\n":
+        client.send(letter)
+    most = client.info["max_payload"]
+    assert client.ask(f"PUB p {most}\r\n{'x' * most}\r\n") == (
+        f"MSG p 1 2\r\nhi\r\nMSG p 1 {most}\r\n{'x' * most}\r\n"
+    )
+
+
+def test_messages_of_a_client_that_closes_at_once_are_delivered(node: Node) -> None:
+    listener, client = Raw(node), Raw(node)
+    assert listener.ask("SUB last.* 1\r\n") == ""
+    client.send("PUB last.word 0\r\n\r\n")
+    client.socket.shutdown(socket.SHUT_WR)
+    assert listener.line() == "MSG last.word 1 0\r\n"
+
+
+def test_a_queue_group_loses_nothing_when_a_member_reaches_its_limit(node: Node) -> None:
+    text = "SUB q app:eu 1\r\nUNSUB 1 2\r\nSUB q app:eu 2\r\n" + "PUB q 0\r\n\r\n" * 100
+    client = Raw(node)
+    got = client.ask(text) + client.ask("PUB other 0\r\n\r\n")
+    assert (got.count("MSG q 1"), got.count("MSG q 2")) == (2, 98)
+
+
+def test_headers_keep_their_order_and_are_left_out_for_old_clients(node: Node) -> None:
+    old, client = Raw(node, headers=False), Raw(node)
+    block = "NATS/1.0 100 Idle\r\nB: 1\r\nA: 2\r\nB: \r\n\r\n"
+    sizes = f"{len(block)} {len(block) + 1}\r\n{block}x\r\n"
+    assert old.ask("SUB h 1\r\n") == ""
+    assert client.ask(f"SUB h 1\r\nHPUB h r {sizes}") == f"HMSG h 1 r {sizes}"
+    assert old.ask() == "MSG h 1 r 1\r\nx\r\n"
+    node.adminctl("es", "pub", "h", "x", "--header", "k=a\r\nb")
+    assert [client.line() for _ in range(3)][2] == "k: a%0D%0Ab\r\n"
+
+
+def test_an_inbox_gives_each_subscription_only_its_subjects(node: Node) -> None:
+    text = "SUB _INBOX.i.a 1\r\nSUB _INBOX.i.*.c 2\r\nSUB _INBOX.i 3\r\n"
+    text += "".join(f"PUB _INBOX.i{rest} 0\r\n\r\n" for rest in (".a", ".b", ".b.c", ""))
+    assert sorted(Raw(node).ask(text).split("\r\n\r\n")) == (
+        ["", "MSG _INBOX.i 3 0", "MSG _INBOX.i.a 1 0", "MSG _INBOX.i.b.c 2 0"]
+    )
+
+
+def test_no_echo_leaves_out_own_messages(node: Node) -> None:
+    quiet, other = Raw(node, echo=False), Raw(node)
+    assert other.ask("SUB e g 1\r\n") == ""
+    assert quiet.ask("SUB e 1\r\nSUB e g 2\r\n" + "PUB e 0\r\n\r\n" * 10) == ""
+    assert other.ask().count("MSG") == 10
+
+
+def test_refusals_keep_the_connection_and_malformed_input_ends_it(node: Node) -> None:
+    many = "NATS/1.0\r\n" + "a: b\r\n" * 33 + "\r\n"
+    client = Raw(node)
+    for text in (
+        "PUB a..b 0\r\n\r\n",
+        "PUB a.* 0\r\n\r\n",
+        "PUB a b..c 0\r\n\r\n",
+        f"HPUB a {len(many)} {len(many)}\r\n{many}\r\n",
+        "SUB a.# 1\r\n",
+        "SUB a.>.b 1\r\n",
+        f"SUB a {':' * 300} 1\r\n",
+    ):
+        assert re.fullmatch("-ERR 'Permissions Violation for .*\": .+'\r\n", client.ask(text)), text
+    for text, error in (
+        ("HELLO\r\n", "Unknown Protocol Operation"),
+        ("PUB a 1\r\nxx\r\n", "Parser Error"),
+        ("PUB a 2000000\r\n", "Maximum Payload Violation"),
+        ("PUB " + "a" * 5000, "Maximum Control Line Exceeded"),
+    ):
+        assert Raw(node).ask(text) == f"-ERR '{error}'\r\n"
+
+
+def test_requests_cross_between_nats_and_native_clients(node: Node) -> None:
+    client = Raw(node)
+    request = "PUB native _INBOX.r.1 2\r\nhi\r\n"
+    assert client.ask("SUB _INBOX.r.* 1\r\nSUB foreign 2\r\n" + request) == (
+        "HMSG _INBOX.r.1 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n"
+    )
+    with subprocess.Popen(node.command("reply", "native", "--text", "ho", "--count", "1")) as responder:
+        got: list[str] = []
+
+        def is_served() -> bool:
+            got[:] = [client.ask(request)]
+            return "503" not in got[0]
+
+        wait_for(is_served)
+        assert (got[0] or client.line() + client.line()) == "MSG _INBOX.r.1 1 2\r\nho\r\n"
+        assert responder.wait(PATIENCE) == 0
+    with subprocess.Popen(node.command("req", "foreign", "hi"), stdout=subprocess.PIPE) as asker:
+        client.send(f"PUB {client.line().split()[3]} 6\r\nanswer\r\n")
+        assert b"answer" in asker.communicate(timeout=PATIENCE)[0]
+
+
+def test_tokens_roles_and_rules_apply(node: Node) -> None:
+    assert Raw(node, auth_token="wrong").ask() == "-ERR 'Authorization Violation'\r\n"
+    assert "NKeys" in Raw(node, sig="x").ask()
+    writer = Raw(node, auth_token=token_of(node, "w", "--role", "write"), name="the writer")
+    reader = Raw(node, "", **{"user": "any", "pass": token_of(node, "r", "--role", "read")})
+    assert "Subscription to" in writer.ask("SUB s 1\r\n")
+    assert "Subscription to" in writer.ask("SUB _INBOX.> 1\r\n")
+    assert "Publish to" in reader.ask("SUB s 1\r\nPUB s 0\r\n\r\n")
+    assert writer.ask("SUB _INBOX.w.* 1\r\nPUB s _INBOX.w.1 0\r\n\r\n") == ""
+    assert reader.ask("PUB _INBOX.w.1 0\r\n\r\n") == "MSG s 1 _INBOX.w.1 0\r\n\r\n"
+    assert writer.ask() == "MSG _INBOX.w.1 1 0\r\n\r\n"
+    ruled = Raw(node, auth_token=token_of(node, "x", "--allow", "pub,sub topic:mine.#"))
+    got = ruled.ask("SUB mine.> 1\r\nPUB theirs 0\r\n\r\nPUB mine.a 0\r\n\r\n")
+    assert re.fullmatch('-ERR .*"theirs".*\r\nMSG mine.a 1 0\r\n\r\n', got), got
+    assert re.search(r"\bnats\b", node.adminctl("connections", "the writer"))
+    node.adminctl("user", "delete", "w", "--yes")
+    assert writer.line() == "-ERR 'User Authentication Expired'\r\n"
+
+
+def test_tls_follows_info_and_a_stopping_node_says_so(_: Node) -> None:
+    with Node("--nats-port", "0", env={"RAILGUN_FRONTD_NATS_TLS": "true"}) as node:
+        assert "TLS Required" in Raw(node).ask()
+        client = Raw(node, ca=node.adminctl("cert", "ca"))
+        assert client.info["tls_required"]
+        assert client.ask("SUB t 1\r\nPUB t 0\r\n\r\n") == "MSG t 1 0\r\n\r\n"
+    assert '"ldm":true' in client.line()
+
+
+def test_a_burst_of_two_million_messages_loses_none(node: Node) -> None:
+    """The burst is larger than the subscriber's output may become, and it begins to read late."""
+    subscriber, publisher = Raw(node), Raw(node)
+    assert subscriber.ask("SUB b 1\r\n") == ""
+    part = f"PUB b 32\r\n{'x' * 32}\r\n" * 200_000
+    left = 10 * 200_000 * len(f"MSG b 1 32\r\n{'x' * 32}\r\n")
+    assert publisher.ask(part) == ""
+    rest = threading.Thread(target=lambda: [publisher.send(part) for _ in range(9)])
+    rest.start()
+    while left > 0:
+        piece = subscriber.socket.recv(1 << 20)
+        assert piece
+        left -= len(piece)
+    rest.join()
+    assert (left, publisher.ask(), subscriber.ask()) == (0, "", "")
+
+
+def test_nats_js(node: Node) -> None:
+    node.javascript("nats_core.mjs")
+
+
+def test_nats_go(node: Node) -> None:
+    env = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "CGO_ENABLED": "0"}
+    env["GOCACHE"] = str(build_dir().parent / "go-cache")
+    run("go", "run", HERE / "nats_core.go", node.address("nats"), env=env)
+
+
+def test_libnats(node: Node) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        program = Path(folder) / "client"
+        run("cc", "-o", program, HERE / "nats_core.c", "-lnats")
+        run(program, node.address("nats"))
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0")
