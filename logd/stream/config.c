@@ -194,6 +194,7 @@ void stream_want_config(struct stream *self, struct span packed)
     }
     /* Everything published from now on is after this entry in the log. */
     stream_take_fence(self, fields.fence);
+    self->record_bytes_max = fields.record_bytes_max;
     if (self->ids != NULL) {
         ids_configure(self->ids, &fields.ids);
     }
