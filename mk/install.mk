@@ -17,7 +17,7 @@ PAGES := man/man1/adminctl.1 $(DAEMONS:%=man/man8/%.8) bash-completion/completio
 UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
 # The manual, and the files that it links to. They keep their folders, so that the links work.
 # `install` first removes the pages of an earlier release, which may have other names.
-MANUAL := $(wildcard LICENSE README.md SECURITY.md HACKING.md docs/*.md docs/*.png docs/*/*.md \
+MANUAL := $(wildcard LICENSE README.md SECURITY.md HACKING.md docs/*.md docs/*.png docs/*/*.md sdk/*/README.md \
     client/railgun.h common/wire/*.proto examples/*.c examples/*.py examples/receiver/*.js* etc/*.conf monitoring/*)
 install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, configuration (an existing one stays), units, files for monitoring, docs, manual pages, completion
 	@$(BUILD_NOW) BUILD=release programs lib
@@ -52,7 +52,7 @@ deb: ## build Debian packages of the node, the library and its development files
 	@sh tests/lib/deps.sh deb
 	@$(BUILD_NOW) BUILD=release programs lib
 	@rm -rf build/deb && mkdir -p build/deb/source/build
-	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run . | tar -x -C build/deb/source
+	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run --exclude=node_modules . | tar -x -C build/deb/source
 	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release | tar -x -C build/deb/source
 	@cd build/deb/source && DEB_BUILD_OPTIONS=noautodbgsym dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
 	@rm -r build/deb/source && ls build/deb/*.deb
