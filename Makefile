@@ -153,7 +153,7 @@ demo: ## install what is missing, build, run a node in ./run/demo and show it at
 	@$(BUILD_NOW) BUILD=release programs > build.log 2>&1 || { cat build.log; exit 1; }; rm -f build.log
 	@sh examples/demo.sh build/release/bin ./run/demo
 
-include mk/tests.mk mk/bench.mk mk/install.mk
+include mk/tests.mk mk/sdk.mk mk/bench.mk mk/install.mk
 
 clean: ## remove everything built
 	rm -rf build

@@ -97,10 +97,12 @@ $(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
 # --- targets for people ---
 RUN    := python3 -B tests/lib/runner.py $(B)
 CHOOSE := python3 -B tests/lib/choose.py
+# `make check SDK=` leaves out the tests of the libraries.
+SDK    := sdk
 check: ## install what is missing, build, run every test; BUILD=asan: with ASan and UBSan
 	@sh tests/lib/deps.sh check
-	@$(BUILD_NOW) all test-bins
-	@$(RUN) unit sim replay docs system tls
+	@$(BUILD_NOW) all test-bins $(SDK:%=%-bins)
+	@$(RUN) unit sim replay docs system tls gateways $(SDK)
 test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; TLS=1: with encrypted clients
 	@sh tests/lib/deps.sh check
 	@targets=$$($(CHOOSE) targets $(B) $(or $(T),$(error say which tests, such as T=logd/group))) && $(BUILD_NOW) $$targets
@@ -182,5 +184,5 @@ compat: ## what users of earlier releases have: data, programs, scripts (tests/c
 	@bash tests/compat/run.sh
 lint: ## layers, headers, symbols, house rules, clang-format, clang-tidy, cppcheck, unused functions
 	@sh tests/lib/deps.sh lint
-	@$(BUILD_NOW) all
+	@$(BUILD_NOW) all sdk/js/dist/node.js
 	@sh tests/lint/lint.sh $(B) $(GEN)

@@ -132,11 +132,19 @@ def choose(word: str) -> dict[Path, str]:
     return found
 
 
+def suite(word: str) -> str:
+    """Return "sdk" or "gateways" for their words, such as sdk or sdk/python. Else nothing."""
+    first = word.split("/")[0]
+    return first if first in ("sdk", "gateways") else ""
+
+
 def targets(build: str, word: str) -> set[str]:
     """Return the targets of make that the tests of a word need."""
     if word in ("sim", "replay"):
         return {f"{word}-bins"}
-    if pages(word):
+    if suite(word) == "sdk":
+        return {"all", "sdk-bins"}
+    if pages(word) or suite(word):
         return {"all"}
     programs = set(map(program_of, choose("system" if word == "tls" else word)))
     needs_daemons = any(program.is_relative_to(SYSTEM) for program in programs)
@@ -150,6 +158,10 @@ def changed() -> list[str]:
     for file in subprocess.getoutput(command).splitlines():
         if file.startswith("tests/fuzz/"):
             words.append("replay")
+        elif file.startswith("sdk/"):
+            words.append("/".join(Path(file).parts[:2]))
+        elif file.startswith(("tests/sdk/", "tests/gateways/")):
+            words.append(Path(file).parts[1])
         elif pages(file) or below(file) or nearest(Path(file)):
             words.append(file)
         else:

@@ -1,32 +1,48 @@
 #!/bin/sh
-# deps: install from Debian what is missing. Usage: deps.sh build|demo|check|lint|deb|packages|pods|bench   (each includes the ones before)
+# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench   (each includes the ones before)
 # Root or sudo is needed only where a package is missing.
 set -eu
+<<<<<<< Updated upstream
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev"
 tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium"
+=======
+packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev"
+tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium git libjansson-dev python3-dev python3-pip python3-pytest python3-venv"
+tests="$tests kcat python3-kafka python3-confluent-kafka libnats-dev golang-go golang-github-nats-io-go-nats-dev"
+>>>>>>> Stashed changes
 case ${1:-build} in
 build) ;;
 demo) packages="$packages python3" ;;
+sdk) packages="$packages python3 python3-dev" ;;
 check) packages="$packages $tests" ;;
-lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy pyflakes3 node-typescript" ;;
+lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf" ;;
 packages) packages="mmdebstrap systemd-container lintian" ;;
 pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev openssl python3" ;;
-*) echo "usage: deps.sh build|demo|check|lint|deb|packages|pods|bench" >&2; exit 2 ;;
+*) echo "usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench" >&2; exit 2 ;;
 esac
-# The JavaScript receiver of the examples, which a test runs, needs packages from npm.
+# The folders that need packages from npm.
 purpose=${1:-build}
-case $purpose in check | lint) receiver=examples/receiver ;; *) receiver= ;; esac
-[ -z "$receiver" ] || command -v npm > /dev/null || packages="$packages npm"
+case $purpose in
+sdk) folders=sdk/js ;;
+check) folders="sdk/js examples/receiver tests/gateways" ;;
+lint) folders="sdk/js examples/receiver tests/gateways tests/lint" ;;
+*) folders= ;;
+esac
+[ -z "$folders" ] || command -v npm > /dev/null || packages="$packages npm"
 from_npm() {
-    [ -n "$receiver" ] && command -v npm > /dev/null || return 0
-    cmp -s $receiver/package-lock.json $receiver/node_modules/installed.json && return 0
-    npm ci --prefix $receiver --ignore-scripts --no-audit --no-fund --loglevel=error --fetch-retry-maxtimeout=10000 &&
-        cp $receiver/package-lock.json $receiver/node_modules/installed.json && return 0
-    rm -rf $receiver/node_modules
-    echo "npm could not install the packages of $receiver: its test is skipped, and lint fails" >&2
-    [ "$purpose" = check ]
+    command -v npm > /dev/null || return 0
+    # A test installs sdk/js without a network, from the cache in build/npm.
+    [ -z "$folders" ] || [ -d build/npm ] || rm -f sdk/js/node_modules/installed.json
+    for folder in $folders; do
+        cmp -s "$folder/package-lock.json" "$folder/node_modules/installed.json" && continue
+        npm ci --prefix "$folder" --cache "$PWD/build/npm" --ignore-scripts --no-audit --no-fund --loglevel=error --fetch-retry-maxtimeout=10000 &&
+            cp "$folder/package-lock.json" "$folder/node_modules/installed.json" && continue
+        rm -rf "$folder/node_modules"
+        echo "npm could not install the packages of $folder: its tests are skipped, and lint fails" >&2
+        [ "$purpose" = check ] || return 1
+    done
 }
 missing=
 for package in $packages; do

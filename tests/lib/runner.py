@@ -3,7 +3,8 @@
 
     runner.py BUILD_DIR WORD...
 
-A word is sim, replay or tls, or else a folder, a file, a page or part of a test's name (choose.py).
+A word is sim, replay, tls, sdk or gateways, or else a folder, a file, a page or part of a test's
+name (choose.py).
 With TLS=1 in the environment, all system tests have encrypted clients with a token.
 With WITHOUT=system/faults, the tests whose names begin like this are left out.
 With PERCENT=0-25, that part of the system tests and pages runs. The commit decides their order.
@@ -45,6 +46,7 @@ FAST_ASAN = {"ASAN_OPTIONS": "handle_sigill=1:malloc_context_size=8:quarantine_s
 USUAL_TIMEOUT = 30
 QUICK_TIMEOUT = 60
 QUICK_SECONDS = 30
+DEBIAN_PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # has the modules of deps.sh
 PROCESSORS = len(os.sched_getaffinity(0))
 
 
@@ -123,11 +125,42 @@ def simulations(build: Path) -> list[Job]:
     ]
 
 
+def gateway_jobs(build: Path) -> list[Job]:
+    """Return the tests with clients of other systems."""
+    return [
+        Job(f"gateways/{file.stem[:-5]}", [DEBIAN_PYTHON, "-B", str(file), str(build)], 30)
+        for file in sorted(Path("tests/gateways").glob("*_test.py"))
+    ]
+
+
+def library_jobs(build: Path) -> list[Job]:
+    """Return the tests of the libraries."""
+    parts = {
+        "c": "scenarios c",
+        "python/blocking": "scenarios python",
+        "python/asyncio": "scenarios asyncio",
+        "js/node": "scenarios node",
+        "js/chromium": "scenarios chromium",
+        "manual": "manual",
+        "faults": "faults",
+    }
+    for language in "python", "js":
+        parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}
+    command = [DEBIAN_PYTHON, "-B", "tests/sdk/sdk_run.py", str(build)]
+    return [
+        Job(f"sdk/{name}", [*command, *words.split()], 60, is_long="scenarios" not in words)
+        for name, words in parts.items()
+    ]
+
+
 def jobs_of(build: Path, word: str) -> list[Job]:
     """Return the jobs that a word of the command line stands for."""
     tls = {"SYSTEM_TLS": "1"}
     if word == "sim":
         return simulations(build)
+    if choose.suite(word):
+        jobs = library_jobs(build) + gateway_jobs(build)
+        return [job for job in jobs if Path(job.name).is_relative_to(word)]
     if word == "replay":
         targets = sorted(file.stem for file in Path("tests/fuzz").glob("*_fuzz.c"))
         return [
@@ -149,7 +182,7 @@ def part_of(jobs: list[Job], percent: str) -> list[Job]:
     return [
         job
         for job in jobs
-        if not (job.name.startswith("system/") or job.name.endswith(".md"))
+        if not (job.name.startswith(("system/", "gateways/")) or job.name.endswith(".md"))
         or zlib.crc32(commit + job.name.encode()) % 100 in part
     ]
 

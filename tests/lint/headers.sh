@@ -5,6 +5,7 @@ set -eu
 gen=$1
 cd "${2:-.}"
 bad=0
+python=$("$(command -v /usr/bin/python3 || echo python3)" -c 'import sysconfig; print(sysconfig.get_path("include"))')
 for header in $(git ls-files '*.h' 2> /dev/null || find . -name '*.h' | sed 's|^\./||'); do
     case $header in tests/lint/bad/*) [ -n "${2:-}" ] || continue ;; esac
     guard=$(echo "$header" | tr 'a-z/.-' 'A-Z___')
@@ -14,7 +15,7 @@ for header in $(git ls-files '*.h' 2> /dev/null || find . -name '*.h' | sed 's|^
     fi
     # The build has shown it for a header that its source includes first.
     [ "$(grep -m 1 '^#' "${header%.h}.c" 2> /dev/null)" != "#include \"$header\"" ] || continue
-    if ! echo "#include \"$header\"" | gcc -std=c17 -D_GNU_SOURCE -I. -I"$gen" -Wall -Wextra -Werror -fsyntax-only -x c -; then
+    if ! echo "#include \"$header\"" | gcc -std=c17 -D_GNU_SOURCE -I. -I"$gen" -isystem "$python" -Wall -Wextra -Werror -fsyntax-only -x c -; then
         echo "$header: does not compile alone"; bad=1
     fi
 done

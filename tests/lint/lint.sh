@@ -32,13 +32,14 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
 # The files in tests/compat stay as users of an earlier release have them, so they are not checked.
 sources=$(git ls-files '*.c' '*.h' | grep -Ev "^($here/bad|tests/compat)/")
 ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'adminctl/*.c')
-python=$(git ls-files '*.py' | grep -Ev "^(tests/compat|$here/bad)/")
+python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
 scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 # Large files first, so that all processors end together.
 tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 is_javascript() { for file; do node --check "$file" || return 1; done; }
+eslint() { sdk/js/node_modules/.bin/eslint --max-warnings 0 -c sdk/js/eslint.config.js "$@"; }
 # SECURITY.md says which tests show that a defence works.
 named_tests() {
     missing=0
@@ -66,7 +67,9 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     {
         [ -z "$(only '\.[ch]$')" ] || run clang-format clang-format --dry-run -Werror $(only '\.[ch]$')
         [ -z "$(only '\.sh$')" ] || run shellcheck shellcheck -S warning $(only '\.sh$')
-        [ -z "$(only '\.py$')" ] || run pyflakes pyflakes3 $(only '\.py$')
+        [ -z "$(only '\.pyi?$')" ] || run ruff node $here/ruff.mjs $(only '\.pyi?$')
+        [ -z "$(only '\.mjs$')" ] || run eslint eslint $(only '\.mjs$')
+        [ -z "$(only '^sdk/js/')" ] || run sdk-js npm run --silent --prefix sdk/js lint
         [ -z "$(only '^frontd/dashboard/page/')" ] || run tsc tsc -p frontd/dashboard/page
     }
 fi
@@ -97,8 +100,8 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
     run mypy mypy --strict $python
     refuses mypy no-untyped-def mypy --strict $here/bad/bad.py
-    run pyflakes pyflakes3 $python
-    refuses pyflakes "undefined name" pyflakes3 $here/bad/bad.py
+    run ruff node $here/ruff.mjs $python
+    refuses ruff "Undefined name" node $here/ruff.mjs $here/bad/bad.py
     # shellcheck disable=SC2046 # a list of files
     if has gofmt; then
         run gofmt is_formatted_go $(git ls-files '*.go' | grep -v "^$here/bad/")
@@ -110,6 +113,11 @@ case ${LINT_ONLY:-all} in all | fast)
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
     run tsc tsc -p frontd/dashboard/page
+    run sdk-js npm run --silent --prefix sdk/js lint
+    # shellcheck disable=SC2046 # a list of files
+    run eslint eslint $(git ls-files '*.mjs' | grep -Ev "^(sdk/js|$here/bad)/")
+    refuses eslint no-undef eslint $here/bad/bad.mjs
+    run tsc-gateways npm run --silent --prefix tests/gateways check
     run tsc-receiver npm run --silent --prefix examples/receiver check
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;

@@ -1,4 +1,4 @@
-"""A bad sample for mypy and pyflakes: no types, and a name that does not exist."""
+"""A bad sample for mypy and ruff: no types, and a name that does not exist."""
 
 
 def bad(value):

@@ -40,14 +40,14 @@ class BrowserError(Exception):
 class Browser:
     """One browser with one tab. It ends when this process does."""
 
-    def __init__(self, profile: Path) -> None:
+    def __init__(self, profile: Path, *flags: str) -> None:
         its_input, commands = os.pipe()
         answers, its_output = os.pipe()
         program = os.environ.get("CHROMIUM") or shutil.which("chromium") or "chromium"
         sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []
         self.process = subprocess.Popen(
             ["sh", "-c", 'exec "$@" 3<&0 4>&1 </dev/null >/dev/null', "sh", program]
-            + [*FLAGS, *sandbox, f"--user-data-dir={profile}", "about:blank"],
+            + [*FLAGS, *flags, *sandbox, f"--user-data-dir={profile}", "about:blank"],
             stdin=its_input,
             stdout=its_output,
             stderr=subprocess.DEVNULL,

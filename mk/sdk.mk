@@ -1,0 +1,49 @@
+# The packages for Python and JavaScript (sdk/), and what their tests need (tests/sdk).
+.PHONY: sdk sdk-packages sdk-bins
+
+# Debian's Python has the headers and pytest, also where another one comes first in PATH.
+PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
+WHEEL   := $(B)/sdk/wheel
+TARBALL := $(B)/sdk/railgun-$(VERSION).tgz
+# Python cannot load code with sanitizers. Such builds test the extension of the debug build.
+WHEEL_BUILD := $(if $(filter release,$(BUILD)),release,debug)
+WHEEL_ARCHIVES := $(foreach a,$(under_client),build/$(WHEEL_BUILD)/lib/$(subst /,_,$(a)).a)
+ifneq ($(WHEEL_BUILD),$(BUILD))
+.PHONY: wheel-archives
+$(WHEEL_ARCHIVES): wheel-archives ;
+wheel-archives: $(PB_HDR)
+	@$(MAKE) --no-print-directory BUILD=$(WHEEL_BUILD) CFLAGS= LDFLAGS= $(WHEEL_ARCHIVES)
+endif
+
+sdk: ## build the wheel for Python and the tarball for JavaScript, in build/sdk
+	@sh tests/lib/deps.sh sdk
+	@$(BUILD_NOW) BUILD=release sdk-packages
+	@rm -rf build/sdk && mkdir -p build/sdk
+	@cp build/release/sdk/wheel/*.whl build/release/sdk/*.tgz build/sdk && ls build/sdk/*
+sdk-packages: $(WHEEL) $(TARBALL)
+
+$(WHEEL): $(WHEEL_ARCHIVES) $(wildcard sdk/python/*.* $(addprefix sdk/python/,backend/*.* native/*.* railgun/*.*))
+	$(call say,pack,$@)
+	@rm -rf $@ $@.new
+	$(Q)$(PYTHON) -B sdk/python/backend/railgun_build.py --archives build/$(WHEEL_BUILD)/lib --wheel $@.new > /dev/null
+	@mv $@.new $@
+# The package is compiled in its folder, once for all builds.
+sdk/js/dist/node.js: $(PROTOS) common/base/err.h $(wildcard sdk/js/*.json sdk/js/scripts/* sdk/js/src/*.ts)
+	$(call say,tsc,sdk/js)
+	$(Q)npm run --silent --prefix sdk/js build && touch $@ || { rm -f $@; exit 1; }
+$(TARBALL): sdk/js/dist/node.js sdk/js/README.md
+	$(call say,pack,$@)
+	@mkdir -p $(@D)
+	$(Q)cd sdk/js && npm pack --silent --ignore-scripts --pack-destination $(abspath $(@D)) > /dev/null
+
+# The tests use what the packages contain. Those of JavaScript are skipped if npm has failed.
+sdk-bins: $(B)/tests/sdk/driver $(B)/sdk/python $(if $(wildcard sdk/js/node_modules),$(B)/sdk/node_modules)
+$(B)/sdk/python: $(WHEEL)
+	@rm -rf $@ && $(PYTHON) -m zipfile -e $</*.whl $@
+# Without a package.json there, Node.js would take "railgun" for the checkout itself.
+$(B)/sdk/node_modules: $(TARBALL)
+	@echo '{}' > $(@D)/package.json
+	@rm -rf $@ && mkdir -p $@/railgun && tar -xf $< --strip-components=1 -C $@/railgun
+$(B)/tests/sdk/driver: $(B)/tests/sdk/driver.o $(call archive,common/base) $(B)/lib/librailgun.so
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter-out %.so,$^) -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../../lib' -lrailgun -ljansson -lpthread

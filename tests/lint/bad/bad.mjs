@@ -1,0 +1,2 @@
+// A bad sample for eslint: a name that does not exist.
+missing();
