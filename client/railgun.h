@@ -505,7 +505,7 @@ int rg_commit_async(struct rg_consumer *consumer, const struct rg_txn *txn, rg_c
 
 /* An ephemeral message has a topic and goes to everybody who subscribes to it at that moment: at
  * most once, in order from one publisher to one subscriber. Without subscribers it is dropped. A
- * topic has up to 16 words of [A-Za-z0-9_-], separated by dots. In a matcher `*` stands for one
+ * topic has up to 16 words of UTF-8 without spaces, separated by dots. In a matcher `*` is one
  * word and `#` for any number of words. Each exchange has its own topics. NULL or "" is the
  * namespace's default exchange; rg_exchange_ensure makes others. */
 struct rg_es_message {

@@ -38,11 +38,20 @@ services:
     command: ["--set=listen.address=::"]
     # Change them in the file .env beside this one, which upgrades leave alone. With operator and
     # true, programs need neither a token nor TLS.
-    environment:
+    environment: &clients
       RAILGUN_FRONTD_LISTEN_LOCAL: ${RAILGUN_FRONTD_LISTEN_LOCAL:-none}
       RAILGUN_FRONTD_INSECURE_LISTEN: ${RAILGUN_FRONTD_INSECURE_LISTEN:-false}
       RAILGUN_FRONTD_LISTEN_ADVERTISE: ${RAILGUN_FRONTD_LISTEN_ADVERTISE:-localhost}
     ports: ["127.0.0.1:7470:7470"]
+  # For NATS and Kafka clients: docker compose --profile gateway
+  gateway:
+    <<: *daemon
+    profiles: [gateway]
+    image: railgun/frontd
+    build: {context: .., dockerfile: docker/Dockerfile, target: frontd}
+    command: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true", "--set=listen.address=::"]
+    environment: *clients
+    ports: ["127.0.0.1:4222:4222", "127.0.0.1:9092:9092"]
   pushd:
     <<: *daemon
     image: railgun/pushd

@@ -126,3 +126,14 @@ spec:
         limits: {memory: 1Gi}
       securityContext: *secure
       volumeMounts: *volumes
+    # For NATS and Kafka clients, remove the # from these lines.
+    # - name: gateway
+    #   image: railgun/frontd:latest
+    #   imagePullPolicy: Never
+    #   args: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true",
+    #          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
+    #   ports: [{containerPort: 4222}, {containerPort: 9092}]
+    #   livenessProbe: {httpGet: {path: /livez, port: 8620}, failureThreshold: 6}
+    #   resources: {limits: {memory: 1Gi}}
+    #   securityContext: *secure
+    #   volumeMounts: *volumes

@@ -23,6 +23,9 @@ plaintext: ""
 tlsSecret: ""
 # Each change gets into the object store within this time; "": 5m. See docs/operate/object-store.md.
 storeMaxLag: ""
+# Serve NATS clients on port 4222, and Kafka clients on port 9092.
+nats: false
+kafka: false
 push:
   # Run pushd. An upgrade with --reuse-values from a chart without it leaves it off.
   enabled: true

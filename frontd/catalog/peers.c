@@ -39,6 +39,8 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
             (is_near || !client_address_is_loopback(other->client))) {
             char *address = self->address[self->count];
             is_changed = is_changed || strcmp(address, other->client) != 0;
+            is_changed = is_changed || strcmp(self->nats[self->count], other->nats) != 0;
+            memcpy(self->nats[self->count], other->nats, sizeof(other->nats));
             memcpy(address, other->client, sizeof(other->client));
             self->pointers[self->count++] = address;
         }

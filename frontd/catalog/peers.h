@@ -14,7 +14,8 @@ struct peers {
     char address[PEERS_MAX][CLUSTER_CLIENT_SIZE];
     char *pointers[PEERS_MAX]; /* pointers to the addresses, as messages need them */
     size_t count;
-    uint32_t closed[PEERS_MAX]; /* the first nodes that listen only on loopback */
+    char nats[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* the NATS addresses of these nodes, or empty */
+    uint32_t closed[PEERS_MAX];                /* the first nodes that listen only on loopback */
     size_t closed_count;
     uint32_t nodes[CLUSTER_NODES_MAX]; /* all nodes of the cluster, also this one */
     size_t node_count;                 /* 0: this node is alone */

@@ -10,6 +10,7 @@
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
 
@@ -99,7 +100,14 @@ static void send_info(struct nats_client *self)
     buf_append_text(&line, gateway_needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
     buf_append_text(&line, needs_tls(self) ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
-    buf_append_text(&line, "}\r\n");
+    buf_append_text(&line, ",\"connect_urls\":[");
+    for (size_t i = 0; i < frontd->peers->count; i++) {
+        if (frontd->peers->nats[i][0] != '\0') {
+            buf_append_text(&line, line.data[line.size - 1] != '[' ? "," : "");
+            json_string(&line, span_of(frontd->peers->nats[i]));
+        }
+    }
+    buf_append_text(&line, "]}\r\n");
     send_text(self, buf_text(&line));
     buf_release(&line);
 }
@@ -237,8 +245,9 @@ static void client_frame(struct gateway_client *gateway, const struct gateway_fr
         nats_channel_frame(self, frame);
     } else if (frame->corr != 0) {
         nats_published(self, frame);
-    } else if (frame->type == BODY(GO_AWAY) && self->options.takes_info) {
-        self->is_leaving = true;
+    } else if ((frame->type == BODY(GO_AWAY) || frame->type == BODY(PEERS)) &&
+               self->options.takes_info) {
+        self->is_leaving |= frame->type == BODY(GO_AWAY);
         send_info(self);
     }
     if (self->is_waiting && frame->corr != 0) {

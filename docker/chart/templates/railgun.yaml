@@ -25,6 +25,12 @@ spec:
   selector: {app: {{ $name }}}
   ports:
     - {name: clients, port: 7470}
+    {{- if $v.nats }}
+    - {name: nats, port: 4222}
+    {{- end }}
+    {{- if $v.kafka }}
+    - {name: kafka, port: 9092}
+    {{- end }}
 ---
 # A pod that stops asks whether the StatefulSet was scaled down.
 apiVersion: v1
@@ -184,10 +190,16 @@ spec:
             {{- end }}
         {{- end }}
       containers:
-        - name: frontd
+        {{- range $role := ternary (list "frontd" "gateway") (list "frontd") (not (empty (or $v.nats $v.kafka))) }}
+        - name: {{ $role }}
           image: {{ $v.images }}/frontd:{{ $chosen.tag }}
           imagePullPolicy: IfNotPresent
           args:
+            {{- if eq $role "gateway" }}
+            - --instance=15
+            - --set=nats.enabled={{ $v.nats | default false }}
+            - --set=kafka.enabled={{ $v.kafka | default false }}
+            {{- end }}
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"
             - "--set=listen.address=::"
@@ -198,9 +210,13 @@ spec:
             - --set=tls.key=/etc/railgun/tls/tls.key
             {{- end }}
           env:
-            {{- include "railgun.address" . | nindent 12 }}
+            {{- include "railgun.address" $ | nindent 12 }}
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
+          {{- if eq $role "gateway" }}
+          ports: [{containerPort: 4222}, {containerPort: 9092}]
+          {{- include "railgun.probes" 8620 | nindent 10 }}
+          {{- else }}
           ports:
             - containerPort: 7470
           lifecycle:
@@ -210,14 +226,16 @@ spec:
                   - sh
                   - -c
                   - |
-                    {{- .Files.Get "files/stop.sh" | trim | nindent 20 }}
+                    {{- $.Files.Get "files/stop.sh" | trim | nindent 20 }}
           {{- include "railgun.probes" 8470 | nindent 10 }}
+          {{- end }}
           resources:
             limits: {memory: {{ $v.memory.frontd }}}
-          {{- include "railgun.container" . | nindent 10 }}
+          {{- include "railgun.container" $ | nindent 10 }}
             {{- if $v.tlsSecret }}
             - {name: tls, mountPath: /etc/railgun/tls, readOnly: true}
             {{- end }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -233,7 +233,7 @@ class Client:
     async def subscribe(
             self, *matchers: str, group: str | None = None, exchange: str | None = None,
             timeout: Seconds | None = None, max_messages: int = 10_000,
-            policy: Literal["drop_old", "drop_new", "conflate", "disconnect"] = "drop_old",
+            policy: Literal["drop_old", "drop_new", "conflate", "disconnect", "wait"] = "drop_old",
             sticky_by_key: bool = False, name: str | None = None,
             on_event: OnEvent | None = None) -> Subscription:
         """Subscribes to topics. In a matcher, `*` stands for one word and `#` for any number.
@@ -243,7 +243,7 @@ class Client:
         `policy`: what the server does when `max_messages` wait for this subscriber.
         `timeout` and `on_event` are as in `Stream.consume`."""
         session = self._session
-        policies = ("drop_old", "drop_new", "conflate", "disconnect")
+        policies = ("drop_old", "drop_new", "conflate", "disconnect", "wait")
         options = {"exchange": exchange, "group": group, "name": name, "max_messages": max_messages,
                    "policy": choice_of("policy", policy, policies), "sticky_by_key": sticky_by_key}
         source = await session.call(_native.open_subscription, session.link, session, matchers,

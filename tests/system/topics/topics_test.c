@@ -254,8 +254,7 @@ TEST_WITHIN(topics_match_as_amqp_says, 60)
     }
     check_table(all, clients);
     check_receipts(clients[1]);
-    static const char *const wrong[] = {"a..b", ".a",  "a.",   "a b",     "a.*b",
-                                        "##",   "a/b", "a.$b", "\xc3\xa4"};
+    static const char *const wrong[] = {"a..b", ".a", "a.", "a b", "a.>", "a\tb", "\xc3"};
     struct subscriber *other = subscribers_new(2);
     for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         uint32_t count = 0;

@@ -57,7 +57,7 @@ TEST(a_rule_that_cannot_be_read_is_refused_and_a_stored_one_denies_everything)
                                       "allow pub stream:a@",
                                       "allow pub  stream:a",
                                       "allow pub stream:a b",
-                                      "allow pub topic:a@b",
+                                      "allow pub topic:a.>",
                                       "allow pub stream:a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         ck_assert_msg(rule_problem(span_of(bad[i])) != NULL, "accepted: '%s'", bad[i]);

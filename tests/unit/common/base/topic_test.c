@@ -32,15 +32,16 @@ TEST(ordinary_topics_are_topics_and_matchers)
 TEST(wildcards_stand_alone_in_matchers_only)
 {
     static const char only[] = "only matchers may have wildcards";
-    static const char alone[] = "a wildcard must be a separate word";
     static const char *const matchers[] = {"*", "#", "*.a", "a.#.b", "#.#", "*.*.*", "$a.*"};
-    static const char *const neither[] = {"a*", "*a", "##", "**", "a.b#", "*#", "$#"};
+    static const char *const literal[] = {"a*", "*a", "##", "**", "a.b#", "*#", "$#"};
     for (size_t i = 0; i < sizeof(matchers) / sizeof(matchers[0]); i++) {
         check_reasons(matchers[i], only, NULL);
     }
-    for (size_t i = 0; i < sizeof(neither) / sizeof(neither[0]); i++) {
-        check_reasons(neither[i], only, alone);
+    for (size_t i = 0; i < sizeof(literal) / sizeof(literal[0]); i++) {
+        check_reasons(literal[i], NULL, NULL);
+        ck_assert(!topic_has_wildcard(span_of(literal[i])));
     }
+    check_reasons("a.>", "'>' alone is no word", "'>' alone is no word");
 }
 
 TEST(words_are_not_empty_and_not_too_many)
@@ -54,12 +55,12 @@ TEST(words_are_not_empty_and_not_too_many)
     check_reasons(text, "more than 16 words", "more than 16 words");
 }
 
-TEST(a_dollar_begins_the_first_word_only)
+TEST(words_may_have_signs_that_older_releases_refuse)
 {
-    static const char *const texts[] = {"a.$b", "a$", "$$", "a.b.$"};
+    static const char *const texts[] = {"a.$b", "a$", "$$", "ann@example:80", "\xc3\xa4"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        check_reasons(texts[i], "'$' is only allowed at the start of the first word",
-                      "'$' is only allowed at the start of the first word");
+        check_reasons(texts[i], NULL, NULL);
+        ck_assert(!topic_is_plain(span_of(texts[i])));
     }
 }
 
@@ -72,13 +73,12 @@ TEST(a_topic_has_at_most_255_bytes)
     ck_assert_str_eq(topic_check_matcher(span_make(text, 256)), "longer than 255 bytes");
 }
 
-TEST(all_other_bytes_are_refused)
+TEST(spaces_control_characters_and_broken_utf8_are_refused)
 {
-    static const char allowed[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.";
+    ck_assert_ptr_nonnull(topic_check(span_of("\xc2\x9b")));
     for (unsigned byte = 0; byte < 256; byte++) {
         char text[3] = {'a', (char) byte, 'b'};
-        bool good = byte != 0 && strchr(allowed, (int) byte) != NULL;
+        bool good = byte > ' ' && byte < 0x7f;
         ck_assert_msg((topic_check(span_make(text, 3)) == NULL) == good, "byte %u", byte);
         ck_assert_msg((topic_check_matcher(span_make(text, 3)) == NULL) == good, "byte %u", byte);
     }

@@ -462,7 +462,7 @@ TEST(clients_may_not_set_reply_to)
     pb_append_bytes(&f.frame, 15, buf_span(&message));
     ck_assert_int_eq(fake_publish(f.publisher, 1, &f.frame), 0);
     fake_expect_error(f.publisher, 1, ERR_BAD_REQUEST,
-                      "message 1: reply_to: set by the server only");
+                      "message 1: reply_to: clients may only set '>' and a topic");
 }
 
 TEST(a_malformed_frame_closes_the_connection_even_after_waiting)

@@ -82,7 +82,7 @@ TEST(errors_name_the_invalid_field)
     fake_expect_error(conn, 4, ERR_BAD_REQUEST, "group: empty word");
     message.group = NULL;
     message.has_policy = true;
-    message.policy = (Railgun__EsSubscribe__Policy) 4;
+    message.policy = (Railgun__EsSubscribe__Policy) 5;
     ck_assert_int_eq(subscribe(conn, 1, 5, &message), 0);
     fake_expect_error(conn, 5, ERR_BAD_REQUEST, "policy: unknown");
     message.has_policy = false;

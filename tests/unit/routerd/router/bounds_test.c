@@ -40,7 +40,7 @@ TEST(a_malformed_message_ends_the_session)
         {RAILGUN__BUS_TYPE__BUS_ROUTE_LOOKUP, "\x1a\x02..", 4},
         {RAILGUN__BUS_TYPE__BUS_ROUTE_LOOKUP,
          "\x1a\x02"
-         "a*",
+         "a ",
          4},
         {RAILGUN__BUS_TYPE__BUS_ROUTE_RELEASE, "", 0},
         {RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM, "\x12\x09xx", 4},
