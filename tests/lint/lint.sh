@@ -39,7 +39,7 @@ tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clan
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 is_javascript() { for file; do node --check "$file" || return 1; done; }
-eslint() { sdk/js/node_modules/.bin/eslint --max-warnings 0 -c sdk/js/eslint.config.js "$@"; }
+eslint() { sdk/js/node_modules/.bin/eslint --max-warnings 0 --global process,Buffer -c sdk/js/eslint.config.js "$@"; }
 # SECURITY.md says which tests show that a defence works.
 named_tests() {
     missing=0
