@@ -242,7 +242,10 @@ const char *rules_read_wish(struct span verb, struct span resource, struct rules
     }
     const char *problem = resource_read(resource, &wish.kind, &wish.name, &wish.group);
     *ret_wish = wish;
-    return problem;
+    /* every topic may be asked for, also one that is no valid pattern of a rule */
+    return wish.kind == RULES_TOPIC && wish.name.size != 0 && topic_check(wish.name) == NULL
+               ? NULL
+               : problem;
 }
 
 struct rules *rules_new(char *const *texts, size_t count)

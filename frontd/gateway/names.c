@@ -29,7 +29,7 @@ void gateway_foreign_name(struct buf *out, struct span group)
     unsigned count = 0;
     bool is_encoded = span_begins_with(group, span_of(PREFIX));
     for (size_t i = strlen(PREFIX); is_encoded && i < group.size; i++) {
-        const char *digit = memchr(DIGITS, group.data[i], strlen(DIGITS));
+        const char *digit = memchr(DIGITS, group.data[i], sizeof(DIGITS) - 1);
         is_encoded = digit != NULL;
         bits = (bits & 0xff) << 6 | (is_encoded ? (uint32_t) (digit - DIGITS) : 0);
         count += 6;

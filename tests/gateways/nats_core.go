@@ -17,10 +17,14 @@ func check(err error) {
 
 func main() {
 	refused := make(chan error, 1)
-	onError := nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { refused <- err })
+	onError := nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+		refused <- err
+	})
 	responder, err := nats.Connect(os.Args[1], nats.Timeout(time.Minute), onError)
 	check(err)
-	_, err = responder.QueueSubscribe("go.*", "workers", func(m *nats.Msg) { check(m.Respond(m.Data)) })
+	_, err = responder.QueueSubscribe("go.*", "workers", func(m *nats.Msg) {
+		check(m.Respond(m.Data))
+	})
 	check(err)
 	check(responder.Publish("go.#", nil))
 	log.Print(<-refused)

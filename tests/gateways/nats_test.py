@@ -146,7 +146,8 @@ def test_requests_cross_between_nats_and_native_clients(node: Node) -> None:
     assert client.ask("SUB _INBOX.r.* 1\r\nSUB foreign 2\r\n" + request) == (
         "HMSG _INBOX.r.1 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n"
     )
-    with subprocess.Popen(node.command("reply", "native", "--text", "ho", "--count", "1")) as responder:
+    reply = node.command("reply", "native", "--text", "ho", "--count", "1")
+    with subprocess.Popen(reply) as responder:
         got: list[str] = []
 
         def is_served() -> bool:
@@ -176,7 +177,8 @@ def test_tokens_roles_and_rules_apply(node: Node) -> None:
     got = ruled.ask("SUB mine.> 1\r\nPUB theirs 0\r\n\r\nPUB mine.a 0\r\n\r\n")
     assert re.fullmatch('-ERR .*"theirs".*\r\nMSG mine.a 1 0\r\n\r\n', got), got
     address = (node.dir / "run/frontd-0.address").read_text().strip()
-    assert '"nats"' in run("curl", "--noproxy", "*", f"http://{address}/v1/connections?search=writer")
+    url = f"http://{address}/v1/connections?search=writer"
+    assert '"nats"' in run("curl", "--noproxy", "*", url)
     node.adminctl("user", "delete", "w", "--yes", "w")
     assert writer.line() == "-ERR 'User Authentication Expired'\r\n"
 
@@ -197,7 +199,7 @@ def test_a_burst_of_two_million_messages_loses_none(node: Node) -> None:
     part = f"PUB b 32\r\n{'x' * 32}\r\n" * 200_000
     left = 10 * 200_000 * len(f"MSG b 1 32\r\n{'x' * 32}\r\n")
     assert publisher.ask(part) == ""
-    rest = threading.Thread(target=lambda: [publisher.send(part) for _ in range(9)])
+    rest = threading.Thread(target=publisher.send, args=(part * 9,))
     rest.start()
     while left > 0:
         piece = subscriber.socket.recv(1 << 20)

@@ -208,6 +208,7 @@ static bool check_subscribe(struct fake *fake, const struct frame_view *view)
     ck_assert_uint_eq(subscribe->max_messages, 5);
     ck_assert_uint_eq(subscribe->max_bytes, 6);
     ck_assert(subscribe->sticky_by_key);
+    ck_assert(subscribe->no_echo);
     ck_assert_str_eq(subscribe->consumer, "me");
     ck_assert_ptr_null(subscribe->credit);
     SCAN_FREE(&subscribe);
@@ -228,7 +229,7 @@ CLIENT_TEST(a_subscription_is_made_again_with_all_its_options)
     options.matchers = matchers;
     options.matcher_count = 2;
     options.name = "me";
-    options.policy = RG_CONFLATE;
+    options.policy = RG_CONFLATE | RG_NO_ECHO;
     options.max_messages = 5;
     options.max_bytes = 6;
     options.sticky_by_key = true;
