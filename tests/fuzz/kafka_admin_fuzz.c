@@ -1,0 +1,208 @@
+/* kafka_admin_fuzz: any bytes as Kafka's requests about groups, topics and settings. Each request
+ * is a byte for its kind, one for its version, one for its size, and its body. The connection and
+ * the session are fakes. Every request must get exactly one reply. */
+#include "common/base/err.h"
+#include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/run/loop.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/brokers.h"
+#include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/auth.h"
+#include "frontd/session/pushes.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { CALLS_MAX = 8 };
+
+struct ask {
+    kafka_answer_fn *answer;
+    void *ud;
+};
+
+struct fake_call {
+    struct kafka_call call;
+    struct buf memory; /* pointers */
+    struct buf asks;   /* struct ask */
+    kafka_step_fn *next;
+    unsigned replies;
+};
+
+#define FAKE(call) ((struct fake_call *) (call))
+
+void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
+               void *ud)
+{
+    const struct ask ask = {answer, ud};
+    INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
+    buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
+}
+
+void kafka_then(struct kafka_call *call, kafka_step_fn *next)
+{
+    FAKE(call)->next = next;
+}
+
+void kafka_reply(struct kafka_call *call)
+{
+    FAKE(call)->replies++;
+}
+
+void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)
+{
+    void *memory = mem_new_array(count > 0 ? (size_t) count : 1, size);
+    buf_append(&FAKE(call)->memory, span_make(&memory, sizeof(memory)));
+    return memory;
+}
+
+struct span kafka_keep(struct kafka_call *call, struct span bytes)
+{
+    if (bytes.data != NULL) {
+        bytes.data = memcpy(kafka_new_array(call, (int64_t) bytes.size, 1), bytes.data, bytes.size);
+    }
+    return bytes;
+}
+
+const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    static const struct kafka_broker self = {.id = 1, .is_self = true};
+    (void) call;
+    *ret_count = 1;
+    return &self;
+}
+
+struct span kafka_cluster_id(struct kafka_call *call)
+{
+    return call->client_id;
+}
+
+enum conn_state conn_state(const struct conn *self)
+{
+    (void) self;
+    return CONN_READY;
+}
+
+bool auth_sees(const struct session *session, struct span stream)
+{
+    return session != NULL && !span_is(stream, "x");
+}
+
+bool auth_may(const struct session *session, const struct rules_wish *wish)
+{
+    return auth_sees(session, wish->name) && auth_sees(session, wish->group);
+}
+
+void audit_denial(const struct session *session, const struct rules_wish *about, const char *detail)
+{
+    INVARIANT(session != NULL && about != NULL && detail != NULL);
+}
+
+bool pushes_is_in_spec(struct span spec)
+{
+    return spec.size != 0;
+}
+
+/* The topic "t" has two partitions, and the group "g" has a position in both. */
+static struct catalog *catalog_make(void)
+{
+    struct catalog *catalog = catalog_new();
+    struct buf changes = {0};
+    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
+    pb_append_varint(&changes, CATALOG_CHANGES__RESET, 1);
+    for (uint8_t i = 1; i <= 2; i++) {
+        const struct uuid id = {{i}};
+        size_t item = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
+        pb_append_bytes(&changes, CATALOG_STREAM__NAMESPACE, span_of("default"));
+        pb_append_bytes(&changes, CATALOG_STREAM__NAME, span_of(i == 1 ? "t" : "t._p1"));
+        pb_append_bytes(&changes, CATALOG_STREAM__STREAM_ID, uuid_span(&id));
+        pb_append_varint(&changes, CATALOG_STREAM__LOG_GROUP, 1024U + i);
+        pb_append_varint(&changes, CATALOG_STREAM__VERSION, 1);
+        size_t spec = pb_begin(&changes, CATALOG_STREAM__SPEC);
+        pb_append_varint(&changes, STREAM_SPEC__MAX_AGE_MS, 5);
+        pb_append_bytes(&changes, STREAM_SPEC__LABELS,
+                        span_of("kafka.partitions=2\n\nkafka.config.a=b\nother"));
+        pb_end(&changes, spec);
+        pb_end(&changes, item);
+        item = pb_begin(&changes, CATALOG_CHANGES__GROUPS);
+        pb_append_varint(&changes, CATALOG_GROUP__GROUP_ID, i);
+        pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
+        pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("g"));
+        pb_end(&changes, item);
+    }
+    catalog_watched(catalog, 1);
+    INVARIANT(catalog_apply(catalog, buf_span(&changes)) == 0 && catalog_is_known(catalog));
+    buf_release(&changes);
+    return catalog;
+}
+
+static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
+{
+    const struct kafka_answer answer = {.error = error};
+    for (; step != NULL; step = self->next) {
+        self->next = NULL;
+        step(&self->call);
+        for (size_t at = 0; at < self->asks.size; at += sizeof(struct ask)) {
+            struct ask ask;
+            memcpy(&ask, self->asks.data + at, sizeof(ask));
+            ask.answer(&self->call, ask.ud, &answer);
+        }
+        buf_release(&self->asks);
+    }
+}
+
+static void call_end(struct fake_call *self)
+{
+    INVARIANT(self->replies == 1);
+    if (self->call.on_end != NULL) {
+        self->call.on_end(&self->call);
+    }
+    for (size_t at = 0; at < self->memory.size; at += sizeof(void *)) {
+        void *memory = NULL;
+        memcpy(&memory, self->memory.data + at, sizeof(memory));
+        mem_free(memory);
+    }
+    buf_release(&self->memory);
+    buf_release(&self->call.out.bytes);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct frontd frontd;
+    if (frontd.loop == NULL) {
+        frontd.loop = loop_new();
+        frontd.catalog = catalog_make();
+    }
+    struct session session = {.namespace_ = span_of("default"), .who.verbs = ACCESS_CONSUME};
+    struct fake_call calls[CALLS_MAX] = {0};
+    const struct kafka_part *part = kafka_admin_new(&frontd);
+    struct kafka_in input = {.rest = span_make(data, size)};
+    size_t count = 0;
+    for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
+        const uint8_t *head = kafka_take(&input, 3).data;
+        const struct kafka_api *api = &part->apis[head[0] % part->api_count];
+        int16_t version = (int16_t) (head[1] & 15);
+        if (version < api->version_min || version > api->version_max) {
+            version = api->version_max;
+        }
+        bool is_flexible = version >= api->flexible_since;
+        struct kafka_call *call = &calls[count].call;
+        *call = (struct kafka_call){
+            .frontd = &frontd,
+            .session = &session,
+            .part = part->state,
+            .in = {.version = version, .is_flexible = is_flexible},
+            .out = {.version = version, .is_flexible = is_flexible},
+        };
+        size_t body = head[2] < input.rest.size ? head[2] : input.rest.size;
+        call->in.rest = kafka_keep(call, kafka_take(&input, body));
+        call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
+    }
+    kafka_admin_free(part->state); /* answers the joins that wait */
+    for (size_t i = 0; i < count; i++) {
+        call_end(&calls[i]);
+    }
+    return 0;
+}
