@@ -12,12 +12,14 @@
 
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
+#include "frontd/session/auth.h"
 
 #define AT(name) RAILGUN__START__AT__AT_##name
 
 enum {
     PAGE_RECORDS_MAX = 65536,
     PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
+    MANY_PARTITIONS = 8,
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed */
     /* instead of a time in ListOffsets: */
@@ -136,20 +138,18 @@ static void fetch_decide(struct kafka_call *call)
     struct loop *loop = call->frontd->loop;
     bool waits = self->records.size == 0 && loop_now_ms(loop) < self->until_ms &&
                  conn_state(call->session->conn) == CONN_READY;
-    if (waits) {
-        wheel_add(loop_wheel(loop), &self->timer, self->until_ms);
-    }
-    for (size_t i = 0; i < self->partitions.count && waits; i++) {
+    wheel_add(loop_wheel(loop), &self->timer, self->until_ms);
+    for (size_t i = 0; i < self->partitions.count; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
+        bool is_at_end = partition->error == KAFKA_OK && partition->offset == partition->end_offset;
         const struct catalog_stream *stream =
-            partition->error == KAFKA_OK ? kafka_partition_begin(&self->partitions, call, partition)
-                                         : NULL;
-        waits = stream != NULL;
-        if (waits) {
+            is_at_end ? kafka_partition_begin(&self->partitions, call, partition) : NULL;
+        waits = waits && stream != NULL;
+        if (stream != NULL && (waits || self->partitions.count >= MANY_PARTITIONS)) {
             partition->waiter.wake = fetch_wake;
             partition->waiter.ud = call;
-            kafka_tails_wait(call->kafka, stream, (uint64_t) partition->offset + 1,
-                             &partition->waiter);
+            kafka_tails_wait(call->kafka, stream, (uint64_t) partition->first_offset + 1,
+                             (uint64_t) partition->end_offset + 1, &partition->waiter);
         }
     }
     if (!waits) {
@@ -158,22 +158,44 @@ static void fetch_decide(struct kafka_call *call)
     }
 }
 
+/* One of many partitions needs no Read while a Read waits at its offset. So idle partitions take
+ * neither time nor a share of the reply from busy ones. */
+static void skip_if_idle(struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct fetch *self = call->state;
+    const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
+    uint64_t first = stream != NULL
+                         ? kafka_tails_first(call->kafka, stream, (uint64_t) partition->offset + 1)
+                         : 0;
+    if (first != 0 && auth_may(call->session,
+                               &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
+        partition->is_read = true;
+        partition->first_offset = (int64_t) first - 1;
+        partition->end_offset = partition->offset;
+    }
+}
+
 /* Read the partitions that may have records. */
 static void fetch_again(struct wheel_timer *timer, void *ud)
 {
     struct kafka_call *call = ud;
     struct fetch *self = call->state;
-    uint64_t share = max_u64(self->bytes_max / max_u64(self->partitions.count, 1), PAGE_BYTES_MIN);
+    struct kafka_partition *all = self->partitions.all;
+    size_t unread = 0;
     (void) timer;
     for (size_t i = 0; i < self->partitions.count; i++) {
-        struct kafka_partition *partition = &self->partitions.all[i];
-        if (partition->is_read ||
-            kafka_partition_begin(&self->partitions, call, partition) == NULL) {
-            continue;
+        if (!all[i].is_read && self->partitions.count >= MANY_PARTITIONS) {
+            skip_if_idle(call, &all[i]);
         }
-        partition->is_read = true;
-        ask_read(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1,
-                 min_u64((uint64_t) partition->bytes_max, share), on_page);
+        unread += !all[i].is_read;
+    }
+    uint64_t share = max_u64(self->bytes_max / max_u64(unread, 1), PAGE_BYTES_MIN);
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        if (!all[i].is_read && kafka_partition_begin(&self->partitions, call, &all[i]) != NULL) {
+            all[i].is_read = true;
+            ask_read(call, &all[i], AT(OFFSET), (uint64_t) all[i].offset + 1,
+                     min_u64((uint64_t) all[i].bytes_max, share), on_page);
+        }
     }
     kafka_then(call, fetch_decide);
 }

@@ -56,9 +56,9 @@ static uint64_t number_of(int64_t next_sequence)
     return ((uint64_t) (next_sequence - 1) & INT32_MAX) + 1;
 }
 
-/* A stream that does not know the producer takes only its oldest open batch. A batch that has failed
- * is still open: the client repeats it, but may send later ones before it reads the error. So
- * `starts` has the first sequence that was not followed by a success. Is that this batch? */
+/* A stream that does not know the producer takes only its oldest open batch. A failed batch is
+ * still open: the client repeats it, but may send later ones before it reads the error. So `starts`
+ * has the first sequence that was not followed by a success. Is that this batch? */
 static bool is_start(struct kafka_client *client, struct kafka_partition *partition,
                      const struct kafka_batch *batch)
 {
@@ -124,7 +124,10 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
         return 0;
     }
     /* The batch for an unknown topic is read, too: it comes again, and is the producer's start. */
-    buf_reset(exists ? &kafka->plain : body);
+    if (!exists) {
+        buf_reset(body);
+    }
+    buf_reset(&kafka->plain);
     size_t begin = pb_begin(body, PUBLISH__BATCH);
     enum kafka_error error =
         kafka_records_read(partition->records, size_max, &kafka->plain, body, &batch);

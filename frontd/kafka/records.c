@@ -142,7 +142,7 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
 static uint8_t *put_bytes(uint8_t *at, struct span bytes, bool is_null)
 {
     at = kafka_put_varint(at, is_null ? -1 : (int64_t) bytes.size);
-    if (bytes.size != 0) {
+    if (bytes.data != NULL) {
         memcpy(at, bytes.data, bytes.size);
     }
     return at + bytes.size;

@@ -14,7 +14,8 @@ enum { WAIT_MS = 5000 };
 
 struct tail {
     struct hash64 *of; /* NULL: the table is gone */
-    uint64_t offset;
+    uint64_t first;
+    uint64_t end;
     struct list waiters;
 };
 
@@ -34,12 +35,12 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     mem_free(self);
 }
 
-void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t offset,
-                      struct kafka_waiter *waiter)
+void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t first,
+                      uint64_t end, struct kafka_waiter *waiter)
 {
     struct tail *self = hash64_get(kafka->tails, stream->log_group);
     kafka_tails_forget(waiter);
-    if (self != NULL && self->offset > offset) {
+    if (self != NULL && self->end > end) {
         waiter->wake(waiter, false); /* another client has seen more */
         return;
     }
@@ -49,7 +50,8 @@ void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, 
     }
     self = MEM_NEW(struct tail);
     self->of = kafka->tails;
-    self->offset = offset;
+    self->first = first;
+    self->end = end;
     list_init(&self->waiters);
     list_push_back(&self->waiters, &waiter->link);
     (void) hash64_put(kafka->tails, stream->log_group, self); /* it had none */
@@ -57,7 +59,7 @@ void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, 
     struct buf read = {0};
     size_t start = pb_begin(&read, READ__START);
     pb_append_varint(&read, START__AT, RAILGUN__START__AT__AT_OFFSET);
-    pb_append_varint(&read, START__OFFSET, offset);
+    pb_append_varint(&read, START__OFFSET, end);
     pb_end(&read, start);
     pb_append_varint(&read, READ__MAX_RECORDS, 1);
     pb_append_varint(&read, READ__WAIT_MS, WAIT_MS);
@@ -70,6 +72,13 @@ void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, 
     to_logd_ask(kafka->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream,
                 buf_span(&read), WAIT_MS);
     buf_release(&read);
+}
+
+uint64_t kafka_tails_first(const struct kafka *kafka, const struct catalog_stream *stream,
+                           uint64_t end)
+{
+    const struct tail *self = hash64_get(kafka->tails, stream->log_group);
+    return self != NULL && self->end == end ? self->first : 0;
 }
 
 void kafka_tails_forget(struct kafka_waiter *waiter)

@@ -13,9 +13,12 @@ struct kafka_waiter {
     void *ud;
 };
 
-/* Wait until the stream has the record with this offset, which is its end. */
-void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t offset,
-                      struct kafka_waiter *waiter);
+/* A Read has just found these offsets of the stream: wait until it has more records. */
+void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t first,
+                      uint64_t end, struct kafka_waiter *waiter);
+/* If a Read waits at this end of the stream, returns the first offset that came with it; else 0. */
+uint64_t kafka_tails_first(const struct kafka *kafka, const struct catalog_stream *stream,
+                           uint64_t end);
 void kafka_tails_forget(struct kafka_waiter *waiter);
 void kafka_tails_destroy(struct hash64 **tails);
 

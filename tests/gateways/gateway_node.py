@@ -11,6 +11,8 @@ By hand: NAME_test.py BUILD_DIR [WORD], for the tests whose names contain the wo
 """
 
 import os
+import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -86,6 +88,11 @@ class Node:
     def log(self) -> str:
         """Return the log of the gateway."""
         return (self.dir / "log/frontd-15.log").read_text(errors="replace")
+
+    def kill(self, daemon: str) -> None:
+        """Kill a daemon, such as "logd". The node starts it again."""
+        log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")
+        os.kill(int(re.findall(r'event="starting".* pid=(\d+)', log)[-1]), signal.SIGKILL)
 
     def command(self, *words: str) -> list[str]:
         """Return a command line of adminctl for this node."""

@@ -1,5 +1,6 @@
 // kafkajs, as an idempotent producer with gzip, gets back exactly what it has sent.
 import assert from "node:assert/strict";
+import process from "node:process";
 import kafkajs from "kafkajs";
 
 const kafka = new kafkajs.Kafka({

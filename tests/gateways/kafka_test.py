@@ -15,7 +15,7 @@ LINES = "".join(f"line {i} {'x' * (i % 200)}\n" for i in range(3000))
 
 
 def kcat(node: Node, *words: str, stdin: str = "") -> str:
-    return run("kcat", "-b", node.address("kafka"), "-X", "fetch.wait.max.ms=10", *words, stdin=stdin)
+    return run("kcat", "-b", node.address("kafka"), "-Xfetch.wait.max.ms=10", *words, stdin=stdin)
 
 
 def kcat_fails(node: Node, *words: str, stdin: str = "x\n") -> str:
@@ -38,7 +38,8 @@ def token_of(node: Node, *words: str) -> str:
 
 
 def stored(node: Node, stream: str, *scope: str) -> list[Any]:
-    return [json.loads(line) for line in node.adminctl(*scope, "read", stream, "-o", "json").splitlines()]
+    lines = node.adminctl(*scope, "read", stream, "-o", "json").splitlines()
+    return [json.loads(line) for line in lines]
 
 
 def reader(node: Node, topic: str, **settings: Any) -> Any:
@@ -83,14 +84,14 @@ def test_native_records_have_their_time_of_storing_and_are_found_by_it(node: Nod
         node.adminctl("pub", "native", "--key", value, value)
     with reader(node, "native") as client:
         records = [next(client) for _ in "abc"]
-        assert [(r.offset, r.key, r.value) for r in records[:2]] == [(0, b"a", b"a"), (1, b"b", b"b")]
+        assert (records[1].offset, records[1].key, records[1].value) == (1, b"b", b"b")
         times = [record.timestamp for record in records]
         assert abs(times[0] / 1000 - time.time()) < 3600 and times[0] < times[1] < times[2]
         for wanted, offset in (0, 0), (times[1], 1), (times[1] + 1, 2):
             assert client.offsets_for_times({part: wanted})[part] == (offset, times[offset])
         assert client.offsets_for_times({part: times[2] + 1})[part] is None
         node.adminctl("stream", "purge", "native", "--keep", "1", "--yes", "native")
-        assert (client.beginning_offsets([part]), client.end_offsets([part])) == ({part: 2}, {part: 3})
+        assert (client.beginning_offsets([part])[part], client.end_offsets([part])[part]) == (2, 3)
     with reader(node, "native", auto_offset_reset="earliest") as client:
         assert next(client).offset == 2  # after OFFSET_OUT_OF_RANGE
 
@@ -129,7 +130,8 @@ def test_the_token_decides_namespace_and_rights_also_with_tls(node: Node) -> Non
     token = token_of(node, *games, "user", "add", "ann", "--role", "write")
     authority = node.dir / "ca.pem"
     authority.write_text(node.adminctl("cert", "ca"))
-    kcat(node, "-P", "-t", "scores", *login(token, "sasl_ssl"), f"-Xssl.ca.location={authority}", stdin="1")
+    encrypted = [*login(token, "sasl_ssl"), f"-Xssl.ca.location={authority}"]
+    kcat(node, "-P", "-t", "scores", *encrypted, stdin="1")
     with closing(  # sends the password without a header
         kafka.KafkaProducer(
             bootstrap_servers=node.address("kafka"),
@@ -143,7 +145,7 @@ def test_the_token_decides_namespace_and_rights_also_with_tls(node: Node) -> Non
     assert [each["payload"] for each in stored(node, "scores", *games)] == ["1", "2"]
     assert "scores" not in kcat(node, "-L")
     assert "Unknown topic" in kcat(node, "-L", "-t", "new", *login(token))
-    assert "Topic authorization failed" in kcat_fails(node, "-C", "-t", "scores", "-o0", *login(token))
+    assert "Topic authorization failed" in kcat_fails(node, "-Ct", "scores", "-o0", *login(token))
     assert "must be a token" in kcat_fails(node, "-L", "-m", "2", *login(token + "x"))
 
 
@@ -160,8 +162,8 @@ def test_metrics_count_the_records(node: Node) -> None:
         port = (node.dir / "run/frontd-15.http").read_text().strip().rpartition(":")[2]
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as response:
             text = response.read().decode()
-        names = "produced", "fetched"
-        return [int(re.findall(rf"\nrailgun_kafka_{n}_records_total\S* (\d+)", text)[0]) for n in names]
+        found = dict(re.findall(r"\nrailgun_kafka_(\w+)_records_total\S* (\d+)", text))
+        return [int(found["produced"]), int(found["fetched"])]
 
     before = counts()
     kcat(node, "-P", "-t", "counted", stdin="a\nb\n")

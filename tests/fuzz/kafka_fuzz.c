@@ -1,0 +1,89 @@
+/* kafka_fuzz: any bytes as a Kafka batch, and as a request. A batch that is accepted is a valid
+ * RecordBatch, and stays the same on its way to a Kafka client and back. */
+#include "common/base/crc32c.h"
+#include "common/base/err.h"
+#include "common/base/invariant.h"
+#include "common/wire/batch.h"
+
+#include "frontd/kafka/codec.h"
+#include "frontd/kafka/records.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { SIZE_MAX_PLAIN = 64 << 10, HEADER_SIZE = 61, AT_ATTRIBUTES = 21 };
+
+/* Records without a time get one when they are fetched. */
+static bool have_times(struct span batch)
+{
+    struct batch_record record = {.has_event_ms = true};
+    while (record.has_event_ms && batch_next(&batch, &record) == 1) {
+    }
+    return record.has_event_ms;
+}
+
+static void as_batch(struct span input)
+{
+    struct batch_limits limits = batch_limits_default();
+    struct batch_summary summary;
+    struct kafka_batch batch;
+    uint32_t wrong = 0;
+    struct buf bytes = {0};
+    struct buf plain = {0};
+    struct buf native = {0};
+    struct buf again = {0};
+    buf_append(&bytes, input);
+    if (input.size >= HEADER_SIZE) { /* a fuzzer does not guess the length and the checksum */
+        struct span checked = span_make(input.data + AT_ATTRIBUTES, input.size - AT_ATTRIBUTES);
+        kafka_put_number(bytes.data + 8, 4, (int64_t) input.size - 12);
+        kafka_put_number(bytes.data + AT_ATTRIBUTES - 4, 4, crc32c_extend(0, checked));
+    }
+    if (kafka_records_read(buf_span(&bytes), SIZE_MAX_PLAIN, &plain, &native, &batch) == KAFKA_OK) {
+        int result = batch_check(buf_span(&native), &limits, &summary, &wrong);
+        INVARIANT(result == ERR_TOO_LARGE || (result == 0 && summary.records == batch.count));
+        buf_reset(&bytes);
+        INVARIANT(kafka_records_write(span_of(""), buf_span(&native), &bytes) == batch.count);
+        INVARIANT(kafka_records_read(buf_span(&bytes), (size_t) 2 * SIZE_MAX_PLAIN, &plain, &again,
+                                     &batch) == KAFKA_OK);
+        INVARIANT(!have_times(buf_span(&native)) ||
+                  span_equal(buf_span(&native), buf_span(&again)));
+    } else {
+        INVARIANT(batch.problem != NULL);
+    }
+    INVARIANT(plain.size <= SIZE_MAX_PLAIN);
+    buf_release(&bytes);
+    buf_release(&plain);
+    buf_release(&native);
+    buf_release(&again);
+}
+
+/* A byte chooses the kind of the next field. What is read can be written, and read again. */
+static void as_request(struct span input, bool is_flexible)
+{
+    struct kafka_in in = {.rest = input, .is_flexible = is_flexible};
+    struct kafka_out out = {.is_flexible = is_flexible};
+    while (in.rest.size != 0 && !in.is_bad) {
+        struct kafka_field field = {.kind = kafka_take(&in, 1).data[0] % (KAFKA_UUID + 1)};
+        int64_t number = 0;
+        struct span bytes = {0};
+        KAFKA_READ(&in, {field.kind, .to_number = &field.number, .to_bytes = &field.bytes});
+        if (field.kind == KAFKA_ARRAY) {
+            INVARIANT(field.number >= -1 && field.number <= (int64_t) in.rest.size);
+        } else if (!in.is_bad) {
+            buf_reset(&out.bytes);
+            KAFKA_WRITE(&out, field);
+            struct kafka_in back = {.rest = buf_span(&out.bytes), .is_flexible = is_flexible};
+            KAFKA_READ(&back, {field.kind, .to_number = &number, .to_bytes = &bytes});
+            INVARIANT(!back.is_bad && back.rest.size == 0 && span_equal(bytes, field.bytes));
+            INVARIANT(field.kind > KAFKA_I64 || number == field.number);
+        }
+    }
+    buf_release(&out.bytes);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    as_batch(span_make(data, size));
+    as_request(span_make(data, size), false);
+    as_request(span_make(data, size), true);
+    return 0;
+}

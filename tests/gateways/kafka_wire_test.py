@@ -1,0 +1,200 @@
+"""Kafka's protocol byte by byte: what real clients send only by bad luck, or never."""
+
+import gzip
+import re
+import socket
+import struct
+from typing import Any
+
+import zstandard
+from gateway_node import PATIENCE, Node, main, wait_for
+from kafka import codec  # type: ignore[import]
+from kafka.protocol import admin, fetch, metadata, produce  # type: ignore[import]
+from kafka.record import default_records, legacy_records  # type: ignore[import]
+from kafka.record import memory_records, util
+
+WRAP = 1 << 31
+
+
+class Client:
+    """One connection. Requests may be sent before earlier replies are read."""
+
+    def __init__(self, node: Node) -> None:
+        host, _, port = node.address("kafka").rpartition(":")
+        self.socket = socket.create_connection((host, int(port)), PATIENCE)
+        self.input = self.socket.makefile("rb")
+        self.sent: list[Any] = []
+
+    def send_bytes(self, key: int, version: int, body: bytes) -> None:
+        self.socket.sendall(struct.pack(">ihhih", len(body) + 10, key, version, 7, -1) + body)
+
+    def receive_bytes(self) -> bytes:
+        (size,) = struct.unpack(">i", self.input.read(4))
+        assert self.input.read(4) == b"\0\0\0\7"
+        return self.input.read(size - 4)
+
+    def send(self, request: Any) -> "Client":
+        self.sent.append(request)
+        self.send_bytes(request.API_KEY, request.API_VERSION, request.encode())
+        return self
+
+    def receive(self) -> Any:
+        return self.sent.pop(0).RESPONSE_TYPE.decode(self.receive_bytes())
+
+    def produce(self, topic: str, records: bytes, acks: int = -1) -> tuple[int, int]:
+        """Return the error and the offset."""
+        self.send(produce.ProduceRequest[7](None, acks, 1000, [(topic, [(0, records)])]))
+        _, error, offset, *_ = self.receive().topics[0][1][0]
+        return error, offset
+
+    def ask_records(self, wait_ms: int, **offsets: int) -> "Client":
+        topics = [(topic, [(0, offset, 1 << 20)]) for topic, offset in offsets.items()]
+        return self.send(fetch.FetchRequest[4](-1, wait_ms, 1, 1 << 20, 0, topics))
+
+    def records(self) -> list[tuple[int, int, list[bytes]]]:
+        """Return the error, the end and the values of each topic."""
+        found = [partitions[0] for _, partitions in self.receive().topics]
+        return [(each[1], each[2], values(each[-1])) for each in found]
+
+
+def values(records: bytes) -> list[bytes]:
+    return [each.value for each in memory_records.MemoryRecords(records).next_batch() or []]
+
+
+def batch(*content: bytes, producer: int = -1, epoch: int = 0, sequence: int = -1) -> bytes:
+    builder = default_records.DefaultRecordBatchBuilder(2, 0, 0, producer, epoch, sequence, 1 << 30)
+    for i, value in enumerate(content):
+        builder.append(i, 1000, None, value, [])
+    return bytes(builder.build())
+
+
+def packed(compression: int, records: bytes) -> bytes:
+    """Return a batch of one record with these compressed bytes."""
+    checked = struct.pack(">h", compression) + batch(b"")[23:61] + records
+    return struct.pack(">qiibI", 0, len(checked) + 9, 0, 2, util.calc_crc32c(checked)) + checked
+
+
+def test_a_repeated_batch_is_stored_once_and_only_a_gap_is_out_of_order(node: Node) -> None:
+    def send(sequence: int, *content: bytes, producer: int = 5, epoch: int = 0) -> tuple[int, int]:
+        records = batch(*content, producer=producer, epoch=epoch, sequence=sequence)
+        return Client(node).produce("once", records)
+
+    node.adminctl("stream", "ensure", "once")
+    assert [send(2 * i, b"a", b"b") for i in range(5)] == [(0, 2 * i) for i in range(5)]
+    assert send(11, b"gap") == (45, -1)
+    node.kill("logd")
+    wait_for(lambda: send(0, b"a", b"b")[0] not in (6, 7))
+    assert [send(2 * i, b"a", b"b") for i in range(5)] == [(0, 2 * i) for i in range(5)]
+    assert send(10, b"c") == (0, 10)
+    assert send(0, b"raised epoch", epoch=1) == (0, 11)
+    for _ in "first", "repeat":  # a producer that the stream does not know, or has forgotten
+        assert send(WRAP - 2, b"d", b"e", producer=6) == (0, 12)
+        assert send(0, b"wrapped", producer=6) == (0, 14)
+        assert send(WRAP - 1, b"f", b"g", producer=7) == (0, 15)
+        assert send(1, b"wrapped", producer=7) == (0, 17)
+    assert Client(node).ask_records(0, once=18).records() == [(0, 18, [])]
+
+
+def test_no_batch_overtakes_a_first_one_that_failed(node: Node) -> None:
+    client = Client(node)
+    first, second = (batch(b"x", producer=9, sequence=i) for i in range(2))
+    assert client.produce("late", first) == (3, -1)
+    node.adminctl("stream", "ensure", "late")
+    assert client.produce("late", second) == (45, -1)
+    assert [client.produce("late", each) for each in (first, second)] == [(0, 0), (0, 1)]
+
+
+def test_bad_batches_get_an_error_and_no_offset(node: Node) -> None:
+    node.adminctl("stream", "ensure", "bad")
+    client = Client(node)
+    good = batch(b"good")
+    huge = bytes(5 << 20)
+    packers = [
+        (1, gzip.compress),
+        (2, lambda plain: codec.snappy_encode(plain, xerial_compatible=False)),
+        (2, codec.snappy_encode),
+        (3, codec.lz4_encode),
+        (4, zstandard.compress),
+    ]
+    for i, (compression, pack) in enumerate(packers):
+        assert client.produce("bad", packed(compression, pack(huge))) == (10, -1)
+        assert client.produce("bad", packed(compression, pack(good[61:])[:-1])) == (87, -1)
+        assert client.produce("bad", packed(compression, pack(good[61:]))) == (0, i)
+    old = legacy_records.LegacyRecordBatchBuilder(1, 0, 1000)
+    old.append(0, 1000, None, b"old")
+    assert client.produce("bad", bytes(old.build())) == (43, -1)
+    assert client.produce("bad", good[:-2] + b"!\0") == (2, -1)
+    assert client.produce("bad", good + good) == (87, -1)
+    assert client.produce("bad", packed(5, good[61:])) == (76, -1)
+    assert client.produce("bad", good, acks=2) == (21, -1)
+    assert client.ask_records(0, bad=0).records() == [(0, 5, [b"good"] * 5)]
+    client.send(produce.ProduceRequest[7](None, 0, 1000, [("absent", [(0, good)])]))
+    assert client.input.read() == b""  # without acknowledgements, only that can show a failure
+
+
+def test_a_fetch_waits_until_any_partition_has_records(node: Node) -> None:
+    for stream in "quiet", "busy":
+        node.adminctl("stream", "ensure", stream)
+    clients = [Client(node).ask_records(60000, quiet=0, busy=0) for _ in range(3)]
+    clients[0].send(admin.ApiVersionRequest[0]())  # its reply must come second
+    clients.pop().socket.shutdown(socket.SHUT_RDWR)
+    assert Client(node).ask_records(50, quiet=0, busy=0).records() == [(0, 0, []), (0, 0, [])]
+    node.adminctl("pub", "busy", "now")
+    for client in clients:
+        client.socket.settimeout(30)
+        assert client.records() == [(0, 0, []), (0, 1, [b"now"])]
+    assert clients[0].receive().error_code == 0
+    errors = Client(node).ask_records(60000, quiet=1, busy=-1, absent=0).records()
+    assert errors == [(1, -1, []), (1, -1, []), (3, -1, [])]
+
+
+def test_idle_partitions_share_one_waiting_read_and_keep_their_rights(node: Node) -> None:
+    offsets = {f"many{i}": 0 for i in range(200)}  # more than one connection has room to wait for
+    client = Client(node).send(metadata.MetadataRequest[1](list(offsets)))
+    assert all(topic[0] == 0 for topic in client.receive().topics)
+    for name in "many7", "many199", "many7":
+        client.ask_records(60000, **offsets)
+        assert Client(node).produce(name, batch(b"v")) == (0, offsets[name])
+        offsets[name] += 1
+        assert client.records() == [(0, end, [b"v"] * (n == name)) for n, end in offsets.items()]
+    token = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", "writer", "--role", "write"))[0]
+    client = Client(node).send(admin.SaslHandShakeRequest[1]("PLAIN"))
+    client.send(admin.SaslAuthenticateRequest[0](f"\0any\0{token}".encode()))
+    assert [client.receive().error_code for _ in range(2)] == [0, 0]
+    assert client.ask_records(0, **offsets).records() == [(29, -1, [])] * 200
+
+
+def test_flexible_versions_name_topics_by_their_ids(node: Node) -> None:
+    client = Client(node)
+    client.send_bytes(3, 12, b"\1\x09\2ab" + b"\2" + bytes(16) + b"\5flex\0" + b"\1\1\0")
+    topic = client.receive_bytes().partition(b"\0\0\5flex")[2]
+    assert topic[28:32] == b"\xff" * 4, topic  # the leader epoch
+    assert struct.unpack(">i", topic[-6:-2])[0] & 0x18 == 0x18  # it may read and write
+    records = batch(b"v")
+    partition = bytes([2, 0, 0, 0, 0, len(records) + 1]) + records + b"\0"
+    client.send_bytes(0, 9, b"\0\0\xff\xff\0\0\0\1\2\5flex" + partition + b"\0\0")
+    assert client.receive_bytes().startswith(b"\0\2\5flex\2" + bytes(14))
+    head = struct.pack(">biiiibii", 0, -1, 0, 1, 1000, 0, 0, -1) + b"\2"
+    tail = struct.pack(">biiqiqi", 2, 0, -1, 0, -1, -1, 1000) + b"\0\0\1\1\0"
+    client.send_bytes(1, 13, head + topic[:16] + tail)
+    assert values(client.receive_bytes()[-3 - len(records) : -3]) == [b"v"]
+    client.send_bytes(1, 13, head + b"?" * 16 + tail)
+    assert client.receive_bytes()[33:35] == b"\0\x64"
+
+
+def test_a_newer_client_gets_the_versions_and_nonsense_ends_the_connection(node: Node) -> None:
+    client = Client(node)
+    client.send_bytes(18, 99, b"\0")
+    reply = admin.ApiVersionResponse[0].decode(client.receive_bytes())
+    assert reply.error_code == 35 and (0, 0, 9) in reply.api_versions
+    for key, version, body in (999, 0, b""), (1, 3, b""), (3, 1, b"\x7f\0\0\0"), (0, 7, b"\0"):
+        client = Client(node)
+        client.send_bytes(key, version, body)
+        assert client.input.read() == b""
+    client = Client(node)
+    client.socket.sendall(b"GET / HTTP/1.1\r\n\r\n")
+    assert client.input.read() == b""
+
+
+if __name__ == "__main__":
+    main(globals(), "--kafka-port", "0")
