@@ -80,6 +80,7 @@ $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $
 
 # Fuzz targets are linked with all of common, but with no daemon, except for those that test a module
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
+$(B)/tests/fuzz/jetstream_fuzz $(B)/fuzz/jetstream_fuzz: $(call archive,frontd)
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
 $(B)/tests/fuzz/txn_fuzz $(B)/fuzz/txn_fuzz: $(call archive,logd)

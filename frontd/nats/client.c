@@ -18,7 +18,7 @@ enum {
     PING_HEARTBEATS = 12, /* two minutes, as clients expect */
     PINGS_MAX = 2,
     RECORD_OVERHEAD = 2048, /* subjects, a message ID, and the encoding of headers */
-    OWN_NUMBER_MAX = (1 << 30) - 1,
+    OWN_NUMBER_MAX = JET_NUMBERS_FROM - 1,
 };
 
 static void send_text(struct nats_client *self, const char *text)
@@ -93,6 +93,7 @@ static void send_info(struct nats_client *self)
     buf_printf(&line,
                "INFO {\"server_id\":\"%s\",\"server_name\":\"railgun-%" PRIu64 "\","
                "\"version\":\"2.10.0\",\"proto\":1,\"go\":\"\",\"headers\":true,"
+               "\"jetstream\":true,"
                "\"max_payload\":%" PRIu64 ",\"client_id\":%" PRIu64 ",\"port\":%u,\"host\":",
                self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
                listener_port(ports_listener(frontd, nats_module.name)));
@@ -139,7 +140,11 @@ static void log_in(struct nats_client *self, struct span text)
 
 static void client_login(struct gateway_client *gateway, int error, struct span detail)
 {
+    struct nats_client *self = (struct nats_client *) gateway;
     (void) detail;
+    if (error == 0) {
+        self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
+    }
     client_last(gateway, error, NULL);
 }
 
@@ -169,6 +174,7 @@ static bool must_wait(struct nats_client *self, const struct nats_command *comma
         return false;
     }
     nats_flush(self);
+    jet_flush(self->jet);
     return !list_is_empty(&self->batches) || (command->op == NATS_PING && self->unconfirmed != 0);
 }
 
@@ -186,7 +192,9 @@ static bool take(struct nats_client *self, const struct nats_command *command)
     }
     switch (command->op) {
     case NATS_PUB:
-        nats_publish(self, &command->message);
+        if (!nats_publish(self, &command->message)) {
+            return false;
+        }
         break;
     case NATS_SUB:
         nats_subscribe(self, command);
@@ -236,12 +244,17 @@ static void client_turn(struct gateway_client *gateway)
     struct nats_client *self = (struct nats_client *) gateway;
     nats_subscriptions_sweep(self);
     nats_flush(self);
+    if (self->jet != NULL) {
+        jet_flush(self->jet);
+    }
 }
 
 static void client_frame(struct gateway_client *gateway, const struct gateway_frame *frame)
 {
     struct nats_client *self = (struct nats_client *) gateway;
-    if (frame->channel != 0) {
+    if (frame->channel >= JET_NUMBERS_FROM || frame->corr >= JET_NUMBERS_FROM) {
+        jet_output(self->jet, frame);
+    } else if (frame->channel != 0) {
         nats_channel_frame(self, frame);
     } else if (frame->corr != 0) {
         nats_published(self, frame);
@@ -261,6 +274,7 @@ static void client_closed(struct gateway_client *gateway)
 {
     struct nats_client *self = (struct nats_client *) gateway;
     wheel_cancel(loop_wheel(gateway->frontd->loop), &self->timer);
+    jet_destroy(&self->jet);
     nats_batches_free(self);
     nats_subscriptions_free(self);
     self->nats->connections--;
@@ -306,6 +320,7 @@ static void *nats_start(struct frontd *frontd)
     struct uuid id = uuid_random();
     uint64_t record_max = frontd->settings->record_bytes_max;
     self->frontd = frontd;
+    self->jetstream = jetstream_new(frontd);
     self->payload_max = record_max - min_u64(RECORD_OVERHEAD, record_max * 3 / 4);
     uuid_format(&id, self->id);
     self->received = metrics_counter(metrics, "railgun_nats_received_total");
@@ -318,6 +333,7 @@ static void *nats_start(struct frontd *frontd)
 static void nats_stop(void *state)
 {
     struct nats *self = state;
+    jetstream_destroy(&self->jetstream);
     buf_release(&self->out);
     buf_release(&self->block);
     buf_release(&self->headers);

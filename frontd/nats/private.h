@@ -5,6 +5,7 @@
 
 #include "common/wire/client.pb-c.h"
 
+#include "frontd/jetstream/jetstream.h"
 #include "frontd/nats/nats.h"
 #include "frontd/nats/wire.h"
 
@@ -13,6 +14,7 @@
 /* What all connections share. */
 struct nats {
     struct frontd *frontd;
+    struct jetstream *jetstream;
     char id[UUID_TEXT_SIZE];
     uint64_t payload_max;
     struct buf out;     /* these three are empty between uses */
@@ -27,6 +29,7 @@ struct nats {
 struct nats_client {
     struct gateway_client gateway;
     struct nats *nats;
+    struct jet *jet;             /* NULL before the login */
     struct nats_options options; /* without its texts */
     bool has_connected;
     bool is_leaving; /* it was told to use another server */
@@ -57,7 +60,9 @@ void nats_refuse(struct nats_client *self, const char *what, struct span subject
 
 /* --- publish.c --- */
 
-void nats_publish(struct nats_client *self, const struct nats_message *message);
+extern const struct jet_host nats_jet_host;
+/* Returns false if the message must wait. */
+bool nats_publish(struct nats_client *self, const struct nats_message *message);
 /* Send the open batch. */
 void nats_flush(struct nats_client *self);
 /* Handle an answer on channel 0. */

@@ -112,13 +112,12 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
     return NULL;
 }
 
-void nats_publish(struct nats_client *self, const struct nats_message *message)
+static void publish(struct nats_client *self, const struct nats_message *message)
 {
     struct buf *headers = &self->nats->headers;
     struct reply_to address;
     const char *problem =
         message->headers.size != 0 ? nats_headers_read(message->headers, headers) : NULL;
-    ++*self->nats->received;
     if (problem == NULL && reply_to_read(message->subject, &address) == 0) {
         reply(self, message, buf_span(headers));
     } else if (problem == NULL) {
@@ -129,6 +128,44 @@ void nats_publish(struct nats_client *self, const struct nats_message *message)
         nats_refuse(self, "Publish", message->subject, span_of(problem));
     }
 }
+
+/* --- JetStream --- */
+
+static bool host_send(struct gateway_client *client, struct span to, const struct jet_message *from)
+{
+    struct nats_message message = {from->subject, from->reply, from->headers, from->payload};
+    return nats_send_here((struct nats_client *) client, to, &message);
+}
+
+static bool host_is_subscribed(struct gateway_client *client, struct span to)
+{
+    return nats_send_here((struct nats_client *) client, to, NULL);
+}
+
+static void host_refuse(struct gateway_client *client, struct span subject, const char *reason)
+{
+    nats_refuse((struct nats_client *) client, "Publish", subject, span_of(reason));
+}
+
+const struct jet_host nats_jet_host = {host_send, host_is_subscribed, host_refuse};
+
+bool nats_publish(struct nats_client *self, const struct nats_message *message)
+{
+    struct jet_message same = {message->subject, message->reply, message->headers,
+                               message->payload};
+    struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
+    enum jet_result result = jet_publish(self->jet, &same);
+    *self->nats->received += result != JET_AGAIN;
+    if (result == JET_NONE) {
+        publish(self, message);
+    } else if (result == JET_STORED && auth_may(self->gateway.session, &wish)) {
+        struct nats_message copy = {message->subject, {0}, message->headers, message->payload};
+        publish(self, &copy); /* only the stream answers */
+    }
+    return result != JET_AGAIN;
+}
+
+/* --- answers --- */
 
 static void tell_no_responders(struct nats_client *self, const struct batch *batch,
                                struct span matched)

@@ -65,6 +65,7 @@ static void end(struct nats_client *self, struct nats_subscription *one)
     list_remove(&one->of_index);
     list_push_back(&self->ended, &one->of_index);
     gateway_wake(&self->gateway);
+    jet_interest(self->jet, one->subject);
 }
 
 static void subscription_free(struct nats_subscription *self)
@@ -158,6 +159,7 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         index_add(self, one);
         self->unconfirmed++;
         send_subscribe(self, one, buf_span(&matcher));
+        jet_interest(self->jet, subject);
     }
     buf_release(&matcher);
 }

@@ -1,0 +1,285 @@
+/* api: finds the function for a request of the JetStream API, and makes the lists. Every request
+ * gets an answer. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/str.h"
+
+#include "frontd/session/auth.h"
+
+enum { NAMES_PAGE = 1024, LIST_PAGE = 64 };
+
+bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
+                      const char *names)
+{
+    struct buf problem = {0};
+    bool is_valid = jet_object_read(request, json);
+    if (!is_valid) {
+        jet_refuse(call, JET_BAD_REQUEST, "invalid JSON");
+    } else if (!jet_object_has_only(request, names, &problem)) {
+        jet_refuse(call, JET_REFUSED, buf_text(&problem));
+        is_valid = false;
+    }
+    buf_release(&problem);
+    return is_valid;
+}
+
+void jet_deleted(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        buf_append_text(&call->data, "{\"success\":true}");
+        jet_info_done(call);
+    }
+}
+
+/* --- lists --- */
+
+void jet_info_done(struct jet_call *call)
+{
+    struct span rest = span_make(call->items.data, call->items.size);
+    struct span name = rest.size != 0 ? str_take(&rest, ' ') : rest;
+    bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
+    if (name.size != 0) {
+        struct buf *next = call->lists_groups ? &call->group : &call->stream;
+        buf_reset(next);
+        buf_append(next, name);
+        buf_consume(&call->items, call->items.size - rest.size);
+        buf_append_text(&call->data, is_first ? "" : ",");
+        (call->lists_groups ? jet_consumer_info : jet_stream_info)(call, (struct span){0});
+        return;
+    }
+    call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
+    buf_append_text(&call->data, call->is_list ? "]}" : "");
+    call->data.size--; /* the closing brace */
+    buf_printf(&call->data, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"}", call->type);
+    jet_send(call->jet, buf_span(&call->reply), buf_span(&call->data));
+}
+
+/* Does a subject match both matchers? `#` is taken as the last word. */
+static bool matchers_overlap(struct span a, struct span b)
+{
+    while (a.size != 0 || b.size != 0) {
+        struct span one = str_take(&a, '.');
+        struct span other = str_take(&b, '.');
+        if (span_is(one, "#") || span_is(other, "#")) {
+            return true;
+        }
+        if (one.size == 0 || other.size == 0 ||
+            !(span_is(one, "*") || span_is(other, "*") || span_equal(one, other))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool stream_is_listed(const struct jet *jet, const struct catalog_stream *stream,
+                             struct span matcher)
+{
+    struct span subjects = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS);
+    bool matches = matcher.size == 0;
+    while (!matches && subjects.size != 0) {
+        matches = matchers_overlap(str_take(&subjects, ' '), matcher);
+    }
+    return matches && auth_sees(jet->session, stream->name);
+}
+
+/* The name after this one in the call's list; empty: none. */
+static struct span name_after(const struct jet_call *call, struct span name, struct span matcher)
+{
+    const struct span none = {0};
+    struct catalog *catalog = call->jet->frontd->catalog;
+    struct span namespace_ = call->jet->session->namespace_;
+    struct span only = buf_span(&call->stream);
+    const struct catalog_stream *stream = NULL;
+    if (call->lists_groups) {
+        const struct catalog_group *group =
+            catalog_next_group(catalog, namespace_, name.size != 0 ? only : none, name, only, none);
+        return group != NULL ? group->name : none;
+    }
+    while ((stream = catalog_next_stream(catalog, namespace_, name, none)) != NULL &&
+           !stream_is_listed(call->jet, stream, matcher)) {
+        name = stream->name;
+    }
+    return stream != NULL ? stream->name : none;
+}
+
+static void list_page(struct jet_call *call, uint64_t offset, struct span matcher, bool has_infos)
+{
+    uint64_t limit = has_infos ? LIST_PAGE : NAMES_PAGE;
+    uint64_t total = 0;
+    struct span name = {0};
+    struct buf names = {0};
+    struct buf shown = {0};
+    call->is_list = true;
+    call->lists_groups = call->stream.size != 0;
+    for (; (name = name_after(call, name, matcher)).size != 0; total++) {
+        if (total >= offset && total - offset < limit && has_infos) {
+            buf_append(&call->items, name);
+            buf_append_byte(&call->items, ' ');
+        } else if (total >= offset && total - offset < limit) {
+            buf_reset(&shown);
+            jet_show_name(&shown, name, call->lists_groups);
+            json_string(&names, buf_span(&shown));
+            buf_append_byte(&names, ',');
+        }
+    }
+    buf_printf(&call->data,
+               "{\"total\":%" PRIu64 ",\"offset\":%" PRIu64 ",\"limit\":%" PRIu64 ",\"%s\":[%s",
+               total, offset, limit, call->lists_groups ? "consumers" : "streams",
+               buf_text(&names));
+    buf_release(&names);
+    buf_release(&shown);
+    jet_info_done(call);
+}
+
+static void list(struct jet_call *call, struct span json, bool has_infos)
+{
+    struct jet_object request;
+    struct buf matcher = {0};
+    if (jet_request_read(call, &request, json, "offset subject")) {
+        struct span subject = jet_text(&request, "subject");
+        if (subject.size != 0 && !jet_matcher_append(&matcher, subject)) {
+            jet_refuse(call, JET_BAD_REQUEST, "invalid subject");
+        } else {
+            list_page(call, jet_number(&request, "offset"), buf_span(&matcher), has_infos);
+        }
+    }
+    buf_release(&request.bytes);
+    buf_release(&matcher);
+}
+
+static void list_names(struct jet_call *call, struct span json)
+{
+    list(call, json, false);
+}
+
+static void list_infos(struct jet_call *call, struct span json)
+{
+    list(call, json, true);
+}
+
+/* --- the account --- */
+
+static void account_listed(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct span rest = answer->body;
+    struct span item;
+    uint64_t bytes = 0;
+    size_t streams = 0;
+    size_t groups = 0;
+    const struct catalog_stream *stream = NULL;
+    while (answer->error == 0 && pb_next_bytes(&rest, LIST_OK__ITEMS, &item)) {
+        bytes += pb_find_varint(item, LIST_ITEM__BYTES);
+    }
+    for (struct span name = {0}; (name = name_after(call, name, (struct span){0})).size != 0;) {
+        stream = jet_find_stream(call->jet, name);
+        groups += stream != NULL ? stream->group_count : 0;
+        streams++;
+    }
+    buf_printf(&call->data,
+               "{\"memory\":0,\"storage\":%" PRIu64 ",\"reserved_memory\":0,\"reserved_storage\":0,"
+               "\"streams\":%zu,\"consumers\":%zu,\"api\":{\"total\":0,\"errors\":0},\"limits\":{"
+               "\"max_memory\":-1,\"max_storage\":-1,\"max_streams\":-1,\"max_consumers\":-1,"
+               "\"max_ack_pending\":-1,\"memory_max_stream_bytes\":-1,"
+               "\"storage_max_stream_bytes\":-1,\"max_bytes_required\":false}}",
+               bytes, streams, groups);
+    jet_info_done(call);
+}
+
+static void account_info(struct jet_call *call, struct span json)
+{
+    struct buf body = {0};
+    (void) json;
+    pb_append_varint(&body, LIST__KIND, RAILGUN__KIND__KIND_STREAM);
+    pb_append_varint(&body, LIST__COUNTS, 1);
+    jet_ask(call, 0, BODY(LIST), &body, account_listed);
+}
+
+/* --- routes --- */
+
+static void get(struct jet_call *call, struct span json)
+{
+    jet_get(call, json, (struct span){0});
+}
+
+static void get_direct(struct jet_call *call, struct span json)
+{
+    call->is_direct = true;
+    jet_get(call, json, buf_span(&call->info));
+}
+
+/* What follows the words of a route. The names are those of things that exist, unless NEW. */
+enum names { NO_NAME, NEW_STREAM, STREAM, NEW_CONSUMER, CONSUMER };
+
+static const struct route {
+    const char *words;
+    const char *type; /* of the answer */
+    enum names names;
+    void (*start)(struct jet_call *call, struct span json);
+} routes[] = {
+    {"API.INFO", "account_info", NO_NAME, account_info},
+    {"API.STREAM.NAMES", "stream_names", NO_NAME, list_names},
+    {"API.STREAM.LIST", "stream_list", NO_NAME, list_infos},
+    {"API.STREAM.CREATE.", "stream_create", NEW_STREAM, jet_stream_create},
+    {"API.STREAM.UPDATE.", "stream_update", STREAM, jet_stream_update},
+    {"API.STREAM.INFO.", "stream_info", STREAM, jet_stream_info},
+    {"API.STREAM.DELETE.", "stream_delete", STREAM, jet_stream_delete},
+    {"API.STREAM.PURGE.", "stream_purge", STREAM, jet_stream_purge},
+    {"API.STREAM.MSG.GET.", "stream_msg_get", STREAM, get},
+    {"API.DIRECT.GET.", "stream_msg_get", STREAM, get_direct},
+    {"API.CONSUMER.NAMES.", "consumer_names", STREAM, list_names},
+    {"API.CONSUMER.LIST.", "consumer_list", STREAM, list_infos},
+    {"API.CONSUMER.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
+    {"API.CONSUMER.DURABLE.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
+    {"API.CONSUMER.INFO.", "consumer_info", CONSUMER, jet_consumer_info},
+    {"API.CONSUMER.DELETE.", "consumer_delete", CONSUMER, jet_consumer_delete},
+};
+
+static void route_start(struct jet_call *call, const struct route *route, struct span rest,
+                        struct span json)
+{
+    struct jet *jet = call->jet;
+    jet_stream_name(&call->stream, str_take(&rest, '.'));
+    if (route->names >= NEW_CONSUMER) {
+        jet_group_name(&call->group, str_take(&rest, '.'));
+    }
+    buf_append(&call->info, rest);
+    call->type = route->type;
+    struct span stream = buf_span(&call->stream);
+    if (!catalog_is_known(jet->frontd->catalog)) {
+        jet_send_failure(jet, buf_span(&call->reply), ERR_NO_QUORUM, (struct span){0});
+    } else if (route->names != NO_NAME && !auth_sees(jet->session, stream)) {
+        jet_send_failure(jet, buf_span(&call->reply), ERR_DENIED, span_of("this stream"));
+    } else if (route->names >= STREAM && jet_find_stream(jet, stream) == NULL) {
+        jet_refuse(call, JET_NO_STREAM, "stream not found");
+    } else if (route->names == CONSUMER && call->group.size == 0) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else {
+        route->start(call, json);
+    }
+}
+
+void jet_api(struct jet *self, struct span subject, const struct jet_message *message)
+{
+    struct jet_call *call = jet_call_new(self, message->reply);
+    const struct route *route = NULL;
+    char text[128];
+    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+        if (routes[i].names == NO_NAME ? span_is(subject, routes[i].words)
+                                       : span_begins_with(subject, span_of(routes[i].words))) {
+            route = &routes[i];
+        }
+    }
+    if (route != NULL) {
+        size_t size = strlen(route->words);
+        route_start(call, route, span_make(subject.data + size, subject.size - size),
+                    message->payload);
+    } else {
+        buf_printf(&call->data, "$JS.%s" JET_UNSUPPORTED, str_escape(subject, text, sizeof(text)));
+        jet_refuse(call, JET_REFUSED, buf_text(&call->data));
+    }
+    jet_call_leave(call);
+}

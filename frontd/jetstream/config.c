@@ -1,0 +1,649 @@
+/* config: see the header. Settings are written again from their values before they are stored, so
+ * a label never holds a client's malformed JSON. */
+#include "frontd/jetstream/config.h"
+
+#include <inttypes.h>
+#include <time.h>
+
+#include "common/base/json.h"
+#include "common/base/json_reader.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/base/topic.h"
+#include "common/show/position.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#define AT(name) RAILGUN__START__AT__AT_##name
+
+enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
+
+/* --- objects --- */
+
+bool jet_object_read(struct jet_object *self, struct span json)
+{
+    struct text name;
+    self->bytes = (struct buf){0};
+    self->count = 0;
+    if (json.size == 0 || json.size > JET_JSON_SIZE_MAX || span_is(json, "null")) {
+        return json.size <= JET_JSON_SIZE_MAX;
+    }
+    buf_append(&self->bytes, json);
+    buf_append(&self->bytes, json);
+    struct parser parser = {self->bytes.data + json.size, self->bytes.data + 2 * json.size, NULL};
+    (void) parser_expect(&parser, '{');
+    while (parser_next_field(&parser, self->count == 0, &name) && self->count < JET_FIELDS_MAX) {
+        struct text text = {0};
+        parser_space(&parser);
+        const uint8_t *start = parser.at;
+        if (parser.at < parser.end && *parser.at == '"') {
+            text = parser_text(&parser);
+        } else {
+            parser_skip(&parser);
+        }
+        self->members[self->count++] = (struct jet_field){
+            span_make(name.data, name.size),
+            span_make(start - json.size, (size_t) (parser.at - start)),
+            span_make(text.data, text.size),
+        };
+    }
+    parser_space(&parser);
+    return parser.problem == NULL && parser.at == parser.end;
+}
+
+static const struct jet_field *member_of(const struct jet_object *self, const char *name)
+{
+    static const struct jet_field absent;
+    for (size_t i = self->count; i > 0; i--) {
+        if (span_is(self->members[i - 1].name, name)) {
+            return &self->members[i - 1];
+        }
+    }
+    return &absent;
+}
+
+struct span jet_json(const struct jet_object *self, const char *name)
+{
+    return member_of(self, name)->json;
+}
+
+struct span jet_text(const struct jet_object *self, const char *name)
+{
+    return member_of(self, name)->text;
+}
+
+uint64_t jet_number(const struct jet_object *self, const char *name)
+{
+    uint64_t number = 0;
+    return str_to_u64(jet_json(self, name), &number) == 0 && number <= INT64_MAX ? number : 0;
+}
+
+bool jet_flag(const struct jet_object *self, const char *name)
+{
+    return span_is(jet_json(self, name), "true");
+}
+
+uint64_t jet_ms(const struct jet_object *self, const char *name)
+{
+    return (jet_number(self, name) + JET_NS_PER_MS - 1) / JET_NS_PER_MS;
+}
+
+static bool is_among(struct span word, const char *words)
+{
+    for (struct span rest = span_of(words); rest.size != 0;) {
+        if (span_equal(str_take(&rest, ' '), word)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_absent(struct span json)
+{
+    return json.size == 0 || is_among(json, "null false 0 \"\" [] {}");
+}
+
+/* Clients send these values for features that they do not use. */
+static bool is_unused(struct span json)
+{
+    return is_absent(json) || is_among(json, "-1 \"none\" \"default\" \"0001-01-01T00:00:00Z\"");
+}
+
+static bool refuse(struct buf *problem, struct span name, const char *reason)
+{
+    char text[64];
+    buf_printf(problem, "%s%s", str_escape(name, text, sizeof(text)), reason);
+    return false;
+}
+
+bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        if (!is_unused(self->members[i].json) && !is_among(self->members[i].name, names)) {
+            return refuse(problem, self->members[i].name, JET_UNSUPPORTED);
+        }
+    }
+    return true;
+}
+
+/* --- labels, subjects and times --- */
+
+struct span jet_label(struct span labels, const char *name)
+{
+    while (labels.size != 0) {
+        struct span line = str_take(&labels, '\n');
+        if (span_is(str_take(&line, '='), name)) {
+            return line;
+        }
+    }
+    return (struct span){0};
+}
+
+/* Append the field `labels` with these settings, and all other lines of the old one. */
+static void labels_append(struct buf *spec, uint32_t field, struct span config, struct span old)
+{
+    size_t begin = pb_begin(spec, field);
+    for (struct span rest = pb_find_bytes(old, field); rest.size != 0;) {
+        struct span line = str_take(&rest, '\n');
+        if (!span_begins_with(line, span_of(JET_LABEL_CONFIG "="))) {
+            buf_append(spec, line);
+            buf_append_byte(spec, '\n');
+        }
+    }
+    buf_append_text(spec, JET_LABEL_CONFIG "=");
+    buf_append(spec, config);
+    pb_end(spec, begin);
+}
+
+bool jet_matcher_append(struct buf *out, struct span subject)
+{
+    size_t start = out->size;
+    bool is_valid = subject.size != 0 && subject.data[subject.size - 1] != '.';
+    while (subject.size != 0) {
+        struct span word = str_take(&subject, '.');
+        is_valid = is_valid && !span_is(word, "#");
+        buf_append(out, span_is(word, ">") && subject.size == 0 ? span_of("*.#") : word);
+        buf_append_text(out, subject.size != 0 ? "." : "");
+    }
+    return is_valid && topic_check_matcher(span_make(out->data + start, out->size - start)) == NULL;
+}
+
+/* Append the matchers for a JSON array of subjects. */
+static bool matchers_append(struct buf *out, struct span array, char separator)
+{
+    struct buf copy = {0};
+    bool is_valid = true;
+    buf_append(&copy, array.size != 0 ? array : span_of("[]"));
+    struct parser parser = {copy.data, copy.data + copy.size, NULL};
+    (void) parser_expect(&parser, '[');
+    while (is_valid && parser.problem == NULL && !parser_take(&parser, ']')) {
+        struct text text = parser_text(&parser);
+        buf_append(out, span_make(&separator, out->size != 0));
+        is_valid = text.size != 0 && memchr(text.data, separator, text.size) == NULL &&
+                   jet_matcher_append(out, span_make(text.data, text.size));
+        (void) parser_take(&parser, ',');
+    }
+    buf_release(&copy);
+    return is_valid && parser.problem == NULL;
+}
+
+/* Append matchers as a member with a JSON array of subjects. */
+static void subjects_append(struct buf *out, const char *name, struct span matchers, char separator)
+{
+    buf_printf(out, ",\"%s\":[", name);
+    while (matchers.size != 0) {
+        struct span matcher = str_trim(str_take(&matchers, separator));
+        json_string(out, matcher);
+        if (str_ends_with(buf_text(out), "*.#\"")) {
+            out->size -= strlen("*.#\"");
+            buf_append_text(out, ">\"");
+        }
+        buf_append_text(out, matchers.size != 0 ? "," : "");
+    }
+    buf_append_byte(out, ']');
+}
+
+void jet_time_append(struct buf *out, uint64_t us)
+{
+    time_t seconds = (time_t) (us / 1000000);
+    struct tm parts;
+    char text[40];
+    if (us == 0 || gmtime_r(&seconds, &parts) == NULL ||
+        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts) == 0) {
+        buf_append_text(out, "0001-01-01T00:00:00Z");
+    } else {
+        buf_printf(out, "%s.%06" PRIu64 "Z", text, us % 1000000);
+    }
+}
+
+/* Read a time as in RFC 3339. Returns 0 if it is malformed. */
+static uint64_t time_read(struct span time)
+{
+    char text[64] = "@";
+    struct position position = {0};
+    struct tm zone = {0};
+    if (time.size < 6 || str_copy(text + 1, sizeof(text) - 1, time) != 0) {
+        return 0;
+    }
+    char *end = text + 1 + time.size - 6;
+    if ((*end == '+' || *end == '-') && strptime(end, "%z", &zone) != NULL) {
+        *end = '\0';
+    }
+    return position_parse(text, &position) == 0
+               ? position.value - (uint64_t) zone.tm_gmtoff * 1000000
+               : 0;
+}
+
+/* --- settings --- */
+
+enum type { UNUSED, NUMBER, FLAG, TEXT, TEXTS };
+
+struct setting {
+    const char *name;
+    enum type type;
+    const char *usual;   /* the default, as JSON; NULL: the member is left out */
+    const char *choices; /* NULL: any text */
+};
+
+static const struct setting stream_settings[] = {
+    {"max_msgs_per_subject", UNUSED, "-1", NULL}, /* first: it says why buckets are refused */
+    {"name", TEXT, NULL, NULL},
+    {"description", TEXT, NULL, NULL},
+    {"subjects", TEXTS, NULL, NULL},
+    {"retention", TEXT, "\"limits\"", "limits interest workqueue"},
+    {"max_consumers", NUMBER, "-1", NULL},
+    {"max_msgs", NUMBER, "-1", NULL},
+    {"max_bytes", NUMBER, "-1", NULL},
+    {"max_age", NUMBER, "0", NULL},
+    {"max_msg_size", NUMBER, "-1", NULL},
+    {"discard", TEXT, "\"old\"", "old new"},
+    {"storage", TEXT, "\"file\"", "file memory"},
+    {"num_replicas", NUMBER, "1", NULL},
+    {"duplicate_window", NUMBER, "0", NULL},
+    {"compression", TEXT, "\"none\"", "none s2"},
+    {"allow_direct", FLAG, "false", NULL},
+    {"deny_delete", FLAG, "false", NULL},
+    {"deny_purge", FLAG, "false", NULL},
+    {"metadata", TEXTS, NULL, NULL},
+    {"sealed", UNUSED, "false", NULL},
+    {"mirror_direct", UNUSED, "false", NULL},
+    {"allow_rollup_hdrs", UNUSED, "false", NULL},
+    {0},
+};
+
+static const struct setting group_settings[] = {
+    {"name", TEXT, NULL, NULL},
+    {"durable_name", TEXT, NULL, NULL},
+    {"description", TEXT, NULL, NULL},
+    {"deliver_policy", TEXT, "\"all\"",
+     "all last new by_start_sequence by_start_time last_per_subject"},
+    {"opt_start_seq", NUMBER, NULL, NULL},
+    {"opt_start_time", TEXT, NULL, NULL},
+    {"ack_policy", TEXT, "\"none\"", "none all explicit"},
+    {"ack_wait", NUMBER, "30000000000", NULL},
+    {"max_deliver", NUMBER, "-1", NULL},
+    {"filter_subject", TEXT, NULL, NULL},
+    {"filter_subjects", TEXTS, NULL, NULL},
+    {"replay_policy", TEXT, "\"instant\"", "instant"},
+    {"max_waiting", NUMBER, "512", NULL},
+    {"max_ack_pending", NUMBER, "1000", NULL},
+    {"flow_control", FLAG, NULL, NULL},
+    {"idle_heartbeat", NUMBER, NULL, NULL},
+    {"headers_only", FLAG, NULL, NULL},
+    {"max_batch", NUMBER, NULL, NULL},
+    {"max_expires", NUMBER, NULL, NULL},
+    {"max_bytes", NUMBER, NULL, NULL},
+    {"deliver_subject", TEXT, NULL, NULL},
+    {"deliver_group", TEXT, NULL, NULL},
+    {"inactive_threshold", NUMBER, NULL, NULL},
+    {"num_replicas", NUMBER, "0", NULL},
+    {"mem_storage", FLAG, NULL, NULL},
+    {"metadata", TEXTS, NULL, NULL},
+    {0},
+};
+
+/* Write an array or an object of texts again. */
+static bool texts_append(struct buf *out, struct span json, bool is_object)
+{
+    struct buf copy = {0};
+    const char *brackets = is_object ? "{}" : "[]";
+    buf_append(&copy, json);
+    struct parser parser = {copy.data, copy.data + copy.size, NULL};
+    (void) parser_expect(&parser, brackets[0]);
+    buf_append_byte(out, (uint8_t) brackets[0]);
+    size_t count = 0;
+    for (; parser.problem == NULL && !parser_take(&parser, brackets[1]); count++) {
+        char separator = is_object && count % 2 == 1 ? ':' : ',';
+        if (count != 0 && parser_expect(&parser, separator)) {
+            buf_append_byte(out, (uint8_t) separator);
+        }
+        struct text text = parser_text(&parser);
+        json_string(out, span_make(text.data, text.size));
+    }
+    buf_append_byte(out, (uint8_t) brackets[1]);
+    buf_release(&copy);
+    return parser.problem == NULL && (!is_object || count % 2 == 0);
+}
+
+static bool value_append(struct buf *out, const struct setting *setting,
+                         const struct jet_object *object)
+{
+    struct span json = jet_json(object, setting->name);
+    struct span text = jet_text(object, setting->name);
+    uint64_t number = jet_number(object, setting->name);
+    switch (setting->type) {
+    case NUMBER:
+        buf_printf(out, "%" PRId64, number != 0 ? (int64_t) number : -1);
+        return number != 0 || json.data[0] == '-';
+    case FLAG:
+        buf_append_text(out, "true");
+        return span_is(json, "true");
+    case TEXT:
+        json_string(out, text);
+        return text.size != 0 && (setting->choices == NULL || is_among(text, setting->choices));
+    case TEXTS:
+        return texts_append(out, json, strcmp(setting->name, "metadata") == 0);
+    case UNUSED:
+    default:
+        buf_append_text(out, setting->usual);
+        return is_unused(json);
+    }
+}
+
+/* Append the settings with their defaults, in the order of the table. */
+static bool settings_append(struct buf *out, const struct setting *table, struct span json,
+                            struct buf *problem)
+{
+    struct jet_object object;
+    struct buf names = {0};
+    bool is_valid = jet_object_read(&object, json) || refuse(problem, span_of("invalid JSON"), "");
+    char separator = '{';
+    for (const struct setting *setting = table; setting->name != NULL; setting++) {
+        bool is_given = !is_absent(jet_json(&object, setting->name));
+        size_t size = out->size;
+        buf_printf(&names, "%s ", setting->name);
+        buf_printf(out, "%c\"%s\":", separator, setting->name);
+        if (is_given && value_append(out, setting, &object)) {
+            separator = ',';
+            continue;
+        }
+        out->size = size;
+        if (is_given && is_valid) {
+            buf_append_text(problem, setting->type != UNUSED ? "this value of " : "");
+            is_valid = refuse(problem, span_of(setting->name), JET_UNSUPPORTED);
+        }
+        if (setting->usual != NULL) {
+            buf_printf(out, "%c\"%s\":%s", separator, setting->name, setting->usual);
+            separator = ',';
+        }
+    }
+    buf_append_byte(out, '}');
+    is_valid = is_valid && jet_object_has_only(&object, buf_text(&names), problem);
+    buf_release(&names);
+    buf_release(&object.bytes);
+    return is_valid;
+}
+
+/* Begin an object with the members of `json` and a name. Members that follow replace them. */
+static void object_begin(struct buf *out, struct span json, struct span name)
+{
+    json = str_trim(json);
+    bool is_empty = is_absent(json);
+    buf_append(out, is_empty ? span_of("{") : span_make(json.data, json.size - 1));
+    buf_printf(out, "%s\"name\":", is_empty ? "" : ",");
+    json_string(out, name);
+}
+
+static void number_append(struct buf *out, const char *name, uint64_t number)
+{
+    buf_printf(out, ",\"%s\":%" PRIu64, name, number);
+}
+
+/* End the object, append its settings to `out`, and release it. */
+static bool object_end(struct buf *out, const struct setting *table, struct buf *object,
+                       struct buf *problem)
+{
+    struct buf ignored = {0};
+    buf_append_byte(object, '}');
+    bool is_valid =
+        settings_append(out, table, buf_span(object), problem != NULL ? problem : &ignored);
+    buf_release(object);
+    buf_release(&ignored);
+    return is_valid;
+}
+
+/* --- streams --- */
+
+static void stream_fields(struct buf *spec, const struct jet_object *config, struct span old)
+{
+    bool is_acked = !span_is(jet_text(config, "retention"), "limits");
+    uint64_t age_ms = jet_ms(config, "max_age");
+    uint64_t window_ms = jet_ms(config, "duplicate_window");
+    pb_append_varint(spec, STREAM_SPEC__REPLICAS,
+                     min_u64(jet_number(config, "num_replicas"), UINT32_MAX));
+    pb_append_varint(spec, STREAM_SPEC__MAX_AGE_MS, age_ms);
+    pb_append_varint(spec, STREAM_SPEC__MAX_BYTES, jet_number(config, "max_bytes"));
+    pb_append_varint(spec, STREAM_SPEC__MAX_RECORDS, jet_number(config, "max_msgs"));
+    pb_append_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES, jet_number(config, "max_msg_size"));
+    pb_append_bytes(spec, STREAM_SPEC__DESCRIPTION, jet_text(config, "description"));
+    pb_append_varint(spec, STREAM_SPEC__RETENTION, is_acked);
+    pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
+    if (old.size != 0 && window_ms == 0) {
+        return;
+    }
+    size_t dedup = pb_begin(spec, STREAM_SPEC__DEDUP);
+    uint64_t mode = pb_find_varint(pb_find_bytes(old, STREAM_SPEC__DEDUP), DEDUP_SPEC__MODE);
+    pb_append_varint(spec, DEDUP_SPEC__MODE,
+                     max_u64(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL));
+    if (window_ms == 0) {
+        window_ms = age_ms != 0 ? min_u64(age_ms, DEDUP_MS) : DEDUP_MS;
+    }
+    pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, max_u64(window_ms, DEDUP_MS_MIN));
+    pb_end(spec, dedup);
+}
+
+bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
+                     struct buf *problem)
+{
+    struct jet_object config;
+    struct buf given = {0};
+    struct buf label = {0};
+    struct buf subjects = {0};
+    object_begin(&given, json, name);
+    bool is_valid = object_end(&label, stream_settings, &given, problem);
+    (void) jet_object_read(&config, buf_span(&label));
+    if (is_valid && span_is(jet_text(&config, "discard"), "new") &&
+        (jet_number(&config, "max_msgs") != 0 || jet_number(&config, "max_bytes") != 0)) {
+        is_valid = refuse(problem, span_of("discard new with a limit"), JET_UNSUPPORTED);
+    }
+    if (is_valid &&
+        (!matchers_append(&subjects, jet_json(&config, "subjects"), ' ') ||
+         (subjects.size == 0 && old.size == 0 && !jet_matcher_append(&subjects, name)))) {
+        is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
+    }
+    stream_fields(spec, &config, old);
+    if (subjects.size != 0) {
+        pb_append_bytes(spec, STREAM_SPEC__SUBJECTS, buf_span(&subjects));
+    }
+    labels_append(spec, STREAM_SPEC__LABELS, buf_span(&label), old);
+    buf_release(&config.bytes);
+    buf_release(&label);
+    buf_release(&subjects);
+    return is_valid;
+}
+
+void jet_stream_config(struct buf *out, struct span name, struct span spec)
+{
+    struct span label = jet_label(pb_find_bytes(spec, STREAM_SPEC__LABELS), JET_LABEL_CONFIG);
+    struct span dedup = pb_find_bytes(spec, STREAM_SPEC__DEDUP);
+    struct jet_object stored;
+    struct buf all = {0};
+    object_begin(&all, jet_object_read(&stored, label) ? label : span_of(""), name);
+    buf_append_text(&all, ",\"description\":");
+    json_string(&all, pb_find_bytes(spec, STREAM_SPEC__DESCRIPTION));
+    subjects_append(&all, "subjects", pb_find_bytes(spec, STREAM_SPEC__SUBJECTS), ' ');
+    if (pb_find_varint(spec, STREAM_SPEC__RETENTION) == 0) {
+        buf_append_text(&all, ",\"retention\":\"limits\"");
+    } else if (!span_is(jet_text(&stored, "retention"), "interest")) {
+        buf_append_text(&all, ",\"retention\":\"workqueue\"");
+    }
+    number_append(&all, "num_replicas", pb_find_varint(spec, STREAM_SPEC__REPLICAS));
+    number_append(&all, "max_msgs", pb_find_varint(spec, STREAM_SPEC__MAX_RECORDS));
+    number_append(&all, "max_bytes", pb_find_varint(spec, STREAM_SPEC__MAX_BYTES));
+    number_append(&all, "max_msg_size", pb_find_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES));
+    number_append(&all, "max_age", pb_find_varint(spec, STREAM_SPEC__MAX_AGE_MS) * JET_NS_PER_MS);
+    number_append(&all, "duplicate_window",
+                  pb_find_varint(dedup, DEDUP_SPEC__MODE) != 0
+                      ? pb_find_varint(dedup, DEDUP_SPEC__WINDOW_MS) * JET_NS_PER_MS
+                      : 0);
+    (void) object_end(out, stream_settings, &all, NULL);
+    buf_release(&stored.bytes);
+}
+
+/* --- consumers --- */
+
+static bool filter_append(struct buf *filter, const struct jet_object *config)
+{
+    struct span one = jet_text(config, "filter_subject");
+    struct span several = jet_json(config, "filter_subjects");
+    if (one.size == 0) {
+        return matchers_append(filter, several, ',');
+    }
+    return several.size == 0 && memchr(one.data, ',', one.size) == NULL &&
+           (span_is(one, ">") || jet_matcher_append(filter, one));
+}
+
+static bool start_append(struct buf *spec, const struct jet_object *config)
+{
+    struct span policy = jet_text(config, "deliver_policy");
+    uint64_t offset = jet_number(config, "opt_start_seq");
+    uint64_t us = time_read(jet_text(config, "opt_start_time"));
+    size_t start = pb_begin(spec, GROUP_SPEC__START);
+    if (offset != 0) {
+        pb_append_varint(spec, START__AT, AT(OFFSET));
+        pb_append_varint(spec, START__OFFSET, offset);
+        pb_append_varint(spec, START__ALLOW_FUTURE, 1);
+    } else if (us != 0) {
+        pb_append_varint(spec, START__AT, AT(TIMESTAMP));
+        pb_append_fixed64(spec, START__TS_US, us);
+    } else if (span_is(policy, "last")) {
+        pb_append_varint(spec, START__AT, AT(LAST_N));
+        pb_append_varint(spec, START__OFFSET, 1);
+    } else {
+        pb_append_varint(spec, START__AT, span_is(policy, "new") ? AT(LATEST) : AT(FIRST));
+    }
+    pb_end(spec, start);
+    return (offset != 0) == span_is(policy, "by_start_sequence") &&
+           (us != 0) == span_is(policy, "by_start_time");
+}
+
+/* The name of a setting that differs from the stored one, but cannot change; or NULL. */
+static const char *fixed_setting(const struct jet_object *config, struct span name, struct span old)
+{
+    static const char *const fixed[] = {"deliver_policy", "opt_start_seq", "opt_start_time",
+                                        "ack_policy", "deliver_subject"};
+    struct jet_object stored;
+    struct buf json = {0};
+    const char *changed = NULL;
+    jet_group_config(&json, name, old);
+    (void) jet_object_read(&stored, buf_span(&json));
+    for (size_t i = 0; i < sizeof(fixed) / sizeof(fixed[0]); i++) {
+        struct span was = jet_json(&stored, fixed[i]);
+        struct span is = jet_json(config, fixed[i]);
+        bool may_move = strcmp(fixed[i], "deliver_subject") == 0 && was.size != 0 && is.size != 0;
+        changed = span_equal(was, is) || may_move ? changed : fixed[i];
+    }
+    buf_release(&json);
+    buf_release(&stored.bytes);
+    return changed;
+}
+
+bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
+                    struct buf *problem)
+{
+    struct jet_object config;
+    struct buf given = {0};
+    struct buf label = {0};
+    struct buf filter = {0};
+    (void) jet_object_read(&config, json);
+    object_begin(&given, json, name);
+    if (jet_text(&config, "durable_name").size == 0 && jet_ms(&config, "inactive_threshold") == 0) {
+        number_append(&given, "inactive_threshold", UINT64_C(5000) * JET_NS_PER_MS);
+    }
+    buf_release(&config.bytes);
+    bool is_valid = object_end(&label, group_settings, &given, problem);
+    (void) jet_object_read(&config, buf_span(&label));
+    struct span to = jet_text(&config, "deliver_subject");
+    const char *fixed = old.size != 0 ? fixed_setting(&config, name, old) : NULL;
+    if (is_valid && !filter_append(&filter, &config)) {
+        is_valid = refuse(problem, span_of("the filter"), " has an invalid subject");
+    } else if (is_valid && topic_check(to) != NULL) {
+        is_valid = refuse(problem, span_of("deliver_subject"), " is invalid");
+    } else if (is_valid && fixed != NULL) {
+        is_valid = refuse(problem, span_of(fixed), " cannot be updated");
+    } else if (is_valid && old.size == 0 && !start_append(spec, &config)) {
+        is_valid = refuse(problem, span_of("deliver_policy"),
+                          " does not fit opt_start_seq and opt_start_time");
+    }
+    bool has_acks = !span_is(jet_text(&config, "ack_policy"), "none");
+    uint64_t in_flight = has_acks ? jet_number(&config, "max_ack_pending") : 0;
+    in_flight = in_flight != 0 ? min_u64(in_flight, IN_FLIGHT_MAX) : IN_FLIGHT_MAX;
+    pb_append_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT, in_flight);
+    pb_append_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT_MEMBER, in_flight);
+    pb_append_varint(spec, GROUP_SPEC__ACK_WAIT_MS, has_acks ? jet_ms(&config, "ack_wait") : 0);
+    pb_append_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS, jet_ms(&config, "inactive_threshold"));
+    pb_append_bytes(spec, GROUP_SPEC__DESCRIPTION, jet_text(&config, "description"));
+    pb_append_bytes(spec, GROUP_SPEC__FILTER, buf_span(&filter));
+    labels_append(spec, GROUP_SPEC__LABELS, buf_span(&label), old);
+    buf_release(&config.bytes);
+    buf_release(&label);
+    buf_release(&filter);
+    return is_valid;
+}
+
+void jet_group_config(struct buf *out, struct span name, struct span spec)
+{
+    struct span label = jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG);
+    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    uint64_t in_flight = pb_find_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT);
+    uint64_t wait_ms = pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS);
+    struct jet_object stored;
+    struct buf all = {0};
+    struct buf stored_filter = {0};
+    bool is_native = !jet_object_read(&stored, label) || label.size == 0;
+    object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : label, name);
+    if (is_native) {
+        buf_append_text(&all, ",\"durable_name\":");
+        json_string(&all, name);
+    }
+    buf_append_text(&all, ",\"description\":");
+    json_string(&all, pb_find_bytes(spec, GROUP_SPEC__DESCRIPTION));
+    if (wait_ms != 0) {
+        number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
+    }
+    if (in_flight < IN_FLIGHT_MAX) {
+        number_append(&all, "max_ack_pending", in_flight);
+    }
+    number_append(&all, "inactive_threshold",
+                  pb_find_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS) * JET_NS_PER_MS);
+    if (!filter_append(&stored_filter, &stored) || !span_equal(buf_span(&stored_filter), filter)) {
+        buf_append_text(&all, ",\"filter_subject\":null");
+        subjects_append(&all, "filter_subjects", filter, ',');
+    }
+    (void) object_end(out, group_settings, &all, NULL);
+    buf_release(&stored.bytes);
+    buf_release(&stored_filter);
+}
+
+bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)
+{
+    struct buf one = {0};
+    struct buf two = {0};
+    show(&one, name, spec);
+    show(&two, name, other);
+    bool is_equal = span_equal(buf_span(&one), buf_span(&two));
+    buf_release(&one);
+    buf_release(&two);
+    return is_equal;
+}

@@ -1,0 +1,62 @@
+/* config: the JSON of the JetStream API, and how its settings map to specifications. No I/O. */
+#ifndef FRONTD_JETSTREAM_CONFIG_H
+#define FRONTD_JETSTREAM_CONFIG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/span.h"
+
+enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
+
+#define JET_UNSUPPORTED " is not supported by Railgun"
+
+/* The members of a JSON object. Of two with the same name, the last one counts. */
+struct jet_object {
+    struct buf bytes; /* the JSON, then a copy in which the texts are decoded */
+    size_t count;
+    struct jet_field {
+        struct span name;
+        struct span json;
+        struct span text; /* empty unless the value is a text */
+    } members[JET_FIELDS_MAX];
+};
+
+/* An empty text is an empty object. Returns false if it is malformed. Always release `bytes`. */
+bool jet_object_read(struct jet_object *self, struct span json);
+/* These return an empty text, 0 or false if the member is absent. Negative numbers are 0. */
+struct span jet_json(const struct jet_object *self, const char *name);
+struct span jet_text(const struct jet_object *self, const char *name);
+uint64_t jet_number(const struct jet_object *self, const char *name);
+bool jet_flag(const struct jet_object *self, const char *name);
+/* A duration in nanoseconds, rounded up to milliseconds. */
+uint64_t jet_ms(const struct jet_object *self, const char *name);
+/* Returns false, and appends the reason, if a member is set that is not in the list of words. */
+bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem);
+
+/* The value of a line of `labels`; empty if there is none. */
+struct span jet_label(struct span labels, const char *name);
+/* Append the native matcher for a subject with wildcards. Returns false if there is none. */
+bool jet_matcher_append(struct buf *out, struct span subject);
+/* Append a time as in RFC 3339, without quotes. */
+void jet_time_append(struct buf *out, uint64_t us);
+
+/* Append the StreamSpec or GroupSpec for a client's settings. `old` is the specification that it
+ * replaces, or empty. Return false, and append the reason, if the settings are refused. */
+bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
+                     struct buf *problem);
+bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
+                    struct buf *problem);
+/* Append the settings of a stream or group as JSON. Native fields come before labels. */
+void jet_stream_config(struct buf *out, struct span name, struct span spec);
+void jet_group_config(struct buf *out, struct span name, struct span spec);
+/* Would clients see the same settings for both specifications? */
+typedef void jet_config_fn(struct buf *out, struct span name, struct span spec);
+bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other);
+
+#define JET_LABEL_CONFIG "nats.config"
+/* last_per_subject: below this offset, only the last record of each subject is delivered */
+#define JET_LABEL_UNTIL "nats.until"
+
+#endif

@@ -1,0 +1,255 @@
+/* consumers: the requests of the JetStream API about one consumer, which is a group. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/minmax.h"
+#include "common/base/rand.h"
+#include "common/base/str.h"
+
+enum { COUNTED_RECORDS_MAX = 100000 };
+
+static struct jet_member *member_of(struct jet_call *call)
+{
+    return jet_member_find(call->jet, buf_span(&call->stream), buf_span(&call->group));
+}
+
+static const struct catalog_group *group_of(const struct jet_call *call)
+{
+    return jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group));
+}
+
+/* --- information --- */
+
+static uint64_t unacknowledged(struct span info)
+{
+    return pb_find_varint(info, GROUP_INFO__IN_FLIGHT) + pb_find_varint(info, GROUP_INFO__DELAYED) +
+           pb_find_varint(info, GROUP_INFO__REDELIVERY);
+}
+
+/* Does a subscription get the messages of this push consumer? */
+static bool is_bound(struct span info, const struct jet_member *member)
+{
+    struct span item;
+    uint64_t count = 0;
+    while (pb_next_bytes(&info, GROUP_INFO__MEMBERS, &item)) {
+        count += pb_find_varint(item, MEMBER_INFO__DRAINING) == 0 &&
+                 span_is(pb_find_bytes(item, MEMBER_INFO__CONSUMER), "nats push");
+    }
+    if (member == NULL || member->deliver_subject.size == 0) {
+        return count != 0;
+    }
+    return count > (member->state == MEMBER_OPEN) ||
+           member->jet->host->is_subscribed(member->jet->client,
+                                            buf_span(&member->deliver_subject));
+}
+
+static struct span spec_of(struct jet_call *call)
+{
+    const struct jet_member *member = member_of(call);
+    return member != NULL && member->is_in_memory
+               ? buf_span(&member->spec)
+               : pb_find_bytes(buf_span(&call->info), GROUP_INFO__SPEC);
+}
+
+static void info_answer(struct jet_call *call, uint64_t pending)
+{
+    const struct jet_member *member = member_of(call);
+    const struct catalog_group *group = group_of(call);
+    struct span info = buf_span(&call->info);
+    struct buf *out = &call->data;
+    struct buf name = {0};
+    uint64_t open = unacknowledged(info);
+    uint64_t sequence = member != NULL ? member->sequence : 0;
+    jet_show_name(&name, buf_span(&call->group), true);
+    buf_append_text(out, "{\"stream_name\":\"");
+    jet_show_name(out, buf_span(&call->stream), false);
+    buf_append_text(out, "\",\"name\":");
+    json_string(out, buf_span(&name));
+    buf_append_text(out, ",\"created\":\"");
+    jet_time_append(out, group != NULL    ? group->created_us
+                         : member != NULL ? member->created_us
+                                          : 0);
+    buf_append_text(out, "\",\"config\":");
+    jet_group_config(out, buf_span(&name), spec_of(call));
+    buf_printf(out,
+               ",\"delivered\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
+               "},\"ack_floor\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
+               "},\"num_ack_pending\":%" PRIu64 ",\"num_redelivered\":%" PRIu64
+               ",\"num_waiting\":%" PRIu64 ",\"num_pending\":%" PRIu64 ",\"push_bound\":%s}",
+               sequence, max_u64(pb_find_varint(info, GROUP_INFO__NEXT_OFFSET), 1) - 1,
+               sequence - min_u64(open, sequence), pb_find_varint(info, GROUP_INFO__FLOOR), open,
+               min_u64(open, pb_find_varint(info, GROUP_INFO__REDELIVERED_TOTAL)),
+               member != NULL && member->deliver_subject.size == 0 ? member->pull_count : 0,
+               pending, is_bound(info, member) ? "true" : "false");
+    buf_release(&name);
+    jet_info_done(call);
+}
+
+/* An upper bound of the messages that were not delivered yet. */
+static uint64_t remaining(struct span info)
+{
+    uint64_t lag = pb_find_varint(info, GROUP_INFO__LAG);
+    return lag - min_u64(lag, unacknowledged(info));
+}
+
+static void counted(struct jet_call *call, const struct jet_answer *answer)
+{
+    info_answer(call, answer->error == 0 ? call->scan.count : remaining(buf_span(&call->info)));
+}
+
+static void described(struct jet_call *call, const struct jet_answer *answer)
+{
+    uint64_t until = 0;
+    if (call->is_list && answer->error == ERR_NOT_FOUND) {
+        jet_info_done(call);
+        return;
+    }
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    buf_reset(&call->info);
+    buf_append(&call->info, pb_find_bytes(answer->body, DESCRIBE_OK__GROUP));
+    struct span spec = spec_of(call);
+    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    uint64_t next = pb_find_varint(buf_span(&call->info), GROUP_INFO__NEXT_OFFSET);
+    uint64_t left = remaining(buf_span(&call->info));
+    (void) str_to_u64(jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_UNTIL), &until);
+    if (left != 0 && (next < until || (filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
+        call->scan.keeps_offsets = false;
+        jet_scan(call, next, filter, next < until, counted);
+    } else {
+        info_answer(call, left);
+    }
+}
+
+void jet_consumer_info(struct jet_call *call, struct span json)
+{
+    struct buf body = {0};
+    (void) json;
+    pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_GROUP);
+    pb_append_bytes(&body, DESCRIBE__NAME, buf_span(&call->stream));
+    pb_append_bytes(&body, DESCRIBE__GROUP, buf_span(&call->group));
+    jet_ask(call, 0, BODY(DESCRIBE), &body, described);
+}
+
+/* --- creating and updating --- */
+
+static void updated(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    if (pb_find_varint(answer->body, ENSURE_OK__RESULT) ==
+        RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+        jet_refuse(call, JET_UNAVAILABLE, "the consumer has just been changed by somebody else");
+    } else {
+        jet_consumer_info(call, (struct span){0});
+    }
+}
+
+static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
+{
+    struct buf body = {0};
+    pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
+    pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
+    pb_append_bytes(&body, ENSURE__GROUP, group->name);
+    pb_append_varint(&body, ENSURE__VERSION, group->version + 1);
+    pb_append_varint(&body, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY);
+    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 1);
+    pb_append_bytes(&body, ENSURE__GROUP_SPEC, spec);
+    jet_ask(call, 0, BODY(ENSURE), &body, updated);
+}
+
+static bool has_room(const struct jet_call *call)
+{
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    struct jet_object config;
+    jet_stream_settings(call, &config);
+    uint64_t max = jet_number(&config, "max_consumers");
+    buf_release(&config.bytes);
+    return max == 0 || stream == NULL || stream->group_count < max;
+}
+
+static void create(struct jet_call *call, struct span json, struct span action, bool is_in_memory)
+{
+    const struct catalog_group *group = group_of(call);
+    struct jet_member *member = member_of(call);
+    bool is_local = member != NULL && (member->is_in_memory || member->is_new);
+    bool may_update = group != NULL && !span_is(action, "create");
+    struct buf name = {0};
+    struct buf spec = {0};
+    struct buf problem = {0};
+    jet_show_name(&name, buf_span(&call->group), true);
+    if (!jet_group_spec(&spec, buf_span(&name), json, may_update ? group->spec : span_of(""),
+                        &problem)) {
+        jet_refuse(call, JET_REFUSED, buf_text(&problem));
+    } else if (group == NULL && is_local && member->is_new &&
+               jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
+                                buf_span(&member->spec))) {
+        jet_member_create_too(call, member);
+    } else if (group != NULL || is_local) {
+        if (jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
+                             group != NULL ? group->spec : buf_span(&member->spec))) {
+            jet_consumer_info(call, (struct span){0});
+        } else if (may_update) {
+            update(call, group, buf_span(&spec));
+        } else {
+            jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
+        }
+    } else if (span_is(action, "update")) {
+        jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
+    } else if (!has_room(call)) {
+        jet_refuse(call, JET_TOO_MANY_CONSUMERS, "maximum consumers limit reached");
+    } else {
+        if (member != NULL) { /* of a group that was deleted */
+            jet_member_end(member, JET_DELETED);
+        }
+        jet_member_create(call, buf_span(&spec), is_in_memory);
+    }
+    buf_release(&name);
+    buf_release(&spec);
+    buf_release(&problem);
+}
+
+void jet_consumer_create(struct jet_call *call, struct span json)
+{
+    struct jet_object request;
+    struct jet_object config;
+    if (jet_request_read(call, &request, json, "stream_name config action pedantic")) {
+        (void) jet_object_read(&config, jet_json(&request, "config"));
+        struct span durable = jet_text(&config, "durable_name");
+        struct span policy = jet_text(&config, "ack_policy");
+        if (call->group.size == 0) {
+            jet_group_name(&call->group, durable.size != 0 ? durable : jet_text(&config, "name"));
+        }
+        if (call->group.size == 0) {
+            buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
+        }
+        /* after a reconnect, clients create a push consumer again only if it is ordered */
+        bool may_end =
+            jet_text(&config, "deliver_subject").size == 0 || jet_flag(&config, "flow_control");
+        create(call, jet_json(&request, "config"), jet_text(&request, "action"),
+               may_end && durable.size == 0 && (policy.size == 0 || span_is(policy, "none")));
+        buf_release(&config.bytes);
+    }
+    buf_release(&request.bytes);
+}
+
+void jet_consumer_delete(struct jet_call *call, struct span json)
+{
+    struct jet_member *member = member_of(call);
+    struct buf body = {0};
+    (void) json;
+    if (member != NULL && member->is_in_memory) { /* it ends without its member */
+        jet_member_end(member, JET_DELETED);
+        jet_deleted(call, &(struct jet_answer){0});
+        return;
+    }
+    pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_GROUP);
+    pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
+    pb_append_bytes(&body, DELETE__GROUP, buf_span(&call->group));
+    jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+}

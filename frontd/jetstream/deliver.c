@@ -1,0 +1,325 @@
+/* deliver: sends a group's messages to the client, and passes its acknowledgements on. A message
+ * that nobody waits for any more goes back to the group, and that is no failure. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/wire/hot.h"
+
+enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
+
+/* --- acknowledgements for the group --- */
+
+static void range_append(struct buf *out, uint32_t field, uint64_t first, uint64_t last)
+{
+    size_t range = pb_begin(out, field);
+    pb_append_varint(out, OFFSET_RANGE__FIRST, first);
+    pb_append_varint(out, OFFSET_RANGE__LAST, last);
+    pb_end(out, range);
+}
+
+static void run_end(struct jet_member *self)
+{
+    if (self->ack_last != 0 && self->policy == ACK_ALL) {
+        pb_append_varint(&self->acks, ACK__UP_TO, self->ack_last);
+    } else if (self->ack_last != 0) {
+        range_append(&self->acks, ACK__RANGES, self->ack_first, self->ack_last);
+    }
+    self->ack_last = 0;
+}
+
+void jet_acks_flush(struct jet_member *self)
+{
+    run_end(self);
+    if (self->acks.size != 0) {
+        jet_tell(self->jet, self->channel, 0, BODY(ACK), buf_span(&self->acks));
+    }
+    buf_reset(&self->acks);
+    list_remove(&self->acking);
+}
+
+/* Call it before adding to the next Ack. */
+static void acks_begin(struct jet_member *self)
+{
+    if (self->acks.size > ACKS_SIZE) {
+        jet_acks_flush(self);
+    }
+    if (!list_is_linked(&self->acking)) {
+        list_push_back(&self->jet->acking, &self->acking);
+    }
+}
+
+static void acknowledge(struct jet_member *self, uint64_t offset)
+{
+    acks_begin(self);
+    if (self->policy != ACK_ALL && (self->ack_last == 0 || offset != self->ack_last + 1)) {
+        run_end(self);
+        self->ack_first = offset;
+    }
+    self->ack_last = max_u64(self->ack_last, offset);
+}
+
+static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint64_t value)
+{
+    acks_begin(self);
+    size_t begin = pb_begin(&self->acks, ACK__NACKS);
+    range_append(&self->acks, NACK__RANGE, offset, offset);
+    pb_append_varint(&self->acks, field, value);
+    pb_end(&self->acks, begin);
+}
+
+/* Never deliver this message again. It becomes a dead letter if the group has them. */
+static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead)
+{
+    struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
+    if (may_be_dead && pb_find_bytes(dlq, DLQ_SPEC__STREAM).size != 0) {
+        nack(self, offset, NACK__REJECT, 1);
+    } else {
+        acks_begin(self);
+        range_append(&self->acks, ACK__RANGES, offset, offset);
+    }
+}
+
+/* --- deliveries --- */
+
+bool jet_is_stalled(const struct jet_member *self)
+{
+    return self->flow_number != 0 && self->flow_bytes >= FLOW_BYTES;
+}
+
+static void flow_check(struct jet_member *self)
+{
+    struct span to = buf_span(&self->deliver_subject);
+    struct buf reply = {0};
+    if (!self->has_flow_control || self->flow_number != 0 || self->flow_bytes < FLOW_BYTES) {
+        return;
+    }
+    self->flow_number = self->sequence;
+    self->flow_bytes = 0;
+    buf_printf(&reply, "$JS.FC.%s.%" PRIu64, buf_text(&self->key), self->flow_number);
+    struct jet_message message = {
+        to, buf_span(&reply), span_of("NATS/1.0 100 FlowControl Request\r\n\r\n"), {0}};
+    (void) self->jet->host->send(self->jet->client, to, &message);
+    buf_release(&reply);
+}
+
+static void message_make(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt,
+                         uint64_t pending, struct jet_message *ret_message)
+{
+    struct jet *jet = self->jet;
+    const uint64_t numbers[] = {attempt, walk->offset, self->sequence + 1, walk->ts_us * 1000,
+                                pending};
+    char more[48] = "";
+    buf_reset(&jet->text);
+    buf_append_text(&jet->text, "$JS.ACK.");
+    buf_append(&jet->text, buf_span(&self->key));
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        buf_append_byte(&jet->text, '.');
+        json_unsigned(&jet->text, numbers[i]);
+    }
+    if (self->is_headers_only) {
+        (void) snprintf(more, sizeof(more), "Nats-Msg-Size: %zu\r\n", walk->record.payload.size);
+    }
+    buf_reset(&jet->headers);
+    jet_headers_append(&jet->headers, &walk->record, more);
+    *ret_message = (struct jet_message){
+        jet_subject_of(&walk->record, span_make(self->key.data, self->stream.size)),
+        buf_span(&jet->text),
+        buf_span(&jet->headers),
+        self->is_headers_only ? span_of("") : walk->record.payload,
+    };
+}
+
+/* The pulls take turns. Returns false if none takes the message. */
+static bool message_send(struct jet_member *self, const struct jet_message *message)
+{
+    struct jet *jet = self->jet;
+    uint64_t size =
+        message->subject.size + message->reply.size + message->headers.size + message->payload.size;
+    while (!list_is_empty(&self->pulls)) {
+        struct jet_pull *pull = LIST_ENTRY(self->pulls.next, struct jet_pull, link);
+        bool has_limit = pull->bytes != 0;
+        if (has_limit && size > pull->bytes) {
+            jet_pull_end(self, pull, "409 Message Size Exceeds MaxBytes");
+        } else if (!jet->host->send(jet->client, buf_span(&pull->to), message)) {
+            jet_pull_end(self, pull, NULL);
+        } else {
+            pull->messages--;
+            pull->bytes -= has_limit ? size : 0;
+            pull->has_got = true;
+            pull->sent_ms = loop_now_ms(jet->frontd->loop);
+            self->flow_bytes += pull->is_push ? size : 0;
+            list_remove(&pull->link);
+            list_push_back(&self->pulls, &pull->link);
+            if (pull->messages == 0 || (has_limit && pull->bytes == 0)) {
+                jet_pull_end(self, pull, pull->bytes != 0 ? "409 Batch Completed" : NULL);
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+static int offset_compare(const void *a, const void *b)
+{
+    const uint64_t *one = a;
+    const uint64_t *other = b;
+    return (*one > *other) - (*one < *other);
+}
+
+/* Had a newer record of its subject been stored when a consumer with last_per_subject began? */
+static bool is_replaced(const struct jet_member *self, uint64_t offset)
+{
+    return offset < self->until &&
+           (self->lasts.size == 0 ||
+            bsearch(&offset, self->lasts.data, self->lasts.size / sizeof(offset), sizeof(offset),
+                    offset_compare) == NULL);
+}
+
+void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
+{
+    uint64_t remaining = pb_find_varint(answer->body, DELIVER__REMAINING);
+    struct span rest = answer->body;
+    struct span bytes;
+    struct hot_redelivered again = {0};
+    struct jet_message message;
+    for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk);) {
+        while (again.last < walk.offset && pb_next_bytes(&rest, DELIVER__REDELIVERED, &bytes)) {
+            (void) hot_redelivered_read(bytes, &again);
+        }
+        bool is_again = again.first <= walk.offset && walk.offset <= again.last;
+        uint64_t attempt = is_again ? (uint64_t) again.failed + 1 : 1;
+        /* another member of a durable group may have given back an earlier offset */
+        bool was_sent = self->policy == ACK_NONE && walk.offset <= self->last_offset &&
+                        (self->is_in_memory || !is_again || attempt > 1);
+        bool is_spent =
+            self->policy != ACK_NONE && self->max_deliver != 0 && attempt > self->max_deliver;
+        if (was_sent || is_spent || is_replaced(self, walk.offset)) {
+            terminate(self, walk.offset, is_spent);
+            continue;
+        }
+        message_make(self, &walk, attempt, remaining + walk.count - walk.taken, &message);
+        if (self->is_giving_back || !message_send(self, &message)) {
+            self->is_giving_back = true; /* also the rest, to keep the order */
+            nack(self, walk.offset, NACK__NO_COUNT, 1);
+            continue;
+        }
+        self->sequence++;
+        self->last_offset = max_u64(self->last_offset, walk.offset);
+        if (self->policy == ACK_NONE) {
+            acknowledge(self, walk.offset);
+        }
+        flow_check(self);
+    }
+}
+
+/* --- answers of the client --- */
+
+/* Cut "STREAM.CONSUMER." off the subject. */
+static struct span key_take(struct span *subject)
+{
+    struct span stream = str_take(subject, '.');
+    struct span group = str_take(subject, '.');
+    return span_make(stream.data, stream.size + (group.size != 0 ? 1 + group.size : 0));
+}
+
+void jet_flow_answer(struct jet *jet, struct span subject)
+{
+    struct jet_member *self = hash_get(jet->members, key_take(&subject));
+    uint64_t number = 0;
+    if (self != NULL && str_to_u64(subject, &number) == 0 && number == self->flow_number) {
+        self->flow_number = 0;
+        flow_check(self);
+        jet_member_run(self);
+    }
+}
+
+/* Clients take every answer as success, except the status 503. */
+static void confirmed(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct span rest = answer->body;
+    struct span result;
+    bool is_done = answer->error == 0;
+    while (is_done && pb_next_bytes(&rest, ACK_OK__RESULTS, &result)) {
+        is_done = pb_find_varint(result, ACK_RESULT__CODE) == (uint64_t) -ERR_ALREADY;
+    }
+    if (is_done) {
+        jet_send(call->jet, buf_span(&call->reply), (struct span){0});
+    } else {
+        jet_send_status(call->jet, buf_span(&call->reply), "503");
+    }
+}
+
+static uint64_t delay_ms_of(struct span text)
+{
+    struct jet_object request;
+    uint64_t ms = 0;
+    if (jet_object_read(&request, text)) {
+        ms = jet_ms(&request, "delay");
+    } else {
+        (void) str_to_duration_ms(text, &ms);
+    }
+    buf_release(&request.bytes);
+    return min_u64(ms, DELAY_MS_MAX);
+}
+
+static void extend(struct jet_member *self, uint64_t offset, struct span reply)
+{
+    struct buf body = {0};
+    range_append(&body, EXTEND__RANGES, offset, offset);
+    if (reply.size != 0) {
+        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(EXTEND), &body, confirmed);
+    } else {
+        jet_tell(self->jet, self->channel, 0, BODY(EXTEND), buf_span(&body));
+    }
+    buf_release(&body);
+}
+
+void jet_ack(struct jet *jet, struct span subject, const struct jet_message *message)
+{
+    struct span key = key_take(&subject);
+    struct jet_member *self = hash_get(jet->members, key);
+    struct span more = message->payload;
+    struct span word = str_take(&more, ' ');
+    bool is_next = span_is(word, "+NXT");
+    uint64_t offset = 0;
+    (void) str_take(&subject, '.');
+    if (self == NULL || self->state < MEMBER_OPEN ||
+        str_to_u64(str_take(&subject, '.'), &offset) != 0 || offset == 0) {
+        jet_send_status(jet, message->reply, "503"); /* the message comes again */
+        return;
+    }
+    self->used_ms = loop_now_ms(jet->frontd->loop);
+    if (span_is(word, "+WPI")) {
+        extend(self, offset, message->reply);
+        return;
+    }
+    if (message->reply.size != 0) { /* the answer must be about this message alone */
+        jet_acks_flush(self);
+    }
+    if (span_is(word, "-NAK")) {
+        nack(self, offset, NACK__DELAY_MS, delay_ms_of(more));
+    } else if (span_is(word, "+TERM")) {
+        terminate(self, offset, true);
+    } else if (word.size == 0 || span_is(word, "+ACK") || span_is(word, "+OK") || is_next) {
+        acknowledge(self, offset);
+    } else {
+        jet_send_status(jet, message->reply, "503");
+        return;
+    }
+    if (is_next) {
+        jet_pull_request(jet, key, message->reply, more);
+    } else if (message->reply.size != 0) {
+        run_end(self);
+        list_remove(&self->acking);
+        pb_append_varint(&self->acks, ACK__SYNC, 1);
+        jet_ask(jet_call_new(jet, message->reply), self->channel, BODY(ACK), &self->acks,
+                confirmed);
+    }
+}

@@ -1,0 +1,216 @@
+/* index: finds the stream that stores a subject, and the push consumers that deliver to one. It is
+ * built again when the catalogue has changed. */
+#include "frontd/jetstream/private.h"
+
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/base/topic.h"
+
+enum { CHECK_MS = 100 };
+
+struct entry {
+    struct entry *next; /* with the same key */
+    struct buf key;
+    struct buf stream;
+    struct buf what; /* a matcher, or a group */
+};
+
+static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
+{
+    buf_reset(&self->key);
+    buf_append(&self->key, namespace_);
+    buf_append_byte(&self->key, ' ');
+    buf_append(&self->key, subject);
+    return buf_span(&self->key);
+}
+
+static void entry_add(struct hash *table, struct span key, struct span stream, struct span what)
+{
+    struct entry *entry = MEM_NEW(struct entry);
+    struct entry *first = hash_get(table, key);
+    buf_append(&entry->key, key);
+    buf_append(&entry->stream, stream);
+    buf_append(&entry->what, what);
+    if (first != NULL) {
+        entry->next = first->next;
+        first->next = entry;
+    } else {
+        (void) hash_put(table, buf_span(&entry->key), entry);
+    }
+}
+
+static void table_destroy(struct hash **table)
+{
+    size_t cursor = 0;
+    struct entry *entry = NULL;
+    while ((entry = hash_next(*table, &cursor)) != NULL) {
+        for (struct entry *next = NULL; entry != NULL; entry = next) {
+            next = entry->next;
+            buf_release(&entry->key);
+            buf_release(&entry->stream);
+            buf_release(&entry->what);
+            mem_free(entry);
+        }
+    }
+    hash_destroy(table);
+}
+
+static void stream_add(struct jetstream *self, const struct catalog_stream *stream)
+{
+    for (struct span all = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS); all.size != 0;) {
+        struct span matcher = str_take(&all, ' ');
+        struct span fixed = span_make(matcher.data, 0);
+        unsigned depth = 0;
+        if (topic_check_matcher(matcher) != NULL) {
+            continue;
+        }
+        for (struct span rest = matcher; rest.size != 0; depth++) {
+            struct span word = str_take(&rest, '.');
+            if (span_is(word, "*") || span_is(word, "#")) {
+                break;
+            }
+            fixed.size = (size_t) (word.data + word.size - matcher.data);
+        }
+        self->depths |= UINT32_C(1) << depth;
+        entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name, matcher);
+    }
+}
+
+static bool has_push(const struct hash *table, struct span key, const struct catalog_group *group)
+{
+    const struct entry *entry = hash_get(table, key);
+    while (entry != NULL && !(span_equal(buf_span(&entry->stream), group->stream) &&
+                              span_equal(buf_span(&entry->what), group->name))) {
+        entry = entry->next;
+    }
+    return entry != NULL;
+}
+
+static void push_attach(struct jet *jet, struct span subject, struct span stream, struct span group)
+{
+    struct jet_member *member =
+        jet->host->is_subscribed(jet->client, subject) ? jet_member_join(jet, stream, group) : NULL;
+    if (member != NULL) {
+        jet_member_wake(member);
+    }
+}
+
+static void group_add(struct jetstream *self, const struct hash *old, struct span namespace_,
+                      const struct catalog_group *group)
+{
+    static const char name[] = "\"deliver_subject\"";
+    struct span label = jet_label(pb_find_bytes(group->spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG);
+    struct jet_object config;
+    if (label.size == 0 || memmem(label.data, label.size, name, sizeof(name) - 1) == NULL) {
+        return;
+    }
+    (void) jet_object_read(&config, label);
+    struct span subject = jet_text(&config, "deliver_subject");
+    struct span key = key_of(self, namespace_, subject);
+    entry_add(self->pushes, key, group->stream, group->name);
+    if (subject.size != 0 && !has_push(old, key, group)) { /* somebody may be waiting for it */
+        LIST_FOREACH (&self->connections, node) {
+            struct jet *jet = LIST_ENTRY(node, struct jet, link);
+            if (span_equal(jet->session->namespace_, namespace_)) {
+                push_attach(jet, subject, group->stream, group->name);
+            }
+        }
+    }
+    buf_release(&config.bytes);
+}
+
+static void streams_update(struct jetstream *self)
+{
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream = NULL;
+    size_t cursor = 0;
+    if (self->streams_revision == catalog_revision(catalog)) {
+        return;
+    }
+    self->streams_revision = catalog_revision(catalog);
+    self->depths = 0;
+    table_destroy(&self->streams);
+    self->streams = hash_new();
+    while ((stream = catalog_walk_streams(catalog, &cursor)) != NULL) {
+        stream_add(self, stream);
+    }
+}
+
+static void pushes_update(struct wheel_timer *timer, void *ud)
+{
+    struct jetstream *self = ud;
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream = NULL;
+    const struct catalog_group *group = NULL;
+    struct hash *old = self->pushes;
+    size_t cursor = 0;
+    loop_timer_start(self->frontd->loop, timer, CHECK_MS);
+    if (self->pushes_revision == catalog_revision(catalog)) {
+        return;
+    }
+    self->pushes_revision = catalog_revision(catalog);
+    self->pushes = hash_new();
+    while ((group = catalog_walk_groups(catalog, &cursor, &stream)) != NULL) {
+        group_add(self, old, stream->namespace_, group);
+    }
+    table_destroy(&old);
+}
+
+struct span jet_index_stream(struct jet *jet, struct span subject)
+{
+    struct jetstream *self = jet->shared;
+    struct span rest = subject;
+    struct span fixed = span_make(subject.data, 0);
+    streams_update(self);
+    /* a wildcard must not store replies, or each acknowledgement would be stored */
+    uint32_t depths = self->depths & ~(uint32_t) span_begins_with(subject, span_of("_INBOX."));
+    for (; depths != 0; depths >>= 1) {
+        const struct entry *entry =
+            depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
+                       : NULL;
+        for (; entry != NULL && topic_check(subject) == NULL; entry = entry->next) {
+            if (topic_matches(buf_span(&entry->what), subject)) {
+                return buf_span(&entry->stream);
+            }
+        }
+        if (rest.size == 0) {
+            break;
+        }
+        struct span word = str_take(&rest, '.');
+        fixed.size = (size_t) (word.data + word.size - subject.data);
+    }
+    return (struct span){0};
+}
+
+void jet_index_attach(struct jet *jet, struct span subject)
+{
+    struct jetstream *self = jet->shared;
+    const struct entry *entry =
+        hash_get(self->pushes, key_of(self, jet->session->namespace_, subject));
+    for (; entry != NULL; entry = entry->next) {
+        push_attach(jet, subject, buf_span(&entry->stream), buf_span(&entry->what));
+    }
+}
+
+struct jetstream *jetstream_new(struct frontd *frontd)
+{
+    struct jetstream *self = MEM_NEW(struct jetstream);
+    self->frontd = frontd;
+    self->streams = hash_new();
+    self->pushes = hash_new();
+    list_init(&self->connections);
+    wheel_timer_init(&self->timer, pushes_update, self);
+    loop_timer_start(frontd->loop, &self->timer, CHECK_MS);
+    return self;
+}
+
+void jetstream_destroy(struct jetstream **self)
+{
+    if (*self != NULL) {
+        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+        table_destroy(&(*self)->streams);
+        table_destroy(&(*self)->pushes);
+        buf_release(&(*self)->key);
+        MEM_FREE(*self);
+    }
+}

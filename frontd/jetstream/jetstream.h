@@ -1,0 +1,59 @@
+/* jetstream: the JetStream API on a NATS connection. It turns messages into frames for the
+ * connection's session, and their answers into messages. It keeps nothing durable. */
+#ifndef FRONTD_JETSTREAM_JETSTREAM_H
+#define FRONTD_JETSTREAM_JETSTREAM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/span.h"
+
+#include "frontd/gateway/gateway.h"
+
+/* Channels and corrs from this number on belong to JetStream. */
+enum { JET_NUMBERS_FROM = 1 << 30 };
+
+struct jet_message {
+    struct span subject;
+    struct span reply;   /* empty: none */
+    struct span headers; /* as on the wire, from "NATS/1.0" to the empty line; empty: none */
+    struct span payload;
+};
+
+/* What the connection does for JetStream. These functions never call it back. */
+struct jet_host {
+    /* Write a message for a subscription of this connection that matches `to`. Returns false if
+     * there is none. */
+    bool (*send)(struct gateway_client *client, struct span to, const struct jet_message *message);
+    bool (*is_subscribed)(struct gateway_client *client, struct span to);
+    /* Report that a PUB without a reply subject has failed. */
+    void (*refuse)(struct gateway_client *client, struct span subject, const char *reason);
+};
+
+/* What all connections of a frontd share. Destroy it after them. */
+struct jetstream;
+struct jetstream *jetstream_new(struct frontd *frontd);
+void jetstream_destroy(struct jetstream **self);
+
+/* JetStream for one connection whose Hello was accepted. */
+struct jet;
+struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
+                    const struct jet_host *host);
+void jet_destroy(struct jet **self); /* accepts NULL */
+
+enum jet_result {
+    JET_NONE,   /* an ordinary message */
+    JET_STORED, /* a stream takes and answers it; subscribers get it too, if the user may */
+    JET_TAKEN,  /* it was for the API: do nothing more */
+    JET_AGAIN,  /* nothing was done: return GATEWAY_WAIT, and pass it again */
+};
+/* Call it for each PUB and HPUB. */
+enum jet_result jet_publish(struct jet *self, const struct jet_message *message);
+/* Call it after a subscription was added or removed. */
+void jet_interest(struct jet *self, struct span subject);
+/* Send the records and acknowledgements that were collected. Call it in on_turn. */
+void jet_flush(struct jet *self);
+/* Call it for each frame whose channel or corr belongs to JetStream. */
+void jet_output(struct jet *self, const struct gateway_frame *frame);
+
+#endif

@@ -1,0 +1,586 @@
+/* member: a connection as a member of a group. Owns its channel and what waits for messages. One
+ * Pull is open at a time, and it ends soon, so that a client that has stopped asking takes no
+ * messages from others. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+
+enum {
+    PULL_WAIT_MS = 1000,
+    PULL_MESSAGES = 4096,
+    PULL_BYTES = 4 << 20,
+    PUSH_MESSAGES = 1024,
+    ACK_SUBJECT_SIZE_MIN = 40,
+    RETRY_MS = 250,
+    IDLE_MS = 1000,
+    HEARTBEAT_MS_MIN = 50,
+    NO_WAIT_MS = 5000, /* so long may a request with no_wait wait for the stream's leader */
+};
+
+static uint64_t now_of(const struct jet_member *self)
+{
+    return loop_now_ms(self->jet->frontd->loop);
+}
+
+void jet_member_wake(struct jet_member *self)
+{
+    loop_timer_start(self->jet->frontd->loop, &self->timer, 0);
+}
+
+/* --- life cycle --- */
+
+static void set_spec(struct jet_member *self, struct span spec)
+{
+    struct jet_object config;
+    struct buf json = {0};
+    buf_reset(&self->spec);
+    buf_append(&self->spec, spec);
+    jet_group_config(&json, buf_span(&self->group), spec);
+    (void) jet_object_read(&config, buf_span(&json));
+    struct span policy = jet_text(&config, "ack_policy");
+    self->policy = span_is(policy, "none")  ? ACK_NONE
+                   : span_is(policy, "all") ? ACK_ALL
+                                            : ACK_EXPLICIT;
+    buf_reset(&self->deliver_subject);
+    buf_append(&self->deliver_subject, jet_text(&config, "deliver_subject"));
+    self->heartbeat_ms = jet_ms(&config, "idle_heartbeat");
+    self->max_deliver = jet_number(&config, "max_deliver");
+    self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, UINT16_MAX) + 1;
+    self->max_batch = jet_number(&config, "max_batch");
+    self->max_expires_ms = jet_ms(&config, "max_expires");
+    self->max_bytes = jet_number(&config, "max_bytes");
+    self->has_flow_control = jet_flag(&config, "flow_control");
+    self->is_headers_only = jet_flag(&config, "headers_only");
+    self->starts_at_last = span_is(jet_text(&config, "deliver_policy"), "last");
+    self->is_last_per_subject = span_is(jet_text(&config, "deliver_policy"), "last_per_subject");
+    (void) str_to_u64(jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_UNTIL),
+                      &self->until);
+    buf_release(&json);
+    buf_release(&config.bytes);
+}
+
+static void key_append(struct buf *out, struct span stream, struct span group)
+{
+    jet_show_name(out, stream, false);
+    buf_append_byte(out, '.');
+    size_t size = out->size;
+    jet_show_name(out, group, true);
+    for (size_t i = size; i < out->size; i++) {
+        if (out->data[i] <= ' ') { /* such a name cannot be a word of a subject */
+            out->size = size;
+            buf_append(out, group);
+            return;
+        }
+    }
+}
+
+struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group)
+{
+    struct buf key = {0};
+    key_append(&key, stream, group);
+    struct jet_member *member = hash_get(jet->members, buf_span(&key));
+    buf_release(&key);
+    return member;
+}
+
+static void member_fire(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    jet_member_run(ud);
+}
+
+static struct jet_member *member_new(struct jet *jet, struct span stream, struct span group,
+                                     struct span spec)
+{
+    struct jet_member *self = MEM_NEW(struct jet_member);
+    self->jet = jet;
+    self->used_ms = now_of(self);
+    buf_append(&self->stream, stream);
+    buf_append(&self->group, group);
+    key_append(&self->key, stream, group);
+    list_init(&self->pulls);
+    list_init(&self->acking);
+    wheel_timer_init(&self->timer, member_fire, self);
+    set_spec(self, spec);
+    (void) hash_put(jet->members, buf_span(&self->key), self);
+    return self;
+}
+
+struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group)
+{
+    struct jet_member *self = jet_member_find(jet, stream, group);
+    const struct catalog_group *found = jet_find_group(jet, stream, group);
+    return self == NULL && found != NULL ? member_new(jet, stream, group, found->spec) : self;
+}
+
+/* Later frames of the channel are dropped. The group takes back what the client holds. */
+static void channel_close(struct jet_member *self, bool is_open)
+{
+    jet_acks_flush(self);
+    if (is_open && self->state != MEMBER_CLOSED) {
+        jet_tell(self->jet, self->channel, ++self->jet->last_corr, BODY(CANCEL), (struct span){0});
+    }
+    (void) hash64_remove(self->jet->channels, self->channel);
+    self->state = MEMBER_CLOSED;
+    self->channel = 0;
+    self->pull_corr = 0;
+    self->served = NULL;
+}
+
+void jet_member_end(struct jet_member *self, const char *status)
+{
+    LIST_FOREACH (&self->pulls, node) {
+        jet_pull_end(self, LIST_ENTRY(node, struct jet_pull, link), status);
+    }
+    channel_close(self, true);
+    (void) hash_remove(self->jet->members, buf_span(&self->key));
+    wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
+    struct buf *bufs[] = {&self->key,   &self->stream, &self->group,          &self->spec,
+                          &self->lasts, &self->acks,   &self->deliver_subject};
+    for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
+        buf_release(bufs[i]);
+    }
+    mem_free(self);
+}
+
+/* The channel has ended. Try again unless that cannot help. */
+static void channel_lost(struct jet_member *self, int error, bool is_open)
+{
+    const struct err_info *info = err_find(error);
+    struct buf status = {0};
+    channel_close(self, is_open);
+    if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED) {
+        jet_member_end(self, JET_DELETED);
+    } else if (self->is_new || (info != NULL && info->class_ == ERR_CLASS_REJECT &&
+                                error != ERR_STALE_DELIVERY && error != ERR_FENCED)) {
+        buf_printf(&status, "400 %s", err_text(error));
+        jet_member_end(self, buf_text(&status));
+    } else {
+        self->retry_ms = now_of(self) + RETRY_MS;
+        jet_member_wake(self);
+    }
+    buf_release(&status);
+}
+
+/* --- attaching --- */
+
+static void attached(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    if (jet_has_failed(call, answer) && self != NULL) {
+        channel_lost(self, answer->error, false);
+    } else if (answer->error == 0 && self == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else if (self != NULL) {
+        self->state = MEMBER_OPEN;
+        if (self->is_new) {
+            jet_consumer_info(call, (struct span){0});
+        } else {
+            jet_member_run(self);
+        }
+    }
+}
+
+/* Replace a field of the member's specification. */
+static void spec_replace(struct jet_member *self, uint32_t number, struct span bytes)
+{
+    struct buf spec = {0};
+    struct pb_field field;
+    struct span rest = buf_span(&self->spec);
+    for (struct span at = rest; pb_next(&rest, &field) == 1; at = rest) {
+        buf_append(&spec, span_make(at.data, field.number != number ? at.size - rest.size : 0));
+    }
+    pb_append_bytes(&spec, number, bytes);
+    set_spec(self, buf_span(&spec));
+    buf_release(&spec);
+}
+
+static void start_at(struct jet_member *self, uint64_t offset)
+{
+    struct buf start = {0};
+    pb_append_varint(&start, START__AT, RAILGUN__START__AT__AT_OFFSET);
+    pb_append_varint(&start, START__OFFSET, offset);
+    spec_replace(self, GROUP_SPEC__START, buf_span(&start));
+    buf_release(&start);
+}
+
+static void consume_ask(struct jet_call *call, const struct jet_member *self, uint32_t channel,
+                        jet_done_fn *done)
+{
+    struct buf body = {0};
+    pb_append_bytes(&body, CONSUME__STREAM, buf_span(&self->stream));
+    pb_append_bytes(&body, CONSUME__GROUP, buf_span(&self->group));
+    pb_append_bytes(&body, CONSUME__CONSUMER,
+                    span_of(self->deliver_subject.size != 0 ? "nats push" : "nats pull"));
+    if (self->is_new || self->is_in_memory) {
+        pb_append_bytes(&body, CONSUME__SPEC, buf_span(&self->spec));
+    }
+    pb_append_varint(&body, CONSUME__EPHEMERAL, self->is_in_memory);
+    pb_append_varint(&body, CONSUME__ON_GAP, RAILGUN__CONSUME__ON_GAP__GAP_FIRST);
+    pb_append_varint(&body, CONSUME__TAKES_SKIPS, 1);
+    pb_append_varint(&body, CONSUME__COUNTS_REMAINING, 1);
+    jet_ask(call, channel, BODY(CONSUME), &body, done);
+}
+
+/* The last record of each subject is known. */
+static void lasts_found(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    const struct jet_scan *scan = &call->scan;
+    struct buf labels = {0};
+    uint64_t first = scan->end;
+    if (answer->error != 0 || self == NULL) {
+        attached(call, answer);
+        return;
+    }
+    buf_reset(&self->lasts);
+    buf_append(&self->lasts, buf_span(&scan->offsets));
+    if (scan->offsets.size != 0) {
+        memcpy(&first, scan->offsets.data, sizeof(first));
+    }
+    if (self->is_new) {
+        start_at(self, self->starts_at_last && scan->last != 0 ? scan->last : first);
+    }
+    if (self->is_new && self->is_last_per_subject) {
+        buf_append(&labels, pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__LABELS));
+        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, scan->end);
+        spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
+    }
+    buf_release(&labels);
+    consume_ask(call, self, self->channel, attached);
+}
+
+static uint32_t channel_next(struct jet *jet)
+{
+    return JET_NUMBERS_FROM + ++jet->last_channel % JET_NUMBERS_FROM;
+}
+
+static void attach(struct jet_member *self, struct jet_call *call)
+{
+    struct span filter = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__FILTER);
+    self->state = MEMBER_OPENING;
+    self->channel = call->channel = channel_next(self->jet);
+    (void) hash64_put(self->jet->channels, self->channel, self);
+    call->scan.keeps_offsets = self->is_last_per_subject;
+    if (self->is_last_per_subject || (self->is_new && self->starts_at_last && filter.size != 0)) {
+        jet_scan(call, 0, filter, true, lasts_found);
+    } else {
+        consume_ask(call, self, self->channel, attached);
+    }
+}
+
+void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory)
+{
+    struct jet_member *self =
+        member_new(call->jet, buf_span(&call->stream), buf_span(&call->group), spec);
+    self->is_new = true;
+    self->is_in_memory = is_in_memory;
+    self->created_us = timesource_real_us(timesource_system());
+    attach(self, call);
+}
+
+static void created_too(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        jet_tell(call->jet, call->channel, ++call->jet->last_corr, BODY(CANCEL), (struct span){0});
+        jet_consumer_info(call, (struct span){0});
+    }
+}
+
+void jet_member_create_too(struct jet_call *call, const struct jet_member *member)
+{
+    call->channel = channel_next(call->jet);
+    consume_ask(call, member, call->channel, created_too);
+}
+
+/* --- pulls --- */
+
+void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status)
+{
+    struct buf text = {0};
+    if (status != NULL) {
+        buf_append_text(&text, status);
+        if (!pull->is_push) {
+            buf_printf(&text,
+                       "\r\nNats-Pending-Messages: %" PRIu64 "\r\nNats-Pending-Bytes: %" PRIu64,
+                       pull->messages, pull->bytes);
+        }
+        jet_send_status(member->jet, buf_span(&pull->to), buf_text(&text));
+    }
+    member->served = member->served == pull ? NULL : member->served;
+    member->pull_count--;
+    member->used_ms = now_of(member);
+    list_remove(&pull->link);
+    buf_release(&pull->to);
+    buf_release(&text);
+    mem_free(pull);
+}
+
+static void pull_add(struct jet_member *self, struct jet_pull wanted, struct span to)
+{
+    struct jet_pull *pull = mem_copy(&wanted, sizeof(wanted));
+    pull->sent_ms = now_of(self);
+    pull->heartbeat_ms =
+        pull->heartbeat_ms != 0 ? max_u64(pull->heartbeat_ms, HEARTBEAT_MS_MIN) : 0;
+    buf_append(&pull->to, to);
+    list_push_back(&self->pulls, &pull->link);
+    self->pull_count++;
+}
+
+static void pull_ask(struct jet_member *self, struct jet_pull *pull)
+{
+    struct buf body = {0};
+    uint64_t messages = min_u64(pull->messages, pull->is_push ? PUSH_MESSAGES : PULL_MESSAGES);
+    uint64_t bytes = pull->bytes != 0 ? min_u64(pull->bytes, PULL_BYTES) : PULL_BYTES;
+    uint64_t wait_ms = pull->expires_ms != 0 ? pull->expires_ms - now_of(self) : PULL_WAIT_MS;
+    self->is_last_pull = pull->is_no_wait && (!pull->needs_first || pull->has_got);
+    if (pull->is_no_wait && !self->is_last_pull) {
+        messages = 1;
+    }
+    jet_acks_flush(self);
+    pb_append_varint(&body, PULL__MESSAGES, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1));
+    pb_append_varint(&body, PULL__BYTES, bytes);
+    pb_append_varint(&body, PULL__WAIT_MS, self->is_last_pull ? 0 : min_u64(wait_ms, PULL_WAIT_MS));
+    self->served = pull;
+    self->is_giving_back = false;
+    self->pull_corr = ++self->jet->last_corr;
+    jet_tell(self->jet, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
+    buf_release(&body);
+}
+
+static void heartbeat(struct jet_member *self, struct jet_pull *pull)
+{
+    struct buf text = {0};
+    buf_printf(&text,
+               "100 Idle Heartbeat\r\nNats-Last-Consumer: %" PRIu64
+               "\r\nNats-Last-Stream: %" PRIu64,
+               self->sequence, self->last_offset);
+    if (jet_is_stalled(self)) {
+        buf_printf(&text, "\r\nNats-Consumer-Stalled: $JS.FC.%s.%" PRIu64, buf_text(&self->key),
+                   self->flow_number);
+    }
+    jet_send_status(self->jet, buf_span(&pull->to), buf_text(&text));
+    pull->sent_ms = now_of(self);
+    buf_release(&text);
+}
+
+/* End the pulls that are over, and send heartbeats. Returns when the next of these is due. */
+static uint64_t pulls_check(struct jet_member *self)
+{
+    const struct jet *jet = self->jet;
+    uint64_t due_ms = UINT64_MAX;
+    LIST_FOREACH (&self->pulls, node) {
+        struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
+        /* the answer to the open Pull comes by itself, unless logd hangs */
+        uint64_t end_ms = pull->expires_ms + (pull == self->served ? PULL_WAIT_MS : 0);
+        if (!jet->host->is_subscribed(jet->client, buf_span(&pull->to)) ||
+            (pull->is_push && !span_equal(buf_span(&pull->to), buf_span(&self->deliver_subject)))) {
+            jet_pull_end(self, pull, NULL);
+            continue;
+        }
+        if (pull->expires_ms != 0 && now_of(self) >= end_ms) {
+            jet_pull_end(self, pull, "408 Request Timeout");
+            continue;
+        }
+        if (pull->heartbeat_ms != 0 && now_of(self) >= pull->sent_ms + pull->heartbeat_ms) {
+            heartbeat(self, pull);
+        }
+        due_ms = min_u64(due_ms, pull->expires_ms != 0 ? end_ms : UINT64_MAX);
+        due_ms = min_u64(due_ms,
+                         pull->heartbeat_ms != 0 ? pull->sent_ms + pull->heartbeat_ms : UINT64_MAX);
+    }
+    return due_ms;
+}
+
+/* A push consumer follows its subscription. Without one, the client may still acknowledge. */
+static void push_check(struct jet_member *self)
+{
+    struct span to = buf_span(&self->deliver_subject);
+    struct buf body = {0};
+    if (self->jet->host->is_subscribed(self->jet->client, to)) {
+        if (self->state == MEMBER_DRAINING) {
+            channel_close(self, true);
+        }
+        self->flow_bytes = self->flow_number = 0;
+        pull_add(self,
+                 (struct jet_pull){
+                     .messages = UINT64_MAX, .heartbeat_ms = self->heartbeat_ms, .is_push = true},
+                 to);
+        jet_member_wake(self);
+    } else if (self->state == MEMBER_OPEN && !self->is_in_memory) {
+        self->state = MEMBER_DRAINING;
+        jet_acks_flush(self);
+        pb_append_varint(&body, CANCEL__DRAIN, 1);
+        jet_tell(self->jet, self->channel, ++self->jet->last_corr, BODY(CANCEL), buf_span(&body));
+        buf_release(&body);
+    }
+}
+
+/* When a member without pulls leaves: after the time that the client has to acknowledge. */
+static uint64_t idle_until_ms(const struct jet_member *self)
+{
+    struct span spec = buf_span(&self->spec);
+    uint64_t wait_ms = pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS);
+    if (self->is_in_memory) {
+        return self->used_ms + pb_find_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS);
+    }
+    if (self->sequence == 0 || self->policy == ACK_NONE || self->state == MEMBER_CLOSED) {
+        return self->used_ms + IDLE_MS;
+    }
+    return wait_ms != 0 ? self->used_ms + wait_ms + IDLE_MS : UINT64_MAX;
+}
+
+void jet_member_run(struct jet_member *self)
+{
+    struct jet *jet = self->jet;
+    const struct catalog_group *group =
+        jet_find_group(jet, buf_span(&self->stream), buf_span(&self->group));
+    if (self->is_new) {
+        return;
+    }
+    if (group == NULL && !self->is_in_memory) {
+        jet_member_end(self, JET_DELETED);
+        return;
+    }
+    if (group != NULL && !span_equal(group->spec, buf_span(&self->spec))) {
+        set_spec(self, group->spec);
+    }
+    uint64_t due_ms = pulls_check(self);
+    if (self->pull_count == 0 && self->deliver_subject.size != 0) {
+        push_check(self);
+        due_ms = self->pull_count != 0 ? 0 : due_ms;
+    }
+    if (self->pull_count == 0) {
+        due_ms = idle_until_ms(self);
+        if (due_ms <= now_of(self)) {
+            jet_member_end(self, NULL);
+            return;
+        }
+    } else if (self->state == MEMBER_CLOSED && now_of(self) < self->retry_ms) {
+        due_ms = min_u64(due_ms, self->retry_ms);
+    } else if (self->state == MEMBER_CLOSED) {
+        struct jet_call *call = jet_call_new(jet, (struct span){0});
+        buf_append(&call->stream, buf_span(&self->stream));
+        if (self->is_in_memory && self->last_offset != 0) {
+            start_at(self, self->last_offset + 1);
+        }
+        attach(self, call);
+    } else if (self->state == MEMBER_OPEN && self->pull_corr == 0 && !jet_is_stalled(self) &&
+               now_of(self) >= self->retry_ms) {
+        pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
+    } else if (now_of(self) < self->retry_ms) {
+        due_ms = min_u64(due_ms, self->retry_ms);
+    }
+    wheel_cancel(loop_wheel(jet->frontd->loop), &self->timer);
+    if (due_ms != UINT64_MAX) {
+        wheel_add(loop_wheel(jet->frontd->loop), &self->timer, due_ms);
+    }
+}
+
+void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer)
+{
+    struct jet_pull *served = self->served;
+    if (answer->type == BODY(DELIVER)) {
+        jet_deliver(self, answer);
+        if (self->pull_count == 0) {
+            jet_member_wake(self);
+        }
+    } else if (answer->type == BODY(GROUP_EVENT)) {
+        if (pb_find_varint(answer->body, GROUP_EVENT__TYPE) ==
+            RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
+            self->last_offset = 0;
+        }
+    } else if (answer->type == BODY(CANCEL)) {
+        channel_lost(self, -(int) pb_find_varint(answer->body, CANCEL__CODE), false);
+    } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
+        channel_lost(self, answer->error, false);
+    } else if (corr != 0 && corr == self->pull_corr) {
+        self->pull_corr = 0;
+        self->served = NULL;
+        if (answer->error == ERR_UNKNOWN_FRAME || answer->error == ERR_UNSUPPORTED) {
+            channel_lost(self, answer->error, true);
+            return;
+        }
+        if (answer->error != 0) {
+            self->retry_ms = now_of(self) + RETRY_MS;
+        } else if (served != NULL && self->is_last_pull) {
+            jet_pull_end(self, served, served->has_got ? "408 Request Timeout" : "404 No Messages");
+        }
+        jet_member_run(self);
+    }
+}
+
+/* Returns NULL, or the status that refuses the request. */
+static const char *pull_read(const struct jet_member *self, struct span json, struct jet_pull *pull)
+{
+    struct jet_object request;
+    struct buf problem = {0};
+    bool is_count = str_to_u64(json, &pull->messages) == 0;
+    bool is_valid =
+        jet_object_read(&request, is_count ? span_of("") : json) &&
+        jet_object_has_only(&request, "batch max_bytes expires no_wait idle_heartbeat", &problem);
+    uint64_t expires_ms = jet_ms(&request, "expires");
+    pull->messages = max_u64(is_count ? pull->messages : jet_number(&request, "batch"), 1);
+    pull->bytes = jet_number(&request, "max_bytes");
+    pull->heartbeat_ms = jet_ms(&request, "idle_heartbeat");
+    pull->is_no_wait = jet_flag(&request, "no_wait");
+    pull->needs_first = expires_ms != 0;
+    pull->expires_ms = expires_ms != 0    ? now_of(self) + expires_ms
+                       : pull->is_no_wait ? now_of(self) + NO_WAIT_MS
+                                          : 0;
+    buf_release(&request.bytes);
+    buf_release(&problem);
+    if (!is_valid) {
+        return "400 Bad Request";
+    }
+    if (self->deliver_subject.size != 0) {
+        return "409 Consumer is push based";
+    }
+    if (self->max_batch != 0 && pull->messages > self->max_batch) {
+        return "409 Exceeded MaxRequestBatch";
+    }
+    if (self->max_expires_ms != 0 && expires_ms > self->max_expires_ms) {
+        return "409 Exceeded MaxRequestExpires";
+    }
+    if (self->max_bytes != 0 && pull->bytes > self->max_bytes) {
+        return "409 Exceeded MaxRequestMaxBytes";
+    }
+    if (pull->is_no_wait && !pull->needs_first && self->pull_count != 0 &&
+        !LIST_ENTRY(self->pulls.previous, struct jet_pull, link)->is_no_wait) {
+        return "408 Requests Pending";
+    }
+    return self->pull_count >= self->max_waiting ? "409 Exceeded MaxWaiting" : NULL;
+}
+
+void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json)
+{
+    struct jet_member *self = hash_get(jet->members, key);
+    struct jet_pull pull = {0};
+    if (self == NULL) {
+        struct buf stream = {0};
+        struct buf group = {0};
+        jet_stream_name(&stream, str_take(&key, '.'));
+        jet_group_name(&group, key);
+        self = jet_member_join(jet, buf_span(&stream), buf_span(&group));
+        buf_release(&stream);
+        buf_release(&group);
+    }
+    if (self == NULL) {
+        jet_send_status(jet, to, "503"); /* as if nobody listened: clients then look again */
+        return;
+    }
+    (void) pulls_check(self);
+    const char *status = pull_read(self, json, &pull);
+    if (status != NULL) {
+        jet_send_status(jet, to, status);
+    } else {
+        pull_add(self, pull, to);
+    }
+    jet_member_run(self);
+}

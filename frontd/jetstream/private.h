@@ -1,0 +1,284 @@
+/* private: what the files of JetStream share. Names of streams and groups are native unless they
+ * are called "shown". */
+#ifndef FRONTD_JETSTREAM_PRIVATE_H
+#define FRONTD_JETSTREAM_PRIVATE_H
+
+#include "common/wire/batch.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/jetstream/config.h"
+#include "frontd/jetstream/jetstream.h"
+
+#define BODY(name) RAILGUN__FRAME__BODY_##name
+
+#define JET_DELETED "409 Consumer Deleted"
+
+/* Values of err_code that clients know. */
+enum jet_code {
+    JET_BAD_REQUEST = 10003,
+    JET_UNAVAILABLE = 10008,
+    JET_NO_CONSUMER = 10014,
+    JET_TOO_MANY_CONSUMERS = 10026,
+    JET_NO_MESSAGE = 10037,
+    JET_REFUSED = 10052,
+    JET_TOO_LARGE = 10054,
+    JET_STREAM_EXISTS = 10058,
+    JET_NO_STREAM = 10059,
+    JET_WRONG_STREAM = 10060,
+    JET_OVERLAP = 10065,
+    JET_WRONG_LAST_ID = 10070,
+    JET_WRONG_SEQUENCE = 10071,
+    JET_CONSUMER_EXISTS = 10148,
+    JET_NOTHING_TO_UPDATE = 10149,
+};
+
+struct jetstream {
+    struct frontd *frontd;
+    struct list connections; /* struct jet */
+    struct wheel_timer timer;
+    /* The index. Its keys are a namespace, a space, and a subject. */
+    uint64_t streams_revision;
+    uint64_t pushes_revision;
+    struct hash *streams; /* by the words before the first wildcard */
+    struct hash *pushes;  /* by deliver_subject */
+    uint32_t depths;      /* a bit for each number of such words that occurs */
+    struct buf key;
+};
+
+struct jet {
+    struct list link;
+    struct jetstream *shared;
+    struct frontd *frontd;
+    struct session *session;
+    const struct jet_host *host;
+    struct gateway_client *client;
+    uint64_t last_corr;
+    uint32_t last_channel;
+    uint64_t catalog_mark;
+    bool is_waiting;         /* for the answer to a call */
+    uint64_t collected;      /* bytes in `batches` */
+    struct hash64 *calls;    /* by corr */
+    struct list batches;     /* calls that collect records */
+    struct hash *members;    /* by "STREAM.CONSUMER", as shown */
+    struct hash64 *channels; /* the same by channel */
+    struct list acking;      /* members with acknowledgements that are not sent yet */
+    struct buf text;         /* scratch */
+    struct buf headers;      /* scratch */
+};
+
+struct jet_answer {
+    uint32_t type;
+    struct span body;
+    struct span batch;
+    int error; /* of an Error, else 0 */
+};
+
+struct jet_call;
+typedef void jet_done_fn(struct jet_call *call, const struct jet_answer *answer);
+
+/* A request of the client, or some work of ours, as a chain of frames. It ends when a step returns
+ * without jet_ask. */
+struct jet_call {
+    struct jet *jet;
+    struct list link;
+    jet_done_fn *done; /* NULL: no frame is open */
+    const char *type;  /* of the answer: "stream_info" */
+    struct wheel_timer timer;
+    uint64_t corr;
+    struct buf reply; /* the subject for the answer; empty: none */
+    struct buf stream;
+    struct buf group;
+    struct buf items; /* what is left of a list, or the records' reply subjects */
+    struct buf data;  /* records, or the part of the answer that is known */
+    struct buf info;  /* a GroupInfo */
+    uint32_t count;
+    uint32_t channel; /* of the member that waits for the end of this call */
+    bool is_list;
+    bool lists_groups;
+    bool is_direct;
+    struct jet_scan {
+        jet_done_fn *done;
+        struct buf read;    /* Read without `start` */
+        uint64_t end;       /* the stream's next offset when the scan began */
+        uint64_t count;     /* of matching records */
+        uint64_t last;      /* offset of the last one */
+        struct buf offsets; /* uint64_t for each of them, if `keeps_offsets` */
+        uint64_t from;      /* of the open Read */
+        uint32_t retries;
+        bool keeps_offsets;
+        bool needs_one; /* it ends at the first match */
+    } scan;
+};
+
+/* --- jetstream.c --- */
+void jet_tell(struct jet *self, uint32_t channel, uint64_t corr, uint32_t type, struct span body);
+struct jet_call *jet_call_new(struct jet *jet, struct span reply);
+/* End the call, unless it has an open frame. */
+void jet_call_leave(struct jet_call *call);
+/* Send a frame, and release its body. */
+void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct buf *body,
+             jet_done_fn *done);
+/* Go on after a while, with an empty answer. */
+void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
+void jet_send(struct jet *self, struct span to, struct span payload);
+/* `status` is the rest of the first line, and perhaps headers, without the last line end. */
+void jet_send_status(struct jet *self, struct span to, const char *status);
+void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text);
+/* The same for a native error. */
+void jet_send_failure(struct jet *self, struct span to, int error, struct span detail);
+void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
+/* If the answer is an Error, tell the client. */
+bool jet_has_failed(struct jet_call *call, const struct jet_answer *answer);
+void jet_stream_name(struct buf *out, struct span shown);
+void jet_group_name(struct buf *out, struct span shown);
+/* Append the name of a stream or group as it is shown. */
+void jet_show_name(struct buf *out, struct span name, bool is_group);
+const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name);
+const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
+                                           struct span name);
+
+/* --- index.c --- */
+/* The name of the stream that stores this subject; empty: none. */
+struct span jet_index_stream(struct jet *jet, struct span subject);
+/* Attach the push consumers that deliver to this subject. */
+void jet_index_attach(struct jet *jet, struct span subject);
+
+/* --- publish.c --- */
+void jet_store(struct jet *self, struct span stream, const struct jet_message *message);
+void jet_store_flush(struct jet *self);
+
+/* --- records.c --- */
+struct jet_walk {
+    struct span batch;
+    struct span skips;
+    struct span times;
+    uint32_t times_field;
+    uint32_t count; /* of all records */
+    uint32_t taken;
+    uint32_t next_time_at;
+    uint64_t offset;
+    uint64_t ts_us;
+    struct batch_record record;
+};
+/* Walk over the records of a Deliver or ReadOk. */
+struct jet_walk jet_walk_of(const struct jet_answer *answer);
+bool jet_walk_next(struct jet_walk *self);
+struct span jet_subject_of(const struct batch_record *record, struct span shown_stream);
+/* Append the record's headers and the lines `more` as on the wire; nothing if there are none. */
+void jet_headers_append(struct buf *out, const struct batch_record *record, const char *more);
+/* Read the call's stream from an offset (0: the first) to its end, and fill call->scan. */
+void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
+              jet_done_fn *done);
+void jet_get(struct jet_call *call, struct span json, struct span subject);
+
+/* --- api.c, streams.c and consumers.c --- */
+/* `subject` is what follows "$JS.". */
+void jet_api(struct jet *self, struct span subject, const struct jet_message *message);
+/* Answer with call->data, or go on with the next item of a list. */
+void jet_info_done(struct jet_call *call);
+void jet_deleted(struct jet_call *call, const struct jet_answer *answer);
+/* Read a request that may have these members. Returns false after a refusal. */
+bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
+                      const char *names);
+/* Read the settings that are kept in the labels of the call's stream. */
+void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config);
+void jet_stream_create(struct jet_call *call, struct span json);
+void jet_stream_update(struct jet_call *call, struct span json);
+void jet_stream_info(struct jet_call *call, struct span json);
+void jet_stream_delete(struct jet_call *call, struct span json);
+void jet_stream_purge(struct jet_call *call, struct span json);
+void jet_consumer_create(struct jet_call *call, struct span json);
+void jet_consumer_info(struct jet_call *call, struct span json);
+void jet_consumer_delete(struct jet_call *call, struct span json);
+
+/* --- member.c and deliver.c --- */
+
+/* What waits for messages: a pull request, or the subscription of a push consumer. */
+struct jet_pull {
+    struct list link;
+    struct buf to;
+    uint64_t messages;   /* that are left */
+    uint64_t bytes;      /* that are left; 0: no limit */
+    uint64_t expires_ms; /* 0: never */
+    uint64_t heartbeat_ms;
+    uint64_t sent_ms;
+    bool is_push;
+    bool is_no_wait;
+    bool needs_first; /* no_wait with `expires` waits for one message */
+    bool has_got;
+};
+
+/* This connection as a member of a group. */
+struct jet_member {
+    struct jet *jet;
+    struct buf key;
+    struct buf stream;
+    struct buf group;
+    struct buf spec;
+    uint32_t channel;
+    enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
+    bool is_new; /* a request is creating the group */
+    bool is_in_memory;
+    struct wheel_timer timer;
+    uint64_t created_us;
+    uint64_t used_ms;
+    uint64_t retry_ms;
+    /* from the settings */
+    enum { ACK_EXPLICIT, ACK_ALL, ACK_NONE } policy;
+    struct buf deliver_subject;
+    uint64_t heartbeat_ms;
+    uint64_t max_deliver;
+    uint64_t max_waiting;
+    uint64_t max_batch;
+    uint64_t max_expires_ms;
+    uint64_t max_bytes;
+    bool has_flow_control;
+    bool is_headers_only;
+    bool starts_at_last;
+    bool is_last_per_subject;
+    uint64_t until;   /* see JET_LABEL_UNTIL */
+    struct buf lasts; /* uint64_t: the offsets below it that are delivered */
+    /* deliveries */
+    struct list pulls;
+    uint64_t pull_count;
+    uint64_t pull_corr;      /* of the open Pull; 0: none */
+    struct jet_pull *served; /* for which it was sent; NULL: that has ended */
+    bool is_last_pull;       /* `served` ends with it */
+    bool is_giving_back;     /* the rest of the open Pull */
+    uint64_t sequence;
+    uint64_t last_offset;
+    uint64_t flow_bytes;  /* sent since the last flow control request */
+    uint64_t flow_number; /* of the request that has no answer; 0: none */
+    /* acknowledgements that are not sent yet */
+    struct list acking;
+    struct buf acks;
+    uint64_t ack_first;
+    uint64_t ack_last;
+};
+
+struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group);
+/* Find the member or make one. Returns NULL if the group does not exist. */
+struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group);
+/* Create the call's group, and answer with its information. */
+void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
+/* The same for a group that another request of this connection is creating. */
+void jet_member_create_too(struct jet_call *call, const struct jet_member *member);
+/* Do what is due. This may free the member. */
+void jet_member_run(struct jet_member *self);
+void jet_member_wake(struct jet_member *self);
+/* Close the channel, end all pulls with this status (NULL: none), and free the member. */
+void jet_member_end(struct jet_member *self, const char *status);
+void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer);
+void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status);
+/* `key` is "STREAM.CONSUMER", as shown. */
+void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json);
+bool jet_is_stalled(const struct jet_member *self);
+void jet_deliver(struct jet_member *self, const struct jet_answer *answer);
+void jet_acks_flush(struct jet_member *self);
+/* `subject` is what follows "$JS.ACK." or "$JS.FC.". */
+void jet_ack(struct jet *jet, struct span subject, const struct jet_message *message);
+void jet_flow_answer(struct jet *jet, struct span subject);
+
+#endif

@@ -1,0 +1,169 @@
+/* streams: the requests of the JetStream API about one stream. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/base/name.h"
+
+#define STREAM_EXISTS "stream name already in use with a different configuration"
+
+static void described(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
+    struct buf *out = &call->data;
+    struct buf name = {0};
+    uint64_t created_us = 0;
+    uint64_t first_us = 0;
+    uint64_t last_us = 0;
+    if (call->is_list && (answer->error == ERR_NOT_FOUND || answer->error == ERR_STREAM_DELETED)) {
+        jet_info_done(call);
+        return;
+    }
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    (void) PB_READ(info, PB_TO(STREAM_INFO__CREATED_US, &created_us),
+                   PB_TO(STREAM_INFO__FIRST_TS_US, &first_us),
+                   PB_TO(STREAM_INFO__LAST_TS_US, &last_us));
+    uint64_t last = max_u64(pb_find_varint(info, STREAM_INFO__NEXT_OFFSET), 1) - 1;
+    jet_show_name(&name, buf_span(&call->stream), false);
+    buf_append_text(out, "{\"config\":");
+    jet_stream_config(out, buf_span(&name), pb_find_bytes(info, STREAM_INFO__SPEC));
+    buf_append_text(out, ",\"created\":\"");
+    jet_time_append(out, created_us);
+    buf_printf(out,
+               "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
+               ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu64 ",\"first_ts\":\"",
+               pb_find_varint(info, STREAM_INFO__RECORDS), pb_find_varint(info, STREAM_INFO__BYTES),
+               last != 0 ? pb_find_varint(info, STREAM_INFO__FIRST_OFFSET) : 0, last,
+               pb_find_varint(info, STREAM_INFO__GROUPS));
+    jet_time_append(out, first_us);
+    buf_append_text(out, "\",\"last_ts\":\"");
+    jet_time_append(out, last_us);
+    buf_append_text(out, "\"}}");
+    buf_release(&name);
+    jet_info_done(call);
+}
+
+void jet_stream_info(struct jet_call *call, struct span json)
+{
+    struct jet_object request;
+    struct buf body = {0};
+    if (jet_request_read(call, &request, json, "offset deleted_details")) {
+        pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
+        pb_append_bytes(&body, DESCRIBE__NAME, buf_span(&call->stream));
+        jet_ask(call, 0, BODY(DESCRIBE), &body, described);
+    }
+    buf_release(&request.bytes);
+}
+
+static void ensured(struct jet_call *call, const struct jet_answer *answer)
+{
+    uint64_t result = pb_find_varint(answer->body, ENSURE_OK__RESULT);
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS) {
+        jet_refuse(call, JET_STREAM_EXISTS, STREAM_EXISTS);
+    } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+        jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
+    } else {
+        jet_stream_info(call, (struct span){0});
+    }
+}
+
+static void ensure(struct jet_call *call, struct span json, bool is_update)
+{
+    const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
+    const char *reason = name_check(buf_span(&call->stream));
+    struct buf name = {0};
+    struct buf spec = {0};
+    struct buf problem = {0};
+    struct buf body = {0};
+    jet_show_name(&name, buf_span(&call->stream), false);
+    is_update = is_update && old != NULL;
+    if (reason != NULL) {
+        buf_printf(&problem, "invalid stream name: %s", reason);
+    }
+    if (reason != NULL || !jet_stream_spec(&spec, buf_span(&name), json,
+                                           is_update ? old->spec : span_of(""), &problem)) {
+        jet_refuse(call, JET_REFUSED, buf_text(&problem));
+    } else if (old != NULL &&
+               jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {
+        jet_stream_info(call, (struct span){0});
+    } else {
+        pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
+        pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
+        pb_append_varint(&body, ENSURE__VERSION, old != NULL ? old->version + is_update : 1);
+        pb_append_varint(&body, ENSURE__MODE,
+                         is_update ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
+                                   : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
+        pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, is_update);
+        pb_append_bytes(&body, ENSURE__STREAM, buf_span(&spec));
+        jet_ask(call, 0, BODY(ENSURE), &body, ensured);
+    }
+    buf_release(&name);
+    buf_release(&spec);
+    buf_release(&problem);
+}
+
+void jet_stream_create(struct jet_call *call, struct span json)
+{
+    ensure(call, json, false);
+}
+
+void jet_stream_update(struct jet_call *call, struct span json)
+{
+    ensure(call, json, true);
+}
+
+void jet_stream_delete(struct jet_call *call, struct span json)
+{
+    struct buf body = {0};
+    (void) json;
+    pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
+    pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
+    jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+}
+
+static void purged(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}",
+                   pb_find_varint(answer->body, PURGE_OK__PURGED));
+        jet_info_done(call);
+    }
+}
+
+void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
+{
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    struct span spec = stream != NULL ? stream->spec : span_of("");
+    (void) jet_object_read(ret_config,
+                           jet_label(pb_find_bytes(spec, STREAM_SPEC__LABELS), JET_LABEL_CONFIG));
+}
+
+void jet_stream_purge(struct jet_call *call, struct span json)
+{
+    struct jet_object request;
+    struct jet_object config;
+    struct buf body = {0};
+    jet_stream_settings(call, &config);
+    if (jet_request_read(call, &request, json, "seq keep")) {
+        uint64_t before = jet_number(&request, "seq");
+        uint64_t keep = jet_number(&request, "keep");
+        if (jet_flag(&config, "deny_purge")) {
+            jet_refuse(call, JET_BAD_REQUEST, "stream purge not permitted");
+        } else if (before != 0 && keep != 0) {
+            jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
+        } else {
+            pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
+            pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
+            jet_ask(call, 0, BODY(PURGE), &body, purged);
+        }
+    }
+    buf_release(&request.bytes);
+    buf_release(&config.bytes);
+}

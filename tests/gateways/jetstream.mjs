@@ -1,0 +1,349 @@
+// JetStream with nats.js. The argument names one test; jetstream_test.py runs them.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { Kvm } from "@nats-io/kv";
+import { connect, headers } from "@nats-io/transport-node";
+
+/** @typedef {import("@nats-io/jetstream").JsMsg} Message */
+/** @typedef {import("@nats-io/jetstream").Consumer} Consumer */
+
+const PATIENCE = 60_000;
+const SECOND = 1e9;
+const servers = process.env.NATS ?? "";
+const nc = await connect({ servers });
+const js = jetstream(nc, { timeout: PATIENCE });
+const jsm = await jetstreamManager(nc, { timeout: PATIENCE });
+
+/** @param {string[]} words */
+function adminctl(...words) {
+  const all = ["--dir", process.env.NODE_DIR ?? "", ...words];
+  return execFileSync(process.env.ADMINCTL ?? "", all, { encoding: "utf8" });
+}
+
+/** Create a stream, and publish "1", "2", ... to these subjects below its name.
+ * @param {string} name @param {string[]} words */
+async function fill(name, ...words) {
+  await jsm.streams.add({ name, subjects: [`${name}.>`] });
+  await Promise.all(words.map((word, i) => js.publish(`${name}.${word}`, `${i + 1}`)));
+}
+
+/** @param {string} stream @param {string} name @param {object} more */
+async function durable(stream, name, more = {}) {
+  await jsm.consumers.add(stream, { durable_name: name, ack_policy: "explicit", ...more });
+  return js.consumers.get(stream, name);
+}
+
+/** @param {AsyncIterable<Message>} source @param {number} count */
+async function collect(source, count) {
+  const messages = [];
+  for await (const message of source) {
+    if (messages.push(message) === count) break;
+  }
+  return messages;
+}
+
+/** @param {Consumer} consumer @param {number} count */
+async function take(consumer, count) {
+  return collect(await consumer.fetch({ max_messages: count, expires: PATIENCE }), count);
+}
+
+/** @param {Message[]} messages */
+const sequences = (messages) => messages.map((message) => message.seq);
+
+/** @param {() => Promise<boolean>} condition */
+async function until(condition) {
+  while (!(await condition())) await new Promise((done) => setTimeout(done, 20));
+}
+
+/** Send a pull request by hand. Returns the payloads, and the status that ends it.
+ * @param {string} consumer @param {object} request */
+async function pull(consumer, request) {
+  const inbox = `_INBOX.raw.${Math.floor(Math.random() * 1e9)}`;
+  const subscription = nc.subscribe(inbox);
+  const seen = [];
+  nc.publish(`$JS.API.CONSUMER.MSG.NEXT.${consumer}`, JSON.stringify(request), { reply: inbox });
+  for await (const message of subscription) {
+    const code = message.headers?.code ?? 0;
+    seen.push(code === 0 ? message.string() : code);
+    if (code > 100) break;
+  }
+  return seen;
+}
+
+/** @type {Record<string, () => Promise<void>>} */
+const tests = {
+  async streams() {
+    /** @type {Partial<import("@nats-io/jetstream").StreamConfig> & {name: string}} */
+    const config = {
+      name: "a~b",
+      subjects: ["a.*", "b.>"],
+      storage: "memory",
+      max_msgs: 50,
+      max_age: 3600 * SECOND,
+      metadata: { owner: 'a "b"\n' },
+    };
+    const made = await jsm.streams.add(config);
+    assert.equal(JSON.stringify({ ...made.config, ...config }), JSON.stringify(made.config));
+    assert.equal((await jsm.streams.add(config)).created, made.created);
+    await assert.rejects(jsm.streams.add({ ...config, max_msgs: 6 }), { code: 10058 });
+    await assert.rejects(jsm.streams.add({ name: "other", subjects: ["*.x"] }), { code: 10065 });
+    assert.match(adminctl("stream", "ls"), /a\.b/);
+    assert.equal(await jsm.streams.find("b.x.y"), "a~b");
+    const changed = await jsm.streams.update("a~b", { subjects: ["c"], max_msgs: -1 });
+    assert.deepEqual([changed.config.subjects, changed.config.max_msgs], [["c"], -1]);
+    await assert.rejects(js.publish("a.x"));
+    for (let i = 0; i < 6; i++) await js.publish("c");
+    assert.equal((await jsm.streams.purge("a~b", { seq: 3 })).purged, 2);
+    assert.equal((await jsm.streams.purge("a~b", { keep: 1 })).purged, 3);
+    assert.equal((await jsm.streams.purge("a~b")).purged, 1);
+    const listed = (await jsm.streams.list().next()).find((info) => info.config.name === "a~b");
+    assert.deepEqual([listed?.state.messages, listed?.state.last_seq], [0, 6]);
+    assert.ok((await jsm.getAccountInfo()).streams >= 1);
+    assert.ok(await jsm.streams.delete("a~b"));
+    await assert.rejects(jsm.streams.info("a~b"), { code: 10059 });
+  },
+
+  async publish() {
+    await fill("pub");
+    const subscription = nc.subscribe("pub.>", { max: 1 });
+    const extra = headers();
+    extra.set("Colour", "red");
+    const first = await js.publish("pub.a", "one", { msgID: "m", headers: extra });
+    assert.deepEqual([first.stream, first.seq, first.duplicate], ["pub", 1, false]);
+    for await (const message of subscription) assert.equal(message.string(), "one");
+    const long = { msgID: "x".repeat(300) };
+    const acks = await Promise.all([
+      js.publish("pub.a", "other", { msgID: "m" }),
+      js.publish("pub.b", "two", long),
+      js.publish("pub.b", "two", long),
+    ]);
+    assert.equal(`${acks.map((ack) => [ack.seq, ack.duplicate])}`, "1,true,2,false,2,true");
+    /** @param {object} expect */
+    const expecting = (expect) => js.publish("pub.a", "three", { expect });
+    await assert.rejects(expecting({ lastSequence: 1 }), { code: 10071, message: /: 2$/ });
+    await assert.rejects(expecting({ lastMsgID: "m" }), { code: 10070 });
+    await assert.rejects(expecting({ streamName: "else" }), { code: 10060 });
+    await assert.rejects(expecting({ lastSubjectSequence: 1 }), /not supported by Railgun/);
+    assert.equal((await expecting({ lastMsgID: long.msgID, streamName: "pub" })).seq, 3);
+    nc.publish("pub.c", "four");
+    assert.equal((await expecting({ lastSequence: 4 })).seq, 5);
+    const read = adminctl("read", "pub", "-f", "%k=%p ");
+    assert.equal(read, "pub.a=one pub.b=two pub.a=three pub.c=four pub.a=three ");
+    assert.equal((await jsm.streams.getMessage("pub", { seq: 1 }))?.header.get("Colour"), "red");
+    assert.equal((await jsm.streams.getMessage("pub", { last_by_subj: "pub.b" }))?.seq, 2);
+    assert.equal((await jsm.direct.getMessage("pub", { last_by_subj: "pub.c" }))?.string(), "four");
+    assert.equal(await jsm.streams.getMessage("pub", { seq: 6 }), null);
+    const large = new Uint8Array(900_000); // together, more than the publish window
+    await Promise.all(Array.from({ length: 24 }, () => js.publish("pub.large", large)));
+  },
+
+  async refusals() {
+    await fill("no", "a");
+    const refused = { code: 10052, message: /is not supported by Railgun/ };
+    for (const more of [
+      { mirror: { name: "no" } },
+      { sources: [{ name: "no" }] },
+      { republish: { src: "x", dest: "y" } },
+      { subject_transform: { src: "x", dest: "y" } },
+      { discard: /** @type {const} */ ("new"), max_msgs: 1 },
+    ]) {
+      await assert.rejects(jsm.streams.add({ name: "refused", ...more }), refused);
+    }
+    await assert.rejects(jsm.streams.add({ name: "a:b" }), /invalid stream name/);
+    await assert.rejects(jsm.streams.deleteMessage("no", 1), refused);
+    await assert.rejects(jsm.streams.purge("no", { filter: "no.a" }), refused);
+    await assert.rejects(durable("no", "c", { replay_policy: "original" }), refused);
+    await assert.rejects(new Kvm(nc).create("bucket"), /max_msgs_per_subject is not supported/);
+    for (const subject of ["NOTHING", "STREAM.CREATE.x", "CONSUMER.CREATE.no"]) {
+      const answer = await nc.request(`$JS.API.${subject}`, "{[", { timeout: PATIENCE });
+      assert.match(answer.string(), /"error"/);
+    }
+    await assert.rejects(jsm.consumers.info("no", "c"), { code: 10014 });
+  },
+
+  async acknowledgements() {
+    await fill("ack", "a", "a", "a", "a");
+    const consumer = await durable("ack", "work", { max_deliver: 2 });
+    const [one, two, three, four] = await take(consumer, 4);
+    assert.deepEqual([one.subject, one.info.pending, four.info.pending], ["ack.a", 3, 0]);
+    assert.ok(Math.abs(one.time.getTime() - Date.now()) < 10 * PATIENCE);
+    assert.ok(await one.ackAck({ timeout: PATIENCE }));
+    two.term();
+    three.nak(50);
+    four.working();
+    four.nak();
+    const again = await take(consumer, 2);
+    assert.deepEqual(sequences(again).sort(), [3, 4]);
+    assert.deepEqual([again[0].info.deliveryCount, again[1].info.deliverySequence], [2, 6]);
+    again.forEach((message) => message.nak());
+    await js.publish("ack.a", "5");
+    const [five] = await take(consumer, 1);
+    assert.equal(five.seq, 5);
+    await five.ackAck({ timeout: PATIENCE });
+    const info = await consumer.info();
+    assert.deepEqual([info.ack_floor.stream_seq, info.num_ack_pending], [5, 0]);
+    assert.match(adminctl("group", "info", "ack", "work", "-o", "json"), /"floor": ?5\b/);
+
+    const all = await durable("ack", "all", { ack_policy: "all" });
+    await (await take(all, 3))[2].ackAck({ timeout: PATIENCE });
+    assert.equal((await all.info()).ack_floor.stream_seq, 3);
+    const slow = await durable("ack", "slow", { ack_wait: SECOND / 5, max_ack_pending: 1 });
+    assert.deepEqual(sequences(await take(slow, 2)), [1, 1]);
+  },
+
+  async pulls() {
+    await fill("pull", "a", "a", "a");
+    const consumer = await durable("pull", "c");
+    assert.deepEqual(await pull("pull.c", { batch: 9, max_bytes: 80 }), ["1", 409]);
+    assert.deepEqual(await pull("pull.c", { batch: 9, no_wait: true }), ["2", "3", 408]);
+    assert.deepEqual(await pull("pull.c", { no_wait: true }), [404]);
+    const idle = await pull("pull.c", { expires: SECOND / 2, idle_heartbeat: SECOND / 10 });
+    assert.deepEqual([idle[0], idle.at(-1)], [100, 408]);
+    // a pull that has expired takes nothing from another worker
+    const other = await connect({ servers });
+    await js.publish("pull.a", "4");
+    const [four] = await take(await jetstream(other).consumers.get("pull", "c"), 1);
+    assert.deepEqual([four.seq, four.info.deliveryCount], [4, 1]);
+    await other.close();
+    assert.deepEqual(sequences(await take(consumer, 1)), [4]);
+    const waiting = pull("pull.c", {});
+    await consumer.delete();
+    assert.deepEqual(await waiting, [409]);
+  },
+
+  async consumers() {
+    await fill("con", "a", "b", "a", "c", "b", "d");
+    const filtered = await durable("con", "f:1", { filter_subjects: ["con.a", "con.c"] });
+    assert.equal((await filtered.info()).num_pending, 3);
+    const messages = await take(filtered, 3);
+    assert.deepEqual([sequences(messages), messages[2].info.pending], [[1, 3, 4], 0]);
+    await durable("con", "f:1", { filter_subjects: ["con.a", "con.c"] });
+    await assert.rejects(durable("con", "f:1"), { code: 10148 });
+    assert.equal((await jsm.consumers.update("con", "f:1", { max_deliver: 3 })).config.max_deliver, 3);
+    const time = new Date(messages[0].time.getTime() + 3_599_000).toISOString();
+    /** @type {[object, number[]][]} */
+    const starts = [
+      [{ deliver_policy: "last" }, [6]],
+      [{ deliver_policy: "last", filter_subject: "con.b" }, [5]],
+      [{ deliver_policy: "by_start_sequence", opt_start_seq: 5 }, [5, 6]],
+      [{ deliver_policy: "by_start_time", opt_start_time: time.replace("Z", "+01:00") }, [1]],
+      [{ deliver_policy: "last_per_subject", filter_subject: "con.*" }, [3, 4, 5, 6]],
+    ];
+    for (const [i, [config, wanted]] of starts.entries()) {
+      const consumer = await durable("con", `s${i}`, config);
+      assert.deepEqual(sequences(await take(consumer, wanted.length)), wanted);
+    }
+    const latest = await durable("con", "new", { deliver_policy: "new" });
+    await js.publish("con.a");
+    assert.deepEqual(sequences(await take(latest, 1)), [7]);
+    const names = (await jsm.consumers.list("con").next()).map((info) => info.name);
+    assert.deepEqual(names, ["f:1", "new", "s0", "s1", "s2", "s3", "s4"]);
+    const brief = { ack_policy: /** @type {const} */ ("explicit"), inactive_threshold: SECOND };
+    await jsm.consumers.add("con", brief);
+    await until(async () => (await jsm.streams.info("con")).state.consumer_count === 7);
+  },
+
+  async queue() {
+    await jsm.streams.add({ name: "jobs", subjects: ["jobs.*"], retention: "workqueue" });
+    await Promise.all(Array.from({ length: 1500 }, () => js.publish("jobs.a")));
+    const config = { durable_name: "w", ack_policy: /** @type {const} */ ("explicit") };
+    await Promise.all([jsm.consumers.add("jobs", config), jsm.consumers.add("jobs", config)]);
+    const seen = new Set();
+    for await (const message of await (await js.consumers.get("jobs", "w")).consume()) {
+      message.ack();
+      if (seen.add(message.seq).size === 1500) break;
+    }
+    await until(async () => (await jsm.streams.info("jobs")).state.messages === 0);
+  },
+
+  async native() {
+    adminctl("stream", "ensure", "plain");
+    adminctl("pub", "plain", "hello");
+    adminctl("group", "ensure", "plain", "g");
+    const [message] = await take(await js.consumers.get("plain", "g"), 1);
+    assert.deepEqual([message.subject, message.string()], ["plain", "hello"]);
+    await jsm.streams.update("plain", { subjects: ["plain"] });
+    await assert.rejects(js.publish("plain", "", { msgID: "1" }), /deduplication/);
+  },
+
+  async dead() {
+    await fill("dead", "a", "a", "a");
+    adminctl("group", "ensure", "dead", "g", "--set", "dlq.stream=dead-letters");
+    const [one, two] = await take(await js.consumers.get("dead", "g"), 2);
+    one.term();
+    const next = nc.subscribe("next", { max: 1 });
+    two.next("next");
+    for await (const message of next) assert.equal(message.string(), "3");
+    await until(async () => adminctl("read", "dead-letters", "-f", "%p") === "1");
+    await until(async () => (await jsm.consumers.info("dead", "g")).ack_floor.stream_seq === 2);
+  },
+
+  async rights() {
+    /** @param {string[]} words */
+    async function user(...words) {
+      const token = /rgt1[\w.-]+/.exec(adminctl("user", "add", ...words))?.[0];
+      return jetstreamManager(await connect({ servers, token }), { timeout: PATIENCE });
+    }
+    await fill("mine", "a");
+    await fill("theirs", "a");
+    const ruled = await user("ruled", "--rule", "allow pub,consume stream:mine");
+    assert.deepEqual(await ruled.streams.names().next(), ["mine"]);
+    assert.equal((await ruled.jetstream().publish("mine.a")).seq, 2);
+    await assert.rejects(ruled.jetstream().publish("theirs.a"), /no permission/);
+    await assert.rejects(ruled.streams.info("theirs"), /no permission/);
+    await assert.rejects(ruled.streams.delete("mine"), /no permission/);
+    await ruled.consumers.add("mine", { durable_name: "c", ack_policy: "explicit" });
+    assert.equal((await take(await ruled.jetstream().consumers.get("mine", "c"), 2)).length, 2);
+    const guest = await user("guest", "--role", "admin", "--namespace", "guests");
+    await guest.streams.add({ name: "own", subjects: ["mine.>"] });
+    assert.equal((await guest.jetstream().publish("mine.a")).stream, "own");
+    assert.equal((await js.publish("mine.a")).stream, "mine");
+  },
+
+  async restart() {
+    await fill("crash", "a");
+    const worker = (await (await durable("crash", "c")).consume())[Symbol.asyncIterator]();
+    const reader = (await (await js.consumers.get("crash")).consume())[Symbol.asyncIterator]();
+    await (await worker.next()).value.ackAck({ timeout: PATIENCE });
+    assert.equal((await reader.next()).value.seq, 1);
+    const status = JSON.parse(adminctl("status", "-o", "json"));
+    const logd = status.daemons.find((/** @type {{daemon: string}} */ d) => d.daemon === "logd-0");
+    process.kill(logd.pid, "SIGKILL");
+    await until(() => js.publish("crash.a", "2", { msgID: "2" }).then(Boolean, () => false));
+    assert.equal((await worker.next()).value.seq, 2);
+    assert.equal((await reader.next()).value.seq, 2);
+  },
+
+  async ordered() {
+    await fill("ord", ...Array.from({ length: 600 }, (_, i) => (i % 2 === 0 ? "a" : "b")));
+    const wanted = Array.from({ length: 300 }, (_, i) => 2 * i + 1);
+    const consumer = await js.consumers.get("ord", { filter_subjects: "ord.a" });
+    assert.deepEqual(sequences(await collect(await consumer.consume(), 300)), wanted);
+    const pushed = await js.consumers.getPushConsumer("ord", { filter_subjects: "ord.a" });
+    assert.deepEqual(sequences(await collect(await pushed.consume(), 300)), wanted);
+  },
+
+  async push() {
+    await fill("push", "a", "a");
+    const other = await connect({ servers });
+    const early = other.subscribe("to.workers", { queue: "q", max: 2 });
+    await other.flush();
+    await jsm.consumers.add("push", {
+      durable_name: "p",
+      ack_policy: "explicit",
+      deliver_subject: "to.workers",
+      deliver_group: "q",
+    });
+    for await (const message of early) await other.request(message.reply ?? "", "+ACK");
+    assert.equal((await jsm.consumers.info("push", "p")).ack_floor.stream_seq, 2);
+    await js.publish("push.a", "3");
+    const late = await js.consumers.getPushConsumer("push", "p");
+    assert.deepEqual(sequences(await collect(await late.consume(), 1)), [3]);
+    await other.close();
+  },
+};
+
+await tests[process.argv[2]]();
+await nc.close();
+process.exit(0);

@@ -1,0 +1,73 @@
+"""jetstream_test: JetStream with nats.js (jetstream.mjs) and nats.go (jetstream.go)."""
+
+import json
+
+from gateway_node import HERE, Node, build_dir, main, run
+
+
+def test_streams_are_created_listed_updated_purged_and_deleted(node: Node) -> None:
+    node.javascript("jetstream.mjs", "streams")
+
+
+def test_publishes_are_stored_once_and_only_as_expected(node: Node) -> None:
+    node.javascript("jetstream.mjs", "publish")
+
+
+def test_what_is_not_supported_is_refused_with_a_reason(node: Node) -> None:
+    node.javascript("jetstream.mjs", "refusals")
+
+
+def test_every_kind_of_acknowledgement_reaches_the_group(node: Node) -> None:
+    node.javascript("jetstream.mjs", "acknowledgements")
+
+
+def test_pulls_end_with_a_status_and_then_take_nothing(node: Node) -> None:
+    node.javascript("jetstream.mjs", "pulls")
+
+
+def test_consumers_filter_and_start_where_they_are_told(node: Node) -> None:
+    node.javascript("jetstream.mjs", "consumers")
+
+
+def test_a_work_queue_is_worked_off(node: Node) -> None:
+    node.javascript("jetstream.mjs", "queue")
+
+
+def test_native_streams_and_groups_are_usable(node: Node) -> None:
+    node.javascript("jetstream.mjs", "native")
+
+
+def test_a_terminated_message_becomes_a_dead_letter(node: Node) -> None:
+    node.javascript("jetstream.mjs", "dead")
+
+
+def test_rules_and_namespaces_apply(node: Node) -> None:
+    node.javascript("jetstream.mjs", "rights")
+
+
+def test_ordered_consumers_get_each_message_once(node: Node) -> None:
+    node.javascript("jetstream.mjs", "ordered")
+
+
+def test_a_subscription_attaches_to_a_push_consumer(node: Node) -> None:
+    node.javascript("jetstream.mjs", "push")
+
+
+def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
+    env = {
+        "GO111MODULE": "off",
+        "GOPATH": "/usr/share/gocode",
+        "GOCACHE": str(build_dir().parent / "go-cache"),
+        "CGO_ENABLED": "0",
+    }
+    run("go", "run", HERE / "jetstream.go", node.address("nats"), env=env)
+    assert node.adminctl("read", "GO", "--key", "go.job", "-f", "%p,") == "0,1,2,,"
+    assert json.loads(node.adminctl("group", "info", "GO", "pull", "-o", "json"))["floor"] == 3
+
+
+def test_consumers_continue_after_a_crash_of_logd(node: Node) -> None:
+    node.javascript("jetstream.mjs", "restart")
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0")
