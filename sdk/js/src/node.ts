@@ -71,26 +71,36 @@ const dial: Platform["dial"] = ({ host, port }, login, events) => {
   const plain = port === 0 ? net.connect(host)
     : net.connect({ host, port, noDelay: true, autoSelectFamily: true });
   let socket = plain;
-  if (login.ca === undefined) {
-    plain.once("connect", events.open);
-  } else {
-    const name = net.isIP(host) || port === 0 ? undefined : host;
-    const secure = socket = tls.connect({
-      socket: plain, minVersion: "TLSv1.3", ALPNProtocols: ["rgp/1"],
-      servername: login.ca === "system" ? name : `${login.ca}.railgun.internal`,
-      rejectUnauthorized: false, checkServerIdentity: () => undefined, // `distrust` decides
-    }, () => {
-      const why = distrust(secure, host, login);
-      if (why === undefined) return events.open();
-      events.close(new RailgunError(Code.AUTH_FAILED, `the certificate is refused: ${why}`));
-    });
-  }
   const fail = (error: NodeJS.ErrnoException) =>
     events.close(new RailgunError(Code.CLOSED, error.message || error.code));
-  plain.on("error", fail);
-  socket.unref().on("error", fail).on("drain", events.drain)
-    .on("data", (it) => events.data(new Uint8Array(it.buffer, it.byteOffset, it.length)))
-    .on("close", () => events.close(new RailgunError(Code.CLOSED, "the server has closed")));
+  const verify = (secure: tls.TLSSocket) => {
+    let why;
+    try {
+      why = distrust(secure, host, login);
+    } catch {
+      why = "it cannot be read";
+    }
+    if (why === undefined) return events.open();
+    events.close(new RailgunError(Code.AUTH_FAILED, `the certificate is refused: ${why}`));
+  };
+  // Node.js gives the socket a new handle for each address of a name. So `unref` and TLS must wait
+  // until it is connected.
+  plain.unref().on("error", fail).once("connect", () => {
+    plain.unref();
+    if (login.ca !== undefined) {
+      const name = net.isIP(host) || port === 0 ? undefined : host;
+      const secure = tls.connect({
+        socket: plain, minVersion: "TLSv1.3", ALPNProtocols: ["rgp/1"],
+        servername: login.ca === "system" ? name : `${login.ca}.railgun.internal`,
+        rejectUnauthorized: false, checkServerIdentity: () => undefined, // `distrust` decides
+      }, () => verify(secure));
+      socket = secure.unref().on("error", fail);
+    }
+    socket.on("drain", events.drain)
+      .on("data", (it) => events.data(new Uint8Array(it.buffer, it.byteOffset, it.length)))
+      .on("close", () => events.close(new RailgunError(Code.CLOSED, "the server has closed")));
+    if (socket === plain) events.open();
+  });
   return {
     write: (bytes) => socket.write(bytes),
     backlog: () => socket.writableLength,

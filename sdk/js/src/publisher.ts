@@ -37,10 +37,11 @@ const RECORD_OVERHEAD = 200;
 const HEAD_BYTES = 128;
 /** A cluster knows the number of a publish for an hour. Rely on it for half of that. */
 const NUMBERS_MS = 1800000;
-/** The server checks message IDs before these, so they also tell about an earlier copy. */
-const AFTER_IDS: number[] = [
-  Code.WRONG_OFFSET, Code.DEDUP_FULL, Code.DUPLICATE_ID, Code.DUPLICATE_MISMATCH,
-];
+/**
+ * The server checks message IDs before these, so they also tell about an earlier copy. DUPLICATE_ID
+ * does not: the original may be that copy.
+ */
+const AFTER_IDS: number[] = [Code.WRONG_OFFSET, Code.DEDUP_FULL, Code.DUPLICATE_MISMATCH];
 
 class Batch {
   readonly records = new Writer();
@@ -58,6 +59,12 @@ class Batch {
 
   /** With `streamId`, message IDs allow a repeat: no other stream can get the batch then. */
   constructor(readonly number: number, readonly deadline: number, readonly streamId?: Uint8Array) {}
+
+  /** What the program is told if the last try has failed with this error. */
+  failure(error: RailgunError): RailgunError {
+    return !this.isUnsure || error.outcomeUnknown || AFTER_IDS.includes(error.code) ? error
+      : new RailgunError(Code.TIMEOUT, `the connection was lost; then: ${error.cause}`);
+  }
 }
 
 /** The batches of one stream that have no result yet. */
@@ -175,6 +182,7 @@ export class Publisher implements Part {
         expect: wireExpect(expect), fence: fence as Uint8Array, streamId: conditions.streamId,
       };
       batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
+      batch.head = structuredClone(batch.head); // the program may change its objects
       batch.isFull = true;
       batch.settlers.push(resolve, reject);
       if (lane.queue.length > 0) lane.queue[lane.queue.length - 1].isFull = true;
@@ -264,11 +272,8 @@ export class Publisher implements Part {
     lane.bytes -= batch.records.size + batch.count * RECORD_OVERHEAD;
     if (!ok || ok instanceof RailgunError
       || (ok.count ?? 0) + (ok.exceptions?.length ?? 0) !== batch.count) {
-      let error = ok instanceof RailgunError ? ok : new RailgunError(Code.TIMEOUT,
-        "the server's answer does not fit the publish");
-      if (batch.isUnsure && !error.outcomeUnknown && !AFTER_IDS.includes(error.code)) {
-        error = new RailgunError(Code.TIMEOUT, `the connection was lost; then: ${error.cause}`);
-      }
+      const error = ok instanceof RailgunError ? batch.failure(ok)
+        : new RailgunError(Code.TIMEOUT, "the server's answer does not fit the publish");
       for (let i = 1; i < settlers.length; i += 2) settlers[i](error);
       return;
     }
@@ -284,7 +289,7 @@ export class Publisher implements Part {
       const exception = exceptions.get(i);
       if (!exception) settlers[2 * i](offset++);
       else if (exception.code === Code.DUPLICATE) settlers[2 * i](exception.offset);
-      else settlers[2 * i + 1](errorOf({ ...exception, record: undefined }));
+      else settlers[2 * i + 1](batch.failure(errorOf({ ...exception, record: undefined })));
     }
   }
 

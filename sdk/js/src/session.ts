@@ -62,6 +62,8 @@ const closed = () => new RailgunError(Code.CLOSED, "the client is closed");
 export class Session {
   readonly clock: Clock;
   readonly timeoutMs: number;
+  /** Without the token: programs print consumers, and with them all public fields here. */
+  readonly options: Omit<ConnectOptions, "token">;
   readonly parts = new Set<Part>();
   /** Who gets the frames of each channel of this connection. */
   readonly channels = new Map<number, (frame: Frame, size: number) => void>();
@@ -75,6 +77,7 @@ export class Session {
   /** The number of calls that pause before another try. */
   #pausing = 0;
   #login: Login;
+  readonly #token: string | undefined;
   readonly #given: Address[];
   readonly #connectMs: number;
   readonly #heartbeatMs: number;
@@ -90,7 +93,9 @@ export class Session {
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(readonly platform: Platform, readonly options: ConnectOptions) {
+  constructor(readonly platform: Platform, { token, ...options }: ConnectOptions) {
+    this.options = options;
+    this.#token = token;
     this.timeoutMs = positive("timeoutMs", options.timeoutMs, 10000);
     this.#connectMs = positive("connectTimeoutMs", options.connectTimeoutMs, 5000);
     this.#heartbeatMs = positive("heartbeatMs", options.heartbeatMs, 10000);
@@ -101,8 +106,8 @@ export class Session {
 
   #readLogin(): Login {
     const login = this.platform.login();
-    const { token = login.token, namespace = login.namespace } = this.options;
-    return { ...login, token, namespace };
+    const { namespace = login.namespace } = this.options;
+    return { ...login, token: this.#token ?? login.token, namespace };
   }
 
   /** The connection, also while its node stops. */

@@ -71,6 +71,7 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
 
   /** @internal */
   protected abort(error: unknown): void {
+    if (this.queued > 0) this.end = undefined; // these are dropped, so it is no normal end
     this.finish({ error });
     void this.close();
   }

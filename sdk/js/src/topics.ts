@@ -39,7 +39,10 @@ export interface SubscribeOptions extends Abortable {
   /** The size of the queue in the server. Default and maximum: 10,000 and 16 MiB. */
   maxMessages?: number;
   maxBytes?: number;
-  /** The size of the library's queue. Default: 4,096 messages, with at most 16 MiB. */
+  /**
+   * The size of the library's queue, with at most 16 MiB. Default: 4,096 messages; in a group
+   * 20,000, because the server drops what no member has room for.
+   */
   prefetch?: number;
   /** For people. */
   name?: string;
@@ -151,7 +154,8 @@ export class Subscription extends Channel<TopicMessage> {
     super(session);
     this.#matchers = typeof matchers === "string" ? [matchers] : [...matchers];
     this.#options = { ...options };
-    this.prefetch = { messages: positive("prefetch", options.prefetch, 4096), bytes: 16 << 20 };
+    const messages = positive("prefetch", options.prefetch, options.group ? 20000 : 4096);
+    this.prefetch = { messages, bytes: 16 << 20 };
   }
 
   /**

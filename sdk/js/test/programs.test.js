@@ -330,3 +330,33 @@ test("wrong arguments are refused, and harm nothing else", async (t) => {
   assert.deepEqual([record?.payload, Object.entries(record?.headers ?? {})],
     [Uint8Array.of(2, 3), [["__proto__", "é"]]]);
 });
+
+test("a name whose first address is dead works, also with TLS", async (t) => {
+  const login = node.adminctl("user", "add", "far", "--role", "write");
+  const named = `localhost:${node.port}`;
+  for (const server of [named, login.replace(/@[^/]*/, `@${named}`)]) {
+    await program(t, node.address, `
+      (await import("node:dns")).default.lookup = (name, options, done) => setImmediate(done, null,
+        [{ address: "127.0.0.2", family: 4 }, { address: "127.0.0.1", family: 4 }]);
+      await connect("${server}", { connectTimeoutMs: 60000 });`).succeeds();
+  }
+});
+
+test("an aborted reader does not end as if it had read everything", async (t) => {
+  const { stream } = await filled(t, 3);
+  const stop = new AbortController();
+  const reader = await stream.read({ signal: stop.signal });
+  await reader.next();
+  stop.abort();
+  await assert.rejects(reader.next(), { name: "AbortError" });
+});
+
+test("a member of a topic's group gets a burst that fits into the server's queue", async (t) => {
+  const client = await clientFor(t, node.address);
+  const member = await client.subscribe("burst", { group: "g" });
+  for (let i = 1; i <= 10000; i++) await client.send("burst", String(i));
+  await client.ensureStream("burst"); // the server has taken all messages before it
+  let last;
+  for (let i = 1; i <= 10000; i++) assert.ok(last = await member.next({ timeoutMs: 60000 }));
+  assert.equal(last?.text, "10000");
+});

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import process from "node:process";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { FrameReader } from "../dist/codec.js";
 import { tables } from "../dist/generated/wire.js";
 import { checkTokenIsSafe, parseLogin } from "../dist/login.js";
@@ -158,4 +159,34 @@ test("a copy of a message is dropped when its acknowledgement is durable", async
   await one?.ack({ sync: true });
   assert.equal((await consumer.next())?.offset, 2n);
   await assert.rejects(async () => two?.ack({ sync: true }), { code: Code.NOT_DELIVERED });
+});
+
+test("printing an object does not show the token", async (t) => {
+  const { address } = await scriptedServer(t, () => ({}),
+    ({ channel, corr }, send) => send({ channel, corr, consumeOk: {} }));
+  const client = await clientFor(t, address, { token: "secret" });
+  const consumer = await client.stream("s").consume({ group: "g" });
+  assert.doesNotMatch(inspect([client, consumer], { depth: Infinity }), /secret/);
+});
+
+test("a repeat that is refused for its own ID has an unknown outcome", async (t) => {
+  const { address } = await scriptedServer(t, () => ({}), ({ corr, publish }, send, socket) => {
+    const exceptions = [{ code: Code.DUPLICATE_ID }];
+    if (!publish) send({ corr, ensureOk: { streamId: new Uint8Array(16) } });
+    else if (!publish.again) socket.destroy();
+    else if (publish.atomic === false) send({ corr, publishOk: { exceptions } });
+    else send({ corr, error: exceptions[0] });
+  });
+  const stream = await (await clientFor(t, address)).ensureStream("s");
+  await assert.rejects(stream.publish("x", { id: "a" }), { outcomeUnknown: true });
+  await assert.rejects(stream.publishBatch([{ payload: "x", id: "a" }]), { outcomeUnknown: true });
+});
+
+test("the conditions of a publish are copied at once", async (t) => {
+  const { address } = await scriptedServer(t, () => ({}), ({ corr, publish }, send) =>
+    send({ corr, publishOk: { baseOffset: publish?.expect?.nextOffset, count: 1 } }));
+  const stream = (await clientFor(t, address)).stream("s");
+  const expect = { nextOffset: 0 };
+  const offsets = ["a", "b"].map((text) => (expect.nextOffset++, stream.publish(text, { expect })));
+  assert.deepEqual(await Promise.all(offsets), [1n, 2n]);
 });
