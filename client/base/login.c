@@ -136,6 +136,10 @@ static int take_server(struct rg_client *client, const char *server)
         return take_file(client);
     }
     int result = addresses_parse(&client->addresses, server);
+    if (result < 0 && strchr(server, '@') != NULL) { /* it may have a token */
+        return error_note(result, "the connection string is not valid: it must begin with "
+                                  "railgun://, without spaces or quotation marks");
+    }
     return result < 0
                ? error_note(result, "not of the form host:port[,host:port...]: \"%s\"", server)
                : 0;
