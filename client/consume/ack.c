@@ -14,6 +14,7 @@
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 
 enum {
     ACK_PAUSE_US = 1000, /* least time between two Ack frames of a consumer */
@@ -237,8 +238,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
             }
         }
     }
-    if (consumer->has_gaps && atomic_load(&consumer->is_strict) &&
-        (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0) {
+    if (consumer->has_gaps && consumer_is_cumulative(consumer)) {
         /* The Ack covers the earlier messages. With gaps, each would stay here as a range. */
         for (uint64_t at = 1; delivered_take(self, &at, highest, &first, &last);) {
             settle(self, first, last);

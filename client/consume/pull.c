@@ -199,6 +199,11 @@ void consumer_wake(struct rg_consumer *self)
     }
 }
 
+bool consumer_is_cumulative(const struct rg_consumer *consumer)
+{
+    return atomic_load(&consumer->is_strict) && (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0;
+}
+
 struct consumer_losses consumer_losses_of(const struct rg_consumer *consumer)
 {
     return (struct consumer_losses){atomic_load(&consumer->restarts),

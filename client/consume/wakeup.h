@@ -2,6 +2,7 @@
 #ifndef CLIENT_CONSUME_WAKEUP_H
 #define CLIENT_CONSUME_WAKEUP_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct rg_consumer;
@@ -9,6 +10,9 @@ struct rg_consumer;
 /* `wake` is called whenever rg_consumer_next may have a new message. It runs on any thread, with
  * the client's lock held: it must not call the library. `consumer` may be NULL. */
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud);
+
+/* Does an acknowledgement include all earlier messages? */
+bool consumer_is_cumulative(const struct rg_consumer *consumer);
 
 /* What has made the group leave out offsets, other than its filter and its dead letters. It is
  * current for every message that was taken before the call, although events may still be queued. */

@@ -184,14 +184,14 @@ static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct link *link = NULL;
     const char *stream = NULL;
-    const char *key = NULL;
-    Py_ssize_t size = 0;
+    PyObject *given = NULL;
+    struct rg_bytes key;
     struct rg_record *record = NULL;
-    if (!PyArg_ParseTuple(arguments, "O!ss#", link_type, &link, &stream, &key, &size) ||
-        !link_enter(link)) {
+    if (!PyArg_ParseTuple(arguments, "O!sO", link_type, &link, &stream, &given) ||
+        !key_from(given, &key) || !link_enter(link)) {
         return NULL;
     }
-    int result = rg_get(link->client, stream, (struct rg_bytes){key, (size_t) size}, &record);
+    int result = rg_get(link->client, stream, key, &record);
     if (record == NULL) {
         return leave(result);
     }

@@ -58,6 +58,14 @@ bool bytes_from(struct keep *keep, PyObject *object, const char *name, struct rg
     return data != NULL;
 }
 
+bool key_from(PyObject *object, struct rg_bytes *ret_key)
+{
+    struct keep unused = {0};
+    return object == Py_None || PyUnicode_Check(object) || PyBytes_Check(object)
+               ? bytes_from(&unused, object, "key", ret_key)
+               : refuse("key", "str or bytes", object);
+}
+
 const char *text_from(PyObject *object, const char *name)
 {
     Py_ssize_t size = 0;

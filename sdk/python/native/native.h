@@ -9,8 +9,12 @@
 #define SDK_PYTHON_NATIVE_NATIVE_H
 
 #define Py_LIMITED_API 0x030B0000
-#define PY_SSIZE_T_CLEAN
 #include <Python.h>
+
+/* A wheel that is built with newer headers must work in Python 3.11. Those of 3.12 take None for
+ * immortal. With those of 3.13, formats with '#' fail in older versions: use none. */
+#undef Py_RETURN_NONE
+#define Py_RETURN_NONE return Py_NewRef(Py_None)
 
 #include <math.h>
 #include <pthread.h>
@@ -71,6 +75,7 @@ struct source_object {
     struct link *link;
     PyObject *owner; /* keeps the client open */
     struct source *source;
+    struct list taken; /* struct record, by offset; only if an ack includes earlier messages */
 };
 
 struct record {
@@ -80,7 +85,9 @@ struct record {
     PyObject *payload, *key, *id;
     PyObject *raw;                /* NULL: it has no headers */
     struct source_object *source; /* only in a Message */
+    struct list of_taken;
     bool is_settled;
+    bool is_returned; /* given back or taken back: its offset may stand for a new delivery now */
 };
 
 extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
@@ -126,6 +133,8 @@ PyObject *keep_items(struct keep *self, PyObject *iterable);
 void keep_release(struct keep *self);
 /* The caller must keep `object` alive. None is allowed unless it is the payload. */
 bool bytes_from(struct keep *keep, PyObject *object, const char *name, struct rg_bytes *ret_bytes);
+/* Like bytes_from, but only for str, bytes and None, which need no copy. */
+bool key_from(PyObject *object, struct rg_bytes *ret_key);
 const char *text_from(PyObject *object, const char *name);
 /* `parts`: payload, key, ID and headers. */
 bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message *ret_message);

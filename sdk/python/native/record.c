@@ -3,7 +3,26 @@
 
 #include <structmember.h>
 
+#include "client/consume/wakeup.h"
+
 enum { DELAY_SECONDS_MAX = 7 * 24 * 3600 };
+
+/* Strict order: the messages from `offset` on come again. librailgun knows only offsets, so an ack
+ * of an old one would cover new deliveries. Returns the highest unsettled offset of these, or 0. */
+static uint64_t messages_return(struct source_object *consumer, uint64_t offset)
+{
+    uint64_t highest = 0;
+    while (!list_is_empty(&consumer->taken)) {
+        struct record *last = LIST_ENTRY(consumer->taken.previous, struct record, of_taken);
+        if (last->offset < offset) {
+            break;
+        }
+        highest = highest != 0 || last->is_settled ? highest : last->offset;
+        last->is_settled = last->is_returned = true;
+        list_remove(&last->of_taken);
+    }
+    return highest;
+}
 
 PyObject *record_new(const struct rg_record *record, struct source_object *consumer)
 {
@@ -20,6 +39,11 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->attempt = record->attempt;
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
+    list_init(&self->of_taken);
+    if (consumer != NULL && consumer_is_cumulative(source_consumer(consumer))) {
+        (void) messages_return(consumer, self->offset); /* the server has taken them back */
+        list_push_back(&consumer->taken, &self->of_taken);
+    }
     if ((self->payload = bytes_to(record->payload)) == NULL ||
         (self->key = bytes_to(record->key)) == NULL || (self->id = bytes_to(record->id)) == NULL ||
         (rg_record_header(record, &cursor, &header) &&
@@ -32,6 +56,7 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
 static void record_dealloc(PyObject *object)
 {
     struct record *self = (struct record *) object;
+    list_remove(&self->of_taken);
     Py_XDECREF(self->payload);
     Py_XDECREF(self->key);
     Py_XDECREF(self->id);
@@ -77,6 +102,11 @@ static PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
     int result = nack != NULL ? rg_nack_with(consumer, self->offset, self->offset, nack)
                               : rg_ack(consumer, self->offset, self->offset);
     self->is_settled = result == 0;
+    self->is_returned = result == 0 && nack != NULL;
+    uint64_t last = self->is_returned ? messages_return(self->source, self->offset) : 0;
+    if (last != 0) { /* name the later ones, in case the server ignores the first nack */
+        result = rg_nack(consumer, self->offset + 1, last, 0, false);
+    }
     return result == 0 ? Py_NewRef(Py_None) : fail(result);
 }
 

@@ -184,6 +184,7 @@ static struct source_object *source_opening(struct link *link, PyObject *owner)
     if (self != NULL) {
         self->link = (struct link *) Py_NewRef((PyObject *) link);
         self->owner = Py_NewRef(owner);
+        list_init(&self->taken);
         self->source = MEM_NEW(struct source);
         self->source->hub = link->hub;
         (void) pthread_rwlock_init(&self->source->use, NULL); /* cannot fail */
@@ -249,17 +250,15 @@ static PyObject *open_reader(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct rg_start start = {0};
     struct source_object *self = NULL;
     struct link *link = NULL;
-    PyObject *owner, *given;
+    PyObject *owner, *given, *key;
     const char *stream = NULL;
-    Py_ssize_t key_size = 0;
     int last_per_key = 0;
-    if (!PyArg_ParseTuple(arguments, "O!Oszz#pO!", link_type, &link, &owner, &stream,
-                          &options.filter, &options.key.data, &key_size, &last_per_key,
-                          &PyDict_Type, &given) ||
-        !fields_from(given, fields, &start) || (self = source_opening(link, owner)) == NULL) {
+    if (!PyArg_ParseTuple(arguments, "O!OszOpO!", link_type, &link, &owner, &stream,
+                          &options.filter, &key, &last_per_key, &PyDict_Type, &given) ||
+        !key_from(key, &options.key) || !fields_from(given, fields, &start) ||
+        (self = source_opening(link, owner)) == NULL) {
         return NULL;
     }
-    options.key.size = (size_t) key_size;
     options.last_per_key = last_per_key;
     int result = rg_reader_open_with(link->client, stream, start, &options, &self->source->reader);
     if (result == 0) {
@@ -452,9 +451,13 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct record *message = NULL;
     if (!PyArg_ParseTuple(arguments, "O!", message_type, &message) ||
-        !source_is_open(message->source) || !link_enter(message->source->link)) {
+        !source_is_open(message->source)) {
         return NULL;
     }
+    if (message->is_returned) {
+        return fail_with(RG_ERR_STALE_DELIVERY, "it was given back or taken back", 0);
+    }
+    (void) link_enter(message->source->link); /* cannot fail: it is open */
     struct source *source = message->source->source;
     (void) pthread_rwlock_rdlock(&source->use);
     bool is_open = source->consumer != NULL;

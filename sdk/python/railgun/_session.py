@@ -134,6 +134,10 @@ def close_all() -> None:
         report_unclosed(link)
 
 
+def close_with_worker(util: Any) -> None:
+    util.Finalize(None, close_all, exitpriority=-1)
+
+
 sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the blocking ones
 
 
@@ -173,9 +177,11 @@ class Session:
         if type(self) is Session:
             sessions.add(self)
         # The children of multiprocessing end without atexit.
-        util = sys.modules.get("multiprocessing.util")
-        if util and sys.modules["multiprocessing"].parent_process():
-            util.Finalize(None, close_all, exitpriority=-1)
+        if util := sys.modules.get("multiprocessing.util"):
+            if sys.modules["multiprocessing"].parent_process():
+                close_with_worker(util)
+            else:  # this may be a child that is still importing, and then forgets its finalizers
+                util.register_after_fork(self, lambda _: close_with_worker(util))
         return link
 
     def __getattr__(self, name: str) -> _native.Link:

@@ -249,3 +249,28 @@ def test_a_connection_string_encrypts_and_limits(node: Node, stream: Stream) -> 
         assert server.startswith("railgun://") and not list(client.stream(stream.name).read())
         with pytest.raises(railgun.DeniedError):
             client.stream(stream.name).publish("x")
+
+
+def test_in_strict_order_an_old_message_does_not_acknowledge_new_ones(stream: Stream) -> None:
+    stream.publish_batch(["a", "b", "c"])
+    with stream.consume("g", mode="exclusive") as consumer:
+        first, second = take(consumer), take(consumer)
+        stream.seek_group("g", "first")
+        while (again := take(consumer)).offset != 1:
+            pass
+        later = take(consumer)
+        second.ack()
+        again.nack(0)
+        later.ack()
+        assert take(consumer).offset == 1
+        for old in (first, second, again, later):
+            with pytest.raises(railgun.Error, match="STALE_DELIVERY"):
+                consumer.ack_sync(old)
+    assert stream.group_info("g").floor == 0
+
+
+def test_a_mistyped_connection_string_is_not_quoted() -> None:
+    for server in (" railgun://secret@127.0.0.1", '"railgun://secret@127.0.0.1"'):
+        with pytest.raises(railgun.Error) as refused:
+            railgun.connect(server)
+        assert "secret" not in str(refused.value)

@@ -1,5 +1,6 @@
 """Whole programs: Ctrl-C, fork, ending without close, and memory."""
 import signal
+from pathlib import Path
 
 from conftest import WAIT, Node, Start
 
@@ -127,6 +128,21 @@ def test_a_child_connects_again_and_leaves_its_parent_alone(stream: Stream, star
         print(next(consumer).text)""").end()
     assert (status, output.split(), errors) == (0, ["True", "True", "child"], "")
     assert stream.info().next_offset == 1003
+
+
+def test_a_worker_that_connects_in_an_import_sends_all(stream: Stream, start: Start,
+                                                       tmp_path: Path) -> None:
+    (tmp_path / "job.py").write_text(
+        f"import railgun\nstream = railgun.connect(timeout={WAIT}).stream({stream.name!r})\n"
+        "def work():\n    for _ in range(5000):\n        stream.publish_async('x')\n")
+    assert start(f"""
+        import multiprocessing
+        sys.path.append({str(tmp_path)!r})
+        import job
+        worker = multiprocessing.get_context("forkserver").Process(target=job.work)
+        worker.start()
+        worker.join()""").end() == (0, "", "")
+    assert stream.info().next_offset == 5001
 
 
 def test_a_fast_publisher_and_a_slow_consumer_hold_bounded_memory(start: Start) -> None:
