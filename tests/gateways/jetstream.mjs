@@ -295,7 +295,7 @@ const tests = {
     await assert.rejects(ruled.streams.delete("mine"), /no permission/);
     await ruled.consumers.add("mine", { durable_name: "c", ack_policy: "explicit" });
     assert.equal((await take(await ruled.jetstream().consumers.get("mine", "c"), 2)).length, 2);
-    const guest = await user("guest", "--role", "admin", "--namespace", "guests");
+    const guest = await user("guest", "--role", "admin,write", "--namespace", "guests");
     await guest.streams.add({ name: "own", subjects: ["mine.>"] });
     assert.equal((await guest.jetstream().publish("mine.a")).stream, "own");
     assert.equal((await js.publish("mine.a")).stream, "mine");
