@@ -220,7 +220,8 @@ const tests = {
     assert.deepEqual([sequences(messages), messages[2].info.pending], [[1, 3, 4], 0]);
     await durable("con", "f:1", { filter_subjects: ["con.a", "con.c"] });
     await assert.rejects(durable("con", "f:1"), { code: 10148 });
-    assert.equal((await jsm.consumers.update("con", "f:1", { max_deliver: 3 })).config.max_deliver, 3);
+    const updated = await jsm.consumers.update("con", "f:1", { max_deliver: 3 });
+    assert.equal(updated.config.max_deliver, 3);
     const time = new Date(messages[0].time.getTime() + 3_599_000).toISOString();
     /** @type {[object, number[]][]} */
     const starts = [
