@@ -128,6 +128,7 @@ static const struct metric_help helps[] = {
     {"railgun_journal_write_us_total", "Time spent writing to the journal."},
     {"railgun_kafka_connections", "Connected Kafka clients."},
     {"railgun_kafka_fetched_records_total", "Records sent to Kafka clients."},
+    {"railgun_kafka_group_members", "Members of the Kafka groups that this node coordinates."},
     {"railgun_kafka_produced_records_total", "Records of Kafka clients that were acknowledged."},
     {"railgun_kafka_refused_batches_total", "Batches of Kafka clients that got an error."},
     {"railgun_kafka_requests_total", "Requests of Kafka clients."},

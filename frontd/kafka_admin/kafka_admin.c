@@ -4,6 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/run/loop.h"
+#include "common/run/metrics.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -65,6 +66,20 @@ struct coordinator *admin_coordinator(const struct kafka_call *call)
         loop_timer_start(self->loop, &self->timer, TICK_MS);
     }
     return groups->coordinator;
+}
+
+static uint64_t read_members(void *ud)
+{
+    const struct kafka_admin *self = ud;
+    const struct kafka_group *group = NULL;
+    uint64_t count = 0;
+    size_t cursor = 0;
+    for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
+        for (size_t at = 0; (group = coordinator_walk(each->coordinator, &at)) != NULL;) {
+            count += group->member_count;
+        }
+    }
+    return count;
 }
 
 /* --- for all handlers --- */
@@ -157,6 +172,8 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
     self->loop = frontd->loop;
     self->namespaces = hash_new();
     wheel_timer_init(&self->timer, tick, self);
+    metrics_gauge(daemon_metrics(frontd->context), "railgun_kafka_group_members", read_members,
+                  self);
     return &self->part;
 }
 

@@ -72,7 +72,6 @@ void admin_join_group(struct kafka_call *call)
                GET(I32, &join.rebalance_ms, .since = 1), GET_BYTES(STRING, &who.member),
                GET_BYTES(NULLABLE, &who.instance, .since = 5), GET_BYTES(STRING, &join.type),
                GET(ARRAY, &count));
-    /* members could not agree on a protocol beyond the limit */
     for (; (int64_t) join.protocol_count < count && join.protocol_count < COORDINATOR_PROTOCOLS_MAX;
          join.protocol_count++) {
         struct named_bytes *protocol = &join.protocols[join.protocol_count];
@@ -84,7 +83,8 @@ void admin_join_group(struct kafka_call *call)
     join.host = span_make(address, port != NULL ? (size_t) (port - address) : strlen(address));
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = join_done;
-    int error = groups_check_member(call, who.group);
+    int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL
+                                                  : groups_check_member(call, who.group);
     if (error != 0) {
         join_done(waiter, error, NULL);
     } else {

@@ -5,6 +5,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
+#include "common/run/metrics.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -32,6 +33,14 @@ struct fake_call {
 };
 
 #define FAKE(call) ((struct fake_call *) (call))
+
+static struct metrics *metrics;
+
+struct metrics *daemon_metrics(struct daemon_context *context)
+{
+    (void) context;
+    return metrics;
+}
 
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
@@ -177,6 +186,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct session session = {.namespace_ = span_of("default"), .who.verbs = ACCESS_CONSUME};
     struct fake_call calls[CALLS_MAX] = {0};
+    metrics = metrics_new();
     const struct kafka_part *part = kafka_admin_new(&frontd);
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
@@ -200,6 +210,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         call->in.rest = kafka_keep(call, kafka_take(&input, body));
         call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
     }
+    metrics_destroy(&metrics);
     kafka_admin_free(part->state); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
         call_end(&calls[i]);
