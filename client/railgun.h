@@ -191,6 +191,12 @@ struct rg_message {
     size_t header_count;
 };
 
+/* Put these among the `headers` of a message for a stream. They are not stored as headers, but give
+ * the record a time of the publisher's own, in ms since 1970, or make it null: without a payload,
+ * not even an empty one. *event_ms is read when the message is published. They need level 3. */
+struct rg_header rg_with_event_ms(const uint64_t *event_ms);
+struct rg_header rg_with_null(void);
+
 /* Publish one payload and wait until it is durable. `ret_offset` may be NULL. */
 int rg_publish(struct rg_client *client, const char *stream, const void *payload, size_t size,
                uint64_t *ret_offset);
@@ -290,6 +296,9 @@ struct rg_record {
 
 /* Iterate over the headers: start with *cursor = 0. Returns false after the last one. */
 bool rg_record_header(const struct rg_record *record, size_t *cursor, struct rg_header *ret_header);
+/* See rg_with_event_ms and rg_with_null. The first returns false if the record has no such time. */
+bool rg_record_event_ms(const struct rg_record *record, uint64_t *ret_event_ms);
+bool rg_record_is_null(const struct rg_record *record);
 
 enum rg_start_at {
     RG_START_DEFAULT,
@@ -787,6 +796,11 @@ int rg_group_resume(struct rg_client *client, const char *stream, const char *gr
  * NULL): the last offset that counts as acknowledged. */
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor);
+/* For programs that read a stream and keep their position in a group: everything up to `floor`
+ * counts as acknowledged, and nothing after it. `note` (may be NULL, at most 8 KiB) is kept with it.
+ * Creates the group, and needs only the right to consume. RG_ERR_FENCED: it has consumers. */
+int rg_group_set_floor(struct rg_client *client, const char *stream, const char *group,
+                       uint64_t floor, const char *note);
 /* Deliver messages in flight or delayed again at once. This does not count as a failure. Select
  * them by first..last (last 0: all) and `member` (0: all). ret_released may be NULL. */
 int rg_group_release(struct rg_client *client, const char *stream, const char *group,

@@ -3,6 +3,7 @@
 
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -17,7 +18,8 @@ enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3 };
 
 /* --- the stream --- */
 
-/* Send an Ensure. If the cluster cannot give a stream these replicas, it gets the usual ones. */
+/* Send an Ensure. If the cluster cannot give a stream these replicas, it gets the usual ones. If
+ * another stream has its subjects, it gets none. */
 static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
                   Railgun__EnsureOk **ret_answer)
 {
@@ -27,13 +29,22 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     (void) snprintf(name, sizeof(name), "%s", stream);
     request->name = name;
     request->has_kind = request->has_version = request->has_mode = true;
-    if (request->stream == NULL || !request->stream->has_replicas) {
+    if (request->stream == NULL ||
+        (!request->stream->has_replicas && request->stream->subjects == NULL)) {
         return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
     }
     Railgun__Error *refusal = NULL;
     int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
                             (ProtobufCMessage **) (void *) ret_answer, &refusal);
-    if (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED) {
+    if (error == ERR_BAD_CONFIG && request->stream->subjects != NULL && refusal != NULL &&
+        refusal->detail != NULL && strstr(refusal->detail, "overlap") != NULL) {
+        ctl_note("stream '%s' gets no subjects, because another stream has some of them", stream);
+        request->stream->subjects = NULL;
+        SCAN_FREE(&refusal);
+        error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
+                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+    }
+    if (!request->stream->has_replicas || (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED)) {
         return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
     }
     SCAN_FREE(&refusal);

@@ -24,6 +24,7 @@ struct stage {
     bool by_lines;
     struct buf printed;  /* what the command has printed */
     struct buf headers;  /* struct rg_header */
+    uint64_t event_ms;   /* of the current input */
     struct buf messages; /* struct rg_message */
     uint64_t begun;      /* commits */
     uint64_t failed_commands;
@@ -104,6 +105,14 @@ static struct rg_output outputs_of(struct stage *self, const struct rg_record *r
     buf_reset(&self->headers);
     for (size_t cursor = 0; rg_record_header(record, &cursor, &header);) {
         buf_append(&self->headers, (struct span){(const uint8_t *) &header, sizeof(header)});
+    }
+    if (rg_record_event_ms(record, &self->event_ms)) {
+        header = rg_with_event_ms(&self->event_ms);
+        buf_append(&self->headers, span_make(&header, sizeof(header)));
+    }
+    if (self->member.command == NULL && rg_record_is_null(record)) {
+        header = rg_with_null();
+        buf_append(&self->headers, span_make(&header, sizeof(header)));
     }
     const struct rg_message model = {.key = record->key,
                                      .headers = (const void *) self->headers.data,

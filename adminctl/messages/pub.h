@@ -73,7 +73,7 @@ struct pub_batch {
     size_t count;
     uint64_t numbers[PUB_BATCH_LINES]; /* of the lines: empty ones in JSON are left out */
     struct buf text;
-    struct rg_header *headers; /* of lines in JSON: MESSAGE_HEADERS_MAX for each */
+    struct record_room *rooms; /* one for each line in JSON */
     /* The first line after the batch is no record, and this is why. NULL: no such line. */
     const char *problem;
     char noted[PUB_NOTES_MAX][PUB_NOTE_SIZE]; /* what was said about lines in JSON so far */

@@ -121,9 +121,8 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
 static void batch_read_json(struct pub_batch *self, const struct pub *pub)
 {
     struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0};
-    if (self->headers == NULL) {
-        self->headers =
-            MEM_NEW_ARRAY((size_t) PUB_BATCH_LINES * MESSAGE_HEADERS_MAX, struct rg_header);
+    if (self->rooms == NULL) {
+        self->rooms = MEM_NEW_ARRAY(PUB_BATCH_LINES, struct record_room);
     }
     self->problem = NULL;
     for (size_t i = 0; i < self->count && self->problem == NULL; i++) {
@@ -133,8 +132,7 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
             note_once(&noting, "it is not in UTF-8; its bytes are stored as they are");
         }
         self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
-                                         &self->headers[i * MESSAGE_HEADERS_MAX],
-                                         &self->messages[i], on_unknown, &noting);
+                                         &self->rooms[i], &self->messages[i], on_unknown, &noting);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
@@ -230,7 +228,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
         pub_note_unread(self, got);
     }
     buf_release(&batch->text);
-    mem_free(batch->headers);
+    mem_free(batch->rooms);
     mem_free(batch);
 }
 

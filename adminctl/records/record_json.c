@@ -8,12 +8,13 @@ static struct rg_bytes bytes_of(struct span bytes)
     return (struct rg_bytes){bytes.data, bytes.size};
 }
 
-const char *record_json_read(uint8_t *line, size_t size, struct rg_header *headers,
+const char *record_json_read(uint8_t *line, size_t size, struct record_room *room,
                              struct rg_message *ret_message, record_json_unknown_fn *unknown,
                              void *ud)
 {
     struct record_json_header found[RECORD_JSON_HEADERS_MAX];
     struct record_json record;
+    struct rg_header *headers = room->headers;
     if (size >= 2 && line[0] == 0x1f && line[1] == 0x8b) {
         return "it is compressed with gzip. Decompress it first: gzip -dc FILE | adminctl stream "
                "import STREAM";
@@ -21,6 +22,13 @@ const char *record_json_read(uint8_t *line, size_t size, struct rg_header *heade
     const char *problem = record_json_parse(line, size, found, &record, unknown, ud);
     for (size_t i = 0; i < record.header_count; i++) {
         headers[i] = (struct rg_header){bytes_of(found[i].name), bytes_of(found[i].value)};
+    }
+    room->event_ms = record.extras.event_ms;
+    if (record.extras.has_event_ms) {
+        headers[record.header_count++] = rg_with_event_ms(&room->event_ms);
+    }
+    if (record.extras.is_null) {
+        headers[record.header_count++] = rg_with_null();
     }
     *ret_message = (struct rg_message){.payload = bytes_of(record.payload),
                                        .id = bytes_of(record.id),

@@ -9,9 +9,14 @@
 
 #include "adminctl/records/message.h"
 
-/* Like record_json_parse, for a message of the library. `headers` has room for
- * MESSAGE_HEADERS_MAX. */
-const char *record_json_read(uint8_t *line, size_t size, struct rg_header *headers,
+/* What a message points to, apart from its line. */
+struct record_room {
+    struct rg_header headers[RECORD_JSON_HEADERS_MAX + 2]; /* with event_ms and is_null */
+    uint64_t event_ms;
+};
+
+/* Like record_json_parse, for a message of the library. */
+const char *record_json_read(uint8_t *line, size_t size, struct record_room *room,
                              struct rg_message *ret_message, record_json_unknown_fn *unknown,
                              void *ud);
 

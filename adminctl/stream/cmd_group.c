@@ -180,6 +180,7 @@ int cmd_group(struct ctl *ctl, int argc, char **argv)
         {"pause", group_pause, "stop delivering"},
         {"resume", group_resume, "deliver again"},
         {"seek", group_seek, "set the position"},
+        {"floor", group_set_floor, "store the position of a program that reads by itself"},
         {"release", group_release, "deliver messages again that are in flight or delayed"},
         {"delete", group_delete, "delete a group and its position"},
     };

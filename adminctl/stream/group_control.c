@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/str.h"
+
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/options.h"
 
@@ -97,6 +99,43 @@ int group_seek(struct ctl *ctl, int argc, char **argv)
     output_text(out, "group", span_of(args.arguments[1]));
     output_number(out, "floor", floor);
     output_number(out, "next_offset", floor + 1);
+    output_end(out);
+    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+}
+
+int group_set_floor(struct ctl *ctl, int argc, char **argv)
+{
+    const char *note = NULL;
+    const struct option_spec specs[] = {
+        {"note", 0, OPTION_TEXT, &note, "TEXT", "kept with the floor; `group info` shows it"},
+    };
+    const struct command_help help = {
+        "adminctl group floor STREAM GROUP OFFSET [--note TEXT]",
+        "Store the position of a program that reads the stream itself: records up to OFFSET count "
+        "as acknowledged, all others do not. Creates the group. Refused while it has consumers."};
+    struct options_result args;
+    uint64_t floor = 0;
+
+    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 3, 3, &args)) {
+        return args.exit_code;
+    }
+    if (str_to_u64(span_of(args.arguments[2]), &floor) != 0) {
+        return ctl_usage("group floor: OFFSET is a number from 0");
+    }
+    int result = ctl_connect(ctl);
+    if (result != 0) {
+        return result;
+    }
+    result = rg_group_set_floor(ctl->client, args.arguments[0], args.arguments[1], floor, note);
+    if (result < 0) {
+        return ctl_fail(ctl, result, rg_last_error(ctl->client),
+                        "cannot set the floor of group '%s' of stream '%s'", args.arguments[1],
+                        args.arguments[0]);
+    }
+    struct output *out = output_new(ctl->format);
+    output_object(out, NULL);
+    output_text(out, "group", span_of(args.arguments[1]));
+    output_number(out, "floor", floor);
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }

@@ -7,6 +7,7 @@ struct ctl;
 int group_pause(struct ctl *ctl, int argc, char **argv);
 int group_resume(struct ctl *ctl, int argc, char **argv);
 int group_seek(struct ctl *ctl, int argc, char **argv);
+int group_set_floor(struct ctl *ctl, int argc, char **argv);
 int group_release(struct ctl *ctl, int argc, char **argv);
 
 #endif

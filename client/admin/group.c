@@ -71,6 +71,22 @@ int rg_group_seek(struct rg_client *client, const char *stream, const char *grou
     return result;
 }
 
+int rg_group_set_floor(struct rg_client *client, const char *stream, const char *group,
+                       uint64_t floor, const char *note)
+{
+    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
+    Railgun__GroupControlOk *ok = NULL;
+    request.has_floor = true;
+    request.floor = floor;
+    request.has_note = note != NULL;
+    request.note =
+        (ProtobufCBinaryData){note != NULL ? strlen(note) : 0, (uint8_t *) text_of(note)};
+    int result =
+        control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, &ok);
+    SCAN_FREE(&ok);
+    return result;
+}
+
 int rg_group_release(struct rg_client *client, const char *stream, const char *group,
                      uint64_t first, uint64_t last, uint64_t member, uint64_t *ret_released)
 {

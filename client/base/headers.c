@@ -2,11 +2,30 @@
  * and not together with its batch. */
 #include "client/base/headers.h"
 
+#include <string.h>
+
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/pb.h"
 
 #include "client/base/client.h"
+
+/* rg_message cannot grow, so further fields of a record are given as headers with these names. Only
+ * their addresses count. They are not text, so a copy is refused. */
+static const uint8_t EVENT_MS_NAME[] = {0xff, 1};
+static const uint8_t NULL_NAME[] = {0xff, 2};
+enum { EXTRAS_MAX = 2 };
+
+struct rg_header rg_with_event_ms(const uint64_t *event_ms)
+{
+    return (struct rg_header){{EVENT_MS_NAME, sizeof(EVENT_MS_NAME)},
+                              {event_ms, sizeof(*event_ms)}};
+}
+
+struct rg_header rg_with_null(void)
+{
+    return (struct rg_header){.name = {NULL_NAME, sizeof(NULL_NAME)}};
+}
 
 bool bytes_are_null(const struct rg_bytes *bytes)
 {
@@ -16,8 +35,8 @@ bool bytes_are_null(const struct rg_bytes *bytes)
 bool headers_have_null(const struct rg_header *headers, size_t count)
 {
     bool has = headers == NULL && count != 0;
-    /* more than HEADERS_MAX headers are refused anyway */
-    for (size_t i = 0; !has && i < count && i < HEADERS_MAX; i++) {
+    /* further headers are refused anyway */
+    for (size_t i = 0; !has && i < count && i < HEADERS_MAX + EXTRAS_MAX; i++) {
         has = bytes_are_null(&headers[i].name) || bytes_are_null(&headers[i].value);
     }
     return has;
@@ -45,4 +64,31 @@ int headers_encode(struct buf *out, const struct rg_header *headers, size_t coun
         return error_note(ERR_TOO_LARGE, "the headers are larger than 16 KiB");
     }
     return 0;
+}
+
+int headers_encode_record(struct buf *out, const struct rg_message *message)
+{
+    struct rg_header plain[HEADERS_MAX + EXTRAS_MAX];
+    struct batch_record extras = {0};
+    size_t count = 0;
+    if (message->header_count > HEADERS_MAX + EXTRAS_MAX) {
+        return error_note(ERR_TOO_LARGE, "more than 32 headers");
+    }
+    for (size_t i = 0; i < message->header_count; i++) {
+        const struct rg_header *header = &message->headers[i];
+        if (header->name.data == EVENT_MS_NAME && header->value.size == sizeof(extras.event_ms)) {
+            memcpy(&extras.event_ms, header->value.data, sizeof(extras.event_ms));
+            extras.has_event_ms = true;
+        } else if (header->name.data == NULL_NAME) {
+            extras.is_null = true;
+        } else {
+            plain[count++] = *header;
+        }
+    }
+    if (extras.is_null && message->payload.size != 0) {
+        return error_note(ERR_BAD_REQUEST, "a null record has no payload");
+    }
+    int result = headers_encode(out, plain, count);
+    batch_extras_append(out, &extras);
+    return result;
 }

@@ -20,3 +20,23 @@ bool rg_record_header(const struct rg_record *record, size_t *cursor, struct rg_
     *ret_header = (struct rg_header){{name.data, name.size}, {value.data, value.size}};
     return true;
 }
+
+static struct batch_record extras_of(const struct rg_record *record)
+{
+    bool has_bytes = record != NULL && record->raw.data != NULL;
+    return batch_extras(has_bytes ? span_make(record->raw.data, record->raw.size) : span_of(""));
+}
+
+bool rg_record_event_ms(const struct rg_record *record, uint64_t *ret_event_ms)
+{
+    struct batch_record extras = extras_of(record);
+    if (extras.has_event_ms && ret_event_ms != NULL) {
+        *ret_event_ms = extras.event_ms;
+    }
+    return extras.has_event_ms;
+}
+
+bool rg_record_is_null(const struct rg_record *record)
+{
+    return extras_of(record).is_null;
+}

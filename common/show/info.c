@@ -353,6 +353,9 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
         output_number(out, "push_secrets", info->push_secrets);
     }
     output_number(out, "floor", info->floor);
+    if (info->note.len != 0) {
+        output_text(out, "note", span_make(info->note.data, info->note.len));
+    }
     output_number(out, "acked_above_floor", info->acked_above);
     output_number(out, "holes", info->holes);
     output_number(out, "in_flight", info->in_flight);

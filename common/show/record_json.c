@@ -5,6 +5,7 @@
 
 #include "common/base/json.h"
 #include "common/base/json_reader.h"
+#include "common/base/str.h"
 #include "common/base/text.h"
 
 #define LITERAL(text) span_make((text), sizeof(text) - 1)
@@ -39,6 +40,15 @@ void record_json_end(struct buf *out, struct span key, struct span raw, struct s
     struct span name;
     struct span value;
     bool any = false;
+    struct batch_record extras = batch_extras(raw);
+    if (extras.has_event_ms) {
+        buf_append(out, LITERAL("\"event_ms\": "));
+        json_unsigned(out, extras.event_ms);
+        buf_append(out, LITERAL(", "));
+    }
+    if (extras.is_null) {
+        buf_append(out, LITERAL("\"is_null\": true, "));
+    }
     if (key.size > 0) {
         record_json_field(out, "key", key);
         buf_append(out, LITERAL(", "));
@@ -66,8 +76,7 @@ void record_json_write(struct buf *out, uint64_t offset, uint64_t ts_us,
         record_json_field(out, "id", record->id);
         buf_append(out, LITERAL(", "));
     }
-    record_json_end(out, record->key, record->headers != 0 ? record->raw : (struct span){0},
-                    record->payload);
+    record_json_end(out, record->key, record->raw, record->payload);
 }
 
 /* --- reading --- */
@@ -200,6 +209,30 @@ static void take_headers(struct reading *reading, struct record_json_header *hea
     *ret_count = count;
 }
 
+/* Take the value if the field is event_ms or is_null. */
+static bool take_extra(struct parser *self, struct text field, struct batch_record *extras)
+{
+    bool is_time = span_is(span_make(field.data, field.size), "event_ms");
+    if (!is_time && !span_is(span_make(field.data, field.size), "is_null")) {
+        return false;
+    }
+    if (take_null(self)) {
+        return true;
+    }
+    const uint8_t *start = self->at;
+    parser_skip(self);
+    struct span value = text_trim(span_make(start, (size_t) (self->at - start)));
+    if (is_time) {
+        extras->has_event_ms = str_to_u64(value, &extras->event_ms) == 0 ||
+                               parser_fail(self, "event_ms must be a whole number from 0");
+    } else if (span_is(value, "true") || span_is(value, "false")) {
+        extras->is_null = span_is(value, "true");
+    } else {
+        (void) parser_fail(self, "is_null must be true or false");
+    }
+    return true;
+}
+
 void record_json_take(struct parser *from, struct record_json_header *headers,
                       struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
 {
@@ -212,9 +245,15 @@ void record_json_take(struct parser *from, struct record_json_header *headers,
             take_headers(&reading, headers, &record.header_count);
         } else if (!take_field(parser, field, "payload", &record.payload) &&
                    !take_field(parser, field, "id", &record.id) &&
-                   !take_field(parser, field, "key", &record.key)) {
+                   !take_field(parser, field, "key", &record.key) &&
+                   !take_extra(parser, field, &record.extras)) {
             skip_field(&reading, field, false);
         }
+    }
+    if (record.extras.is_null && record.payload.size != 0) {
+        (void) parser_fail(parser, "with is_null, the payload must be empty");
+    } else if (record.extras.is_null) {
+        record.payload = span_of("");
     }
     *from = *parser;
     *ret_record = record;

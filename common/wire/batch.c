@@ -427,6 +427,16 @@ void batch_header_append(struct buf *headers, struct span name, struct span valu
     buf_advance(headers, (size_t) (at - start));
 }
 
+struct batch_record batch_extras(struct span raw)
+{
+    struct batch_record record = {0};
+    struct pb_field field;
+    while (pb_next(&raw, &field) == 1) {
+        record_read_extra(&field, &record);
+    }
+    return record;
+}
+
 void batch_extras_append(struct buf *headers, const struct batch_record *record)
 {
     if (record->has_event_ms) {

@@ -72,6 +72,8 @@ int batch_slice(struct span batch, uint32_t skip, uint32_t records_max, uint64_t
 void batch_append(struct buf *batch, struct span payload, struct span id, struct span key,
                   struct span headers);
 void batch_header_append(struct buf *headers, struct span name, struct span value);
+/* Read only event_ms and is_null of a checked Record. */
+struct batch_record batch_extras(struct span raw);
 /* Append event_ms and is_null of the record, if it has them, to the `headers` for batch_append. */
 void batch_extras_append(struct buf *headers, const struct batch_record *record);
 /* How many bytes batch_append will add. */

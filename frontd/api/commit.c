@@ -56,6 +56,7 @@ static void take_record(struct commit *self)
     for (size_t i = 0; i < record.header_count; i++) {
         batch_header_append(&self->headers, headers[i].name, headers[i].value);
     }
+    batch_extras_append(&self->headers, &record.extras);
     batch_append(&self->batch, record.payload, record.id, record.key, buf_span(&self->headers));
     self->counts.records++;
 }

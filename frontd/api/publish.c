@@ -209,6 +209,7 @@ static bool read_line(struct publish *self)
     for (size_t i = 0; i < record.header_count; i++) {
         batch_header_append(&self->scratch, headers[i].name, headers[i].value);
     }
+    batch_extras_append(&self->scratch, &record.extras);
     size_t header_bytes = self->scratch.size;
     if (record.id.size == 0 && self->id.size != 0) {
         buf_append(&self->scratch, self->id);

@@ -28,10 +28,10 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
 /* Read a copy that ends where the line ends, so that a sanitizer finds reads behind it. */
 static const char *read_text(struct buf *copy, const char *text, struct rg_message *ret_message)
 {
-    static struct rg_header headers[MESSAGE_HEADERS_MAX];
+    static struct record_room room;
     buf_release(copy);
     buf_append_text(copy, text);
-    return record_json_read(copy->data, copy->size, headers, ret_message, on_unknown, NULL);
+    return record_json_read(copy->data, copy->size, &room, ret_message, on_unknown, NULL);
 }
 
 /* Random bytes, or random text with everything that JSON escapes. */
@@ -62,7 +62,7 @@ TEST(every_record_is_read_as_it_was_written)
         struct buf line CLOSED_BY(buf_release) = {0};
         struct buf batch CLOSED_BY(buf_release) = {0};
         struct buf encoded CLOSED_BY(buf_release) = {0};
-        struct rg_header headers[MESSAGE_HEADERS_MAX];
+        struct record_room room;
         struct rg_message message;
         struct batch_record record;
         (void) buf_reserve(&keep, 4096); /* the spans must not move */
@@ -85,7 +85,7 @@ TEST(every_record_is_read_as_it_was_written)
                                                .raw = {record.raw.data, record.raw.size}});
 
         const char *problem =
-            record_json_read(line.data, line.size, headers, &message, on_unknown, NULL);
+            record_json_read(line.data, line.size, &room, &message, on_unknown, NULL);
         ck_assert_msg(problem == NULL, "round %d: %s", round, problem);
         expect_bytes(message.payload, payload);
         expect_bytes(message.id, id);
@@ -185,10 +185,10 @@ TEST(damaged_lines_are_read_without_harm)
     for (int round = 0; round < 20000; round++) {
         size_t size = prng_below(&prng, sizeof(line));
         uint8_t *copy = mem_copy(line, size + 1);
-        struct rg_header headers[MESSAGE_HEADERS_MAX];
+        struct record_room room;
         struct rg_message message;
         copy[prng_below(&prng, size + 1)] = (uint8_t) "{}[]\",:\\un0= "[prng_below(&prng, 13)];
-        (void) record_json_read(copy, size + 1, headers, &message, on_unknown, NULL);
+        (void) record_json_read(copy, size + 1, &room, &message, on_unknown, NULL);
         mem_free(copy);
     }
 }
