@@ -139,3 +139,16 @@ TEST_WITHIN(the_quota_of_bytes_holds_from_the_start_and_counts_deleted_streams, 
     node_expect(node, refused, OK);
     node_expect(node, "$A quota set games --bytes 1M && $A -N games pub new x", OK);
 }
+
+TEST_WITHIN(a_floor_needs_only_consume_and_subjects_need_sub, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "$A stream ensure pay; $A pub pay x; user ann --role read; "
+                       "user bob --role consume; denied as ann group floor pay g 1; "
+                       "as bob group floor pay g 1; denied as bob group pause pay g; "
+                       "user spy --rule 'allow ensure stream:#' --rule 'allow sub topic:mine.#'; "
+                       "denied as spy stream ensure s --subjects 'mine.a #'; "
+                       "as spy stream ensure s --subjects 'mine.a mine.b.*'",
+                OK);
+}
