@@ -43,7 +43,8 @@ def examples_of(page: Path, language: str) -> list[Piece]:
     return [
         block
         for block in read_page(page)[0]
-        if block.language == language and re.search(r"\bclient\b", block.text)
+        if block.language == language and re.search(r"\bclient\.\w+\(|\(client\b", block.text)
+        if "railgun" in block.text or "import " not in block.text  # not a client of another system
         if "int main(" in block.text or not re.search(r"^\{$", block.text, re.M)
     ]
 
