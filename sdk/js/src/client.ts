@@ -1,7 +1,9 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 // The object that `connect` returns.
 import type { Data } from "./codec.js";
-import { Code, RailgunError, abortable, checkName, positive } from "./errors.js";
+import {
+  Code, RailgunError, abortable, checkHandler, checkName, checkOptions, positive, usage,
+} from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Platform } from "./link.js";
 import { addressText } from "./login.js";
@@ -26,6 +28,10 @@ export class Client implements AsyncDisposable {
 
   /** @internal */
   static async connect(platform: Platform, options: ConnectOptions): Promise<Client> {
+    checkOptions(options, {
+      name: 1, token: 1, namespace: 1, connectTimeoutMs: 1, timeoutMs: 1, heartbeatMs: 1,
+      bufferBytes: 1, onState: 1, onError: 1, signal: 1,
+    });
     positive("bufferBytes", options.bufferBytes, 0); // before the session has a timer
     const client = new Client(new Session(platform, options));
     await client.#session.connect();
@@ -72,6 +78,14 @@ export class Client implements AsyncDisposable {
   /** In a matcher, `*` stands for one word and `#` for any number. Resolves once in effect. */
   subscribe(matchers: string | string[], options: SubscribeOptions = {}): Opening<Subscription> {
     return opening(() => {
+      if (typeof options === "function") throw usage("use `respond`, or a loop, for a handler");
+      if (typeof matchers !== "string" && !Array.isArray(matchers)) {
+        throw usage("the matchers must be a string or an array");
+      }
+      checkOptions(options, {
+        exchange: 1, group: 1, stickyByKey: 1, policy: 1, maxMessages: 1, maxBytes: 1, prefetch: 1,
+        name: 1, onEvent: 1, signal: 1,
+      });
       const subscription = new Subscription(this.#session, matchers, options);
       return subscription.start(options.signal, () => subscription.open());
     });
@@ -84,8 +98,10 @@ export class Client implements AsyncDisposable {
   async respond(
     matchers: string | string[], handler: Responder, options: SubscribeOptions & RunOptions = {},
   ): Promise<Subscription> {
-    const concurrency = positive("concurrency", options.concurrency, 64);
-    const subscription = await this.subscribe(matchers, options);
+    checkHandler(handler);
+    const { concurrency: wanted, ...others } = options;
+    const concurrency = positive("concurrency", wanted, 64);
+    const subscription = await this.subscribe(matchers, others);
     subscription.run(handler, { concurrency }).catch((error: unknown) => {
       if (!options.signal?.aborted) this.#session.report(error);
     });
@@ -105,6 +121,8 @@ export class Client implements AsyncDisposable {
     topic: string, data: Data, options: RequestOptions & { maxReplies?: number } = {},
   ): Opening<Replies> {
     return opening(() => {
+      checkOptions(options,
+        { exchange: 1, key: 1, headers: 1, timeoutMs: 1, maxReplies: 1, signal: 1 });
       const replies = new Replies(this.#session);
       const maxReplies = positive("maxReplies", options.maxReplies, 1000);
       return replies.start(options.signal, () => replies.open(topic, data, options, maxReplies));

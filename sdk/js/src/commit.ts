@@ -1,7 +1,7 @@
 // Sends the transactions of one consumer in order. Must never send one twice. After a failure it
 // nacks the messages, because the server lets the consumer keep them.
 import { Writer } from "./codec.js";
-import { Code, RailgunError, checkName } from "./errors.js";
+import { Code, RailgunError, checkName, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
@@ -64,6 +64,7 @@ export class Committer {
 
   /** `messages` are sorted. */
   commit(messages: Message[], records: Iterable<Output>): Promise<void> {
+    if (!records?.[Symbol.iterator]) throw usage("the outputs must be [{ stream, payload }, ...]");
     const batches = new Map<string, Writer>();
     for (const record of records) {
       const { stream } = record;

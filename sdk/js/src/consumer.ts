@@ -2,7 +2,9 @@
 // one: it may belong to another consumer by now.
 import { Channel } from "./channel.js";
 import { Committer, type Output } from "./commit.js";
-import { Code, RailgunError, checkName, errorOf, notify, positive, usage } from "./errors.js";
+import {
+  Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
+} from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { Message, type NackOptions, addOffset, rangesOf } from "./message.js";
@@ -20,6 +22,9 @@ import type { RunOptions } from "./source.js";
 export type GroupMode = "shared" | "exclusive" | "relaxed" | "keyed";
 
 export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
+  if (mode != null && !["shared", "exclusive", "relaxed", "keyed"].includes(mode)) {
+    throw usage("mode must be one of: shared, exclusive, relaxed, keyed");
+  }
   if (mode === "exclusive") return { mode, order: "strict" };
   return mode === "relaxed" ? { mode: "exclusive", order: mode } : { mode };
 }
@@ -132,7 +137,8 @@ export class Consumer extends Channel<Message> {
    * it if the handler throws; the client's `onError` gets the exception. Ends when the consumer
    * does, after the handlers. In an exclusive group with strict order, one handler runs at a time.
    */
-  run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
+  async run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
+    checkHandler(handler);
     return this.work(async (message) => {
       try {
         await handler(message);

@@ -7,7 +7,7 @@ export { Code };
 const remedies: Record<number, string | undefined> = {
   [Code.AGAIN]: "await what is under way before you add more; `publishAll` does that by itself",
   [Code.AUTH_FAILED]: "check the token and ca= of the connection string",
-  [Code.CLOSED]: "check that a node runs at this address (`adminctl status`), and connect again",
+  [Code.CLOSED]: "check that a node runs at this address (`adminctl status`), and try again",
   [Code.USAGE]: "correct the call",
 };
 
@@ -27,7 +27,8 @@ export class RailgunError extends Error {
   constructor(code: number, cause?: string, details: wire.Error = {}) {
     const [name, , meaning, usual] = errors[code] ?? ["UNKNOWN", "", `error ${code}`, ""];
     const why = cause || details.text || meaning;
-    const remedy = remedies[code] ?? (usual || `see \`adminctl explain ${code}\``);
+    const remedy = code === Code.CLOSED && why.endsWith(" is closed") ? "open a new one"
+      : remedies[code] ?? (usual || `see \`adminctl explain ${code}\``);
     super(`${name}: ${why} (${remedy})`);
     this.code = code;
     this.codeName = name as RailgunError["codeName"];
@@ -65,6 +66,21 @@ export function checkName(what: string, name: string): string {
   if (name.length <= 255 && /^[\w-]+(\.[\w-]+){0,15}$/.test(name)) return name;
   throw new RailgunError(Code.BAD_REQUEST, `${what} ${JSON.stringify(name.slice(0, 80))}: a name `
     + "has up to 255 of the characters A-Z a-z 0-9 _ -, in up to 16 words between dots");
+}
+
+/** A misspelt option would be ignored: `groupId` would read without a group's position. */
+export function checkOptions<T>(options: T, names: Record<keyof T, 1>): void {
+  const isObject = typeof options === "object" && options !== null;
+  if (!isObject) throw usage(`the options must be an object with: ${listOf(names)}`);
+  if (options.constructor !== Object) return; // such as a message, whose key and ID are passed on
+  for (const name in options) {
+    if (!(name in names)) throw usage(`the option "${name}" is not one of: ${listOf(names)}`);
+  }
+}
+const listOf = (names: object) => Object.keys(names).join(", ");
+
+export function checkHandler(handler: unknown): void {
+  if (typeof handler !== "function") throw usage("the handler must be a function");
 }
 
 /** A number of milliseconds, or a count. */

@@ -87,6 +87,15 @@ export class Content {
   get headers(): Record<string, string | undefined> {
     return Object.fromEntries(this.rawHeaders.map(([name, value]) => [name, textOf(value)]));
   }
+
+  /** For logs: text in place of bytes, and no `bigint`, which `JSON.stringify` refuses. */
+  toJSON(): Record<string, unknown> {
+    return { key: this.key, headers: this.headers, text: this.text };
+  }
+
+  [Symbol.for("nodejs.util.inspect.custom")](): unknown {
+    return this.toJSON();
+  }
 }
 const NO_HEADERS = Object.freeze([]);
 
@@ -107,6 +116,10 @@ export class StoredRecord extends Content {
 
   get time(): Date {
     return new Date(this.timeUs / 1000);
+  }
+
+  override toJSON(): Record<string, unknown> {
+    return { offset: Number(this.offset), time: this.time, id: this.id, ...super.toJSON() };
   }
 }
 

@@ -1,7 +1,7 @@
 // All that a program does with one stream.
 import type { Data } from "./codec.js";
 import { type ConsumeOptions, Consumer, type GroupMode, wireMode } from "./consumer.js";
-import { abortable, checkName, usage } from "./errors.js";
+import { abortable, checkName, checkOptions, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, readPage } from "./reader.js";
@@ -39,6 +39,9 @@ export function ensure<T extends EnsureOptions>(
     { signal });
 }
 
+const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
+const PUBLISH_OPTIONS = { key: 1, id: 1, headers: 1, ...BATCH_OPTIONS, payload: 1 } as const;
+
 export class Stream {
   readonly name: string;
   /** What `ensureStream` has found or done. */
@@ -63,11 +66,21 @@ export class Stream {
    * the records have IDs, the stream has `dedup`, and this object is from `ensureStream`.
    */
   publish(data: Data, options?: PublishOptions): Promise<bigint> {
+    try {
+      if (options != null) checkOptions(options, PUBLISH_OPTIONS);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    return this.#publish(data, options);
+  }
+
+  #publish(data: Data, options: PublishOptions | undefined): Promise<bigint> {
     if (options) {
       const { expect, fence, streamId, signal } = options;
       if (signal?.aborted) return Promise.reject(signal.reason);
       if (expect !== undefined || fence !== undefined || streamId !== undefined) {
-        return this.publishBatch([{ ...options, payload: data }], options).then((it) => it.offset);
+        return this.publishBatch([{ ...options, payload: data }],
+          { expect, fence, streamId, signal }).then((it) => it.offset);
       }
     }
     return abortable(this.#publisher.publish(this.name, this.ensured?.streamId, data, options),
@@ -78,6 +91,7 @@ export class Stream {
   async publishBatch(
     records: Iterable<Data | NewRecord>, options: Conditions & Abortable = {},
   ): Promise<Published> {
+    checkOptions(options, BATCH_OPTIONS);
     options.signal?.throwIfAborted();
     const list = Array.from(checkList(records), newRecord);
     return abortable(this.#publisher.publishBatch(this.name, this.ensured?.streamId, list, options),
@@ -98,7 +112,7 @@ export class Stream {
       options.signal?.throwIfAborted();
       if (failure) break;
       const record = newRecord(item);
-      this.publish(record.payload, record).catch(fail);
+      this.#publish(record.payload, record).catch(fail);
       count++;
       const room = this.#publisher.room(this.name);
       if (room) await abortable(room, options.signal);
@@ -116,6 +130,8 @@ export class Stream {
   /** Reads records in order, without a group. */
   read(options: ReadOptions = {}): Opening<Reader> {
     return opening(() => {
+      checkOptions(options,
+        { start: 1, follow: 1, filter: 1, key: 1, lastPerKey: 1, streamId: 1, signal: 1 });
       const reader = new Reader(this.#session, this.name, options);
       return reader.start(options.signal, () => reader.open());
     });
@@ -136,7 +152,10 @@ export class Stream {
   /** Joins a group. Messages that are not acknowledged come again. */
   consume(options: ConsumeOptions = {}): Opening<Consumer> {
     return opening(() => {
-      if (typeof options !== "object") throw usage('consume takes options: { group: "name" }');
+      checkOptions(options, {
+        group: 1, mode: 1, filter: 1, start: 1, strict: 1, onGap: 1, name: 1, prefetch: 1,
+        prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onEvent: 1, signal: 1,
+      });
       const consumer = new Consumer(this.#session, this.name, options);
       return consumer.start(options.signal, () => consumer.open());
     });

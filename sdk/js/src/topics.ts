@@ -1,7 +1,9 @@
 // Ephemeral messages: topics, requests and replies. None is ever sent twice.
 import { Channel } from "./channel.js";
 import { type Data, EMPTY, Writer, encode, uintSize } from "./codec.js";
-import { Code, RailgunError, checkName, ignore, notify, positive, usage } from "./errors.js";
+import {
+  Code, RailgunError, checkHandler, checkName, checkOptions, ignore, notify, positive, usage,
+} from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { Content, type HeadersInput, headerPair, wireHeaders } from "./records.js";
@@ -95,6 +97,7 @@ function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Lin
 }
 
 export async function send(session: Session, topic: string, data: Data, options: SendOptions) {
+  checkOptions(options, { exchange: 1, key: 1, headers: 1 });
   const { exchange } = options;
   session.checkOpen();
   if (exchange) checkName("exchange", exchange);
@@ -119,6 +122,10 @@ export class TopicMessage extends Content {
     this.payload = message.payload ?? EMPTY;
     this.keyBytes = message.key;
     if (message.headers) this.rawHeaders = message.headers.map(headerPair);
+  }
+
+  override toJSON(): Record<string, unknown> {
+    return { topic: this.topic, ...super.toJSON() };
   }
 
   /** @internal */
@@ -162,7 +169,8 @@ export class Subscription extends Channel<TopicMessage> {
    * Calls the handler for each message, until the subscription ends. What it returns for a request
    * is the reply; `undefined`: none. The client's `onError` gets its exceptions.
    */
-  run(handler: Responder, options: RunOptions = {}): Promise<void> {
+  async run(handler: Responder, options: RunOptions = {}): Promise<void> {
+    checkHandler(handler);
     return this.work(async (message) => {
       try {
         const reply = await handler(message);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { Code } from "../dist/node.js";
 import { clientFor, program, proxyTo, scriptedServer, startNode, until } from "./helpers.js";
 
@@ -359,4 +360,36 @@ test("a member of a topic's group gets a burst that fits into the server's queue
   let last;
   for (let i = 1; i <= 10000; i++) assert.ok(last = await member.next({ timeoutMs: 60000 }));
   assert.equal(last?.text, "10000");
+});
+
+test("misspelt options and wrong handlers are refused before they have an effect", async (t) => {
+  const { client, stream } = await filled(t, 1);
+  const wrong = /** @param {unknown} value */ (value) => /** @type {never} */ (value);
+  const consumer = await stream.consume({ group: "g" });
+  for (const call of [
+    () => stream.publish("x", wrong("key")),
+    () => stream.publish("x", wrong({ expectOffset: 1 })),
+    () => stream.publishBatch(["x"], wrong({ id: "a" })),
+    () => stream.consume(wrong({ groupId: "g" })),
+    () => stream.read(wrong({ from: 1 })),
+    () => client.send("t", "x", wrong({ header: {} })),
+    () => client.request("t", "x", wrong({ timeout: 1 })),
+    () => client.subscribe("t", wrong({ queue: "q" })),
+    () => client.subscribe("t", wrong(() => 0)),
+    () => client.respond("t", wrong({})),
+    () => consumer.run(wrong({})),
+    () => clientFor(t, node.address, wrong({ timeout: 1 })),
+  ]) await assert.rejects(call, { code: Code.USAGE });
+  await consumer.close();
+  assert.deepEqual(await nextOf(stream), ["1", 0]);
+  assert.equal(await stream.publish("x"), 2n);
+});
+
+test("a record can be logged, and passed on as the options of a publish", async (t) => {
+  const { stream } = await filled(t, 0);
+  await stream.publish("pear", { key: "fruit" });
+  const record = await stream.get("fruit");
+  assert.match(JSON.stringify(record), /"offset":1,.*"key":"fruit".*"text":"pear"/);
+  assert.match(inspect(record), /text: 'pear'/);
+  assert.equal(await stream.publish("copy", /** @type {object} */ (record)), 2n);
 });

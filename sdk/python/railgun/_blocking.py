@@ -85,6 +85,7 @@ class Source(Generic[T]):
         return run(self._inner.receive(timeout))
 
     def __iter__(self: S) -> S:
+        aiter(self._inner)
         return self
 
     def __next__(self) -> T:

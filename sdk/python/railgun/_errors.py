@@ -9,6 +9,10 @@ log = logging.getLogger("railgun")
 is_exiting = False
 
 TIMEOUT, CORRUPT, AGAIN, CLOSED, USAGE = 408, 514, 601, 602, 607
+# Where the usual remedy is for a user of adminctl.
+REMEDIES = {400: "correct the call", 401: "check the token and ca= of the connection string",
+            CLOSED: "check that a node runs (`adminctl status`), and try again",
+            USAGE: "correct the call"}
 
 
 class Error(Exception):
@@ -24,7 +28,10 @@ class Error(Exception):
         self.args = (code, cause)
         self.code = code
         self.name, meaning, self.remedy, self.retryable = _native.explain(code)
-        self.cause = cause or meaning
+        self.remedy = REMEDIES.get(code, self.remedy)
+        if code == CLOSED and (cause.endswith(" is closed") or "fork()" in cause):
+            self.remedy = "open a new one"
+        self.cause = (cause or meaning).replace("RG_CONSUME_TRANSACTIONAL", "transactional=True")
 
     def __str__(self) -> str:
         return f"{self.name} ({self.code}): {self.cause}. Remedy: {self.remedy}"

@@ -92,6 +92,8 @@ class Delivery(Delivered):
 class Source(Generic[T]):
     """What consumers, readers and subscriptions have in common."""
     _longest_wait = math.inf
+    _follows = True  # else a loop that ends early would look complete
+    _ends_with_client = False
 
     def __init__(self, session: Session, source: _native.Source, name: str,
                  timeout: Seconds | None, on_event: OnEvent | None = None) -> None:
@@ -150,7 +152,7 @@ class Source(Generic[T]):
                 await self._recover(error)
             return await self._receive(self._timeout)
         except Error:
-            if self._is_closed:  # by another thread or task, to end the loop
+            if self._is_closed or self._ends_with_client and self._session.is_closed:
                 return None
             raise
 
@@ -162,6 +164,8 @@ class Source(Generic[T]):
         return await self._receive(seconds)
 
     def __aiter__(self: S) -> S:
+        # Another thread or task may end a loop by closing. To begin one after that is a mistake.
+        self._ends_with_client = self._follows and not self._session.is_closed
         return self
 
     async def __anext__(self) -> T:
@@ -269,6 +273,8 @@ class Consumer(Source[Message]):
     async def run(self, handler: Callable[[Message], object]) -> None:
         """Calls the handler for each message, and acknowledges it. If the handler raises an
         exception, logs it and goes on; the message comes again after the group's back-off."""
+        if not callable(handler):  # else it would fail each message
+            raise TypeError(f"handler must be a function, not {type(handler)}")
         async for message in self:
             try:
                 with message:
@@ -283,6 +289,8 @@ class Consumer(Source[Message]):
 
     async def _commit(self, messages: Message | Iterable[Message],
                       outputs: Mapping[str, Records] | None) -> _native.Receipt:
+        if outputs and not hasattr(outputs, "items"):
+            raise TypeError('outputs must name their streams: {"bills": [data]}')
         inputs = (messages,) if isinstance(messages, Message) else tuple(messages)
         parts = tuple((name, records_of(records)) for name, records in (outputs or {}).items())
         return await self._session.start(self._source,

@@ -75,6 +75,8 @@ def seconds_of(name: str, time: Seconds | None) -> float:
     if time is None:
         return math.inf
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
+    if not hasattr(seconds, "__float__"):
+        raise TypeError(f"{name} must be a number of seconds or a timedelta, not {time!r}")
     if not seconds >= 0:
         raise UsageError(USAGE, f"{name} must be 0 or more seconds, not {time!r}")
     return seconds
@@ -105,6 +107,9 @@ def start_of(start: Start | None) -> dict[str, int | None]:
         return {"start.at": 5, "start.value": max(round(start.timestamp() * 1e6), 1)}
     if isinstance(start, int):
         return {"start.at": 3 if start < 0 else 4 if start else 1, "start.value": abs(start)}
+    if start not in (None, "first", "latest"):
+        raise UsageError(USAGE, "start is 'first', 'latest', an offset, a datetime, or -n for the "
+                                f"last n records, not {start!r}")
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
 
 

@@ -274,3 +274,25 @@ def test_a_mistyped_connection_string_is_not_quoted() -> None:
         with pytest.raises(railgun.Error) as refused:
             railgun.connect(server)
         assert "secret" not in str(refused.value)
+
+
+def test_closing_the_client_ends_its_loops(client: Client) -> None:
+    late, subscription = client.subscribe("t"), client.subscribe("t")
+    client.send("t", "x")
+    for _ in subscription:
+        client.close()
+    with pytest.raises(railgun.ClosedError, match="open a new one"):
+        list(late)
+
+
+def test_mistakes_are_named_in_the_words_of_python(stream: Any) -> None:
+    stream.publish("x")
+    consumer = stream.consume("g")
+    message = take(consumer)
+    for words, call in (("timeout must be a number", lambda: stream.consume(timeout="1s")),
+                        ("an offset.*correct the call", lambda: stream.read("last")),
+                        ("handler must be a function", lambda: consumer.run(None)),
+                        ("name their streams", lambda: consumer.commit(message, ["x"])),
+                        ("transactional=True", lambda: consumer.commit(message))):
+        with pytest.raises((TypeError, railgun.UsageError), match=words):
+            call()
