@@ -797,8 +797,8 @@ int rg_group_resume(struct rg_client *client, const char *stream, const char *gr
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor);
 /* For programs that read a stream and keep their position in a group: everything up to `floor`
- * counts as acknowledged, and nothing after it. `note` (may be NULL, at most 8 KiB) is kept with it.
- * Creates the group, and needs only the right to consume. RG_ERR_FENCED: it has consumers. */
+ * counts as acknowledged, and nothing after it. `note` (may be NULL, at most 8 KiB) is kept with
+ * it. Creates the group, and needs only the right to consume. RG_ERR_FENCED: it has consumers. */
 int rg_group_set_floor(struct rg_client *client, const char *stream, const char *group,
                        uint64_t floor, const char *note);
 /* Deliver messages in flight or delayed again at once. This does not count as a failure. Select

@@ -48,7 +48,7 @@ static const char *publish_problem(const struct settings *settings,
     return NULL;
 }
 
-/* An earlier release would ignore `after`, and lose event_ms and is_null when it copies a record. */
+/* An earlier release would ignore `after`, and lose event_ms and is_null when it copies records. */
 static bool publish_has_level(struct session *self, const struct frame_view *view,
                               const struct hot_publish *publish)
 {

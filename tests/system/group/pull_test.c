@@ -188,7 +188,6 @@ TEST(setting_a_floor_creates_the_group_and_is_durable)
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     raw_prepare(node, "jobs", NULL, 0, 5);
     struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
-    struct raw_delivery delivery;
     ck_assert_int_eq(set_floor(raw, 5, ""), 0);
     expect_floor(raw, 5, "");
     ck_assert_int_eq(set_floor(raw, 6, "beyond"), ERR_OUT_OF_RANGE);
@@ -200,11 +199,19 @@ TEST(setting_a_floor_creates_the_group_and_is_durable)
     ck_assert(node_wait_end(node, NODE_LOGD, 30, &(int){0}));
     node_run(node, NODE_LOGD);
     expect_floor(raw, 2, "only a note");
+}
 
+TEST(consumers_continue_after_the_floor_and_then_it_cannot_be_set)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    raw_prepare(node, "jobs", NULL, 0, 5);
+    struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
+    struct raw_delivery delivery;
+    ck_assert_int_eq(set_floor(raw, 2, "early"), 0);
     struct raw *consumer CLOSED_BY(raw_close) = raw_open(node);
     raw_consume(consumer, CHANNEL, "jobs", "g", 1);
     ck_assert(raw_deliver(consumer, CHANNEL, 30, &delivery));
     ck_assert_uint_eq(delivery.base, 3);
     ck_assert_int_eq(set_floor(raw, 4, "late"), ERR_FENCED);
-    expect_floor(raw, 2, "only a note");
+    expect_floor(raw, 2, "early");
 }
