@@ -39,6 +39,7 @@ struct figures {
     double leader; /* the highest rate, by the mean */
     size_t crowded;
     size_t lacking;
+    size_t stopped; /* they have no majority */
 };
 
 static struct figures measure(const struct world *self)
@@ -66,7 +67,8 @@ static struct figures measure(const struct world *self)
             zones |= 1U << self->nodes[self->voters[i][k]].zone;
         }
         it.crowded += zones != (1 << ZONES) - 1;
-        it.lacking += self->streams[i].caught_up != 7;
+        it.lacking += self->streams[i].has_leader && self->streams[i].caught_up != 7;
+        it.stopped += !self->streams[i].has_leader;
     }
     return it;
 }
@@ -91,6 +93,8 @@ static double settle(struct world *self, const char *title)
     world_expect(self, it.highest - it.lowest <= 0.15, "loads differ");
     world_expect(self, it.crowded == 0, "%zu streams lack a zone", it.crowded);
     world_expect(self, it.lacking == 0, "%zu streams lack a replica", it.lacking);
+    world_expect(self, it.stopped == self->doomed, "%zu streams have no majority, not %zu",
+                 it.stopped, self->doomed);
     return minutes;
 }
 
@@ -164,6 +168,22 @@ static void single_events(struct world *self, bool *is_dead)
     expect_rest(self, HOUR, "a zone that returns");
 }
 
+/* Count the streams that lose their majority for good if this node dies now: it is their second
+ * dead replica. Only `stream repair` helps them, which is not simulated. */
+static void count_doomed(struct world *self, uint16_t node, const bool *is_dead)
+{
+    for (size_t i = 0; i < self->stream_count; i++) {
+        unsigned own = 0;
+        unsigned dead = 0;
+        for (unsigned k = 0; k < self->streams[i].count; k++) {
+            uint16_t voter = self->voters[i][k];
+            own += voter == node;
+            dead += is_dead[voter] && !self->machines[voter].seen.is_up;
+        }
+        self->doomed += own == 1 && dead == 1;
+    }
+}
+
 /* About every half hour, something happens to some node. */
 static void churn(struct world *self, uint64_t hours, bool *is_dead)
 {
@@ -180,6 +200,9 @@ static void churn(struct world *self, uint64_t hours, bool *is_dead)
                 pass(self, (uint64_t) 2 * MINUTE);
             }
         } else if (event < 11) { /* it dies or is removed, and another one joins */
+            if (event != 10) {
+                count_doomed(self, node, is_dead);
+            }
             is_dead[node] = true;
             machine->seen.is_drained = machine->seen.is_removing = event == 10;
             world_set_up(self, node, event == 10);
@@ -204,6 +227,8 @@ static void churn(struct world *self, uint64_t hours, bool *is_dead)
         self->machines[i].foreign = 0;
     }
     pass(self, (uint64_t) 2 * REPAIR_AFTER);
+    (void) printf("%zu streams lost a second replica before the first was replaced\n",
+                  self->doomed);
     (void) settle(self, "after the churn");
 }
 

@@ -39,6 +39,7 @@ struct world {
     bool has_changed; /* a node has come or gone since the last step */
     struct plan plan;
     struct history history;
+    size_t doomed; /* streams that have lost two replicas */
     uint64_t moves;
     uint64_t moved_bytes;
     uint64_t reorders;
