@@ -1,6 +1,6 @@
 // Reads a stream in pages, without a group. Stays with the stream that it has read first.
 import type { Data } from "./codec.js";
-import { Code, RailgunError } from "./errors.js";
+import { Code, RailgunError, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { type Start, StoredRecord, decodeBatch, wireStart } from "./records.js";
 import type { Abortable, Session } from "./session.js";
@@ -26,7 +26,13 @@ const WAIT_MS = 1000;
 const WAITING_MAX = 24;
 const waiting = new WeakMap<Session, { count: number }>();
 
+function isEmpty(data: Data | null): boolean {
+  return typeof data === "string" ? data === "" : data === null || data.byteLength === 0;
+}
+
 export async function readPage(session: Session, read: wire.Read, signal?: AbortSignal) {
+  // The server would take it for any key.
+  if (read.key !== undefined && isEmpty(read.key)) throw usage("the key is empty");
   const page = await session.call({ read }, "readOk", { signal, waitMs: read.waitMs });
   if ((read.filter || read.key !== undefined || read.lastPerKey) && !page.filtered) {
     throw new RailgunError(Code.UNSUPPORTED, "the server is too old to read by key");

@@ -159,6 +159,7 @@ export class Subscription extends Channel<TopicMessage> {
   /** @internal */
   constructor(session: Session, matchers: string | string[], options: SubscribeOptions) {
     super(session);
+    if (options.group === "") throw usage("the group is empty");
     this.#matchers = typeof matchers === "string" ? [matchers] : [...matchers];
     this.#options = { ...options };
     const messages = positive("prefetch", options.prefetch, options.group ? 20000 : 4096);

@@ -323,6 +323,8 @@ test("wrong arguments are refused, and harm nothing else", async (t) => {
     loose.publish("x", { expect: { nextOffset: -1 } }), loose.publishBatch("text"),
     loose.consume("g"), loose.consume({ mode: "fast" }), loose.consume({ prefetch: 0 }),
     loose.read({ start: new Date(NaN) }), loose.ensureGroup("g", { ackWait: 5 }),
+    stream.get(""), stream.get(new Uint8Array()), loose.get(null), stream.read({ key: "" }),
+    client.subscribe("x", { group: "" }),
     client.send("x", loose.none), client.request("x", "", { timeoutMs: NaN }),
   ];
   await Promise.all(calls.map((call, i) => assert.rejects(call, { code: Code.USAGE }, `${i}`)));

@@ -113,6 +113,12 @@ def start_of(start: Start | None) -> dict[str, int | None]:
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
 
 
+def check_not_empty(name: str, value: object) -> None:
+    """For arguments of which librailgun takes an empty value for None."""
+    if isinstance(value, (str, bytes)) and not value:
+        raise UsageError(USAGE, f"the {name} is empty; to give no {name}, use None")
+
+
 def given(fields: Mapping[str, object]) -> dict[str, object]:
     return {name: value for name, value in fields.items() if value is not None}
 

@@ -21,8 +21,8 @@ from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
 from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
-                      StreamInfo, choice_of, given, limit_of, ms_of, records_of, seconds_of,
-                      start_of, timeout_of)
+                      StreamInfo, check_not_empty, choice_of, given, limit_of, ms_of, records_of,
+                      seconds_of, start_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
@@ -98,6 +98,7 @@ class Stream:
         `start`: "first", "latest", an offset, a datetime, or -n for the last n records.
         `filter`: matchers for keys, such as "eu.*.paid,us.#".
         `timeout`: a loop ends when nothing has come for so long."""
+        check_not_empty("key", key)
         session = self._session
         source = await session.call(_native.open_reader, session.link, session, self.name, filter,
                                     key, last_per_key, start_of(start))
@@ -121,6 +122,7 @@ class Stream:
         `on_event`: called by the thread or task that receives. Without it, events are logged."""
         session = self._session
         seconds_of("timeout", timeout)
+        check_not_empty("group", group)
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
                    "strict": mode is not None or filter is not None, "priority": priority,
                    "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
@@ -243,6 +245,7 @@ class Client:
         `policy`: what the server does when `max_messages` wait for this subscriber.
         `timeout` and `on_event` are as in `Stream.consume`."""
         session = self._session
+        check_not_empty("group", group)
         policies = ("drop_old", "drop_new", "conflate", "disconnect", "wait")
         options = {"exchange": exchange, "group": group, "name": name, "max_messages": max_messages,
                    "policy": choice_of("policy", policy, policies), "sticky_by_key": sticky_by_key}

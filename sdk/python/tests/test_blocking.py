@@ -37,6 +37,8 @@ def test_wrong_arguments_are_refused_and_store_nothing(client: Client, stream: S
                  lambda: loose.publish_batch({"a": "b"}), lambda: loose.publish_batch(["a", 1]),
                  lambda: loose.consume("g", mode="fast"), lambda: loose.consume("g", prefetch=-1),
                  lambda: loose.read("last"), lambda: loose.read(timeout=float("nan")),
+                 lambda: stream.read(key=""), lambda: stream.read(key=b""), lambda: stream.get(""),
+                 lambda: stream.consume(""), lambda: client.subscribe("t", group=""),
                  lambda: client.stream("a\0b").publish("x"), lambda: client.ensure_stream("a b"),
                  lambda: pickle.dumps(client), railgun.Message):
         with pytest.raises((TypeError, ValueError)):
