@@ -10,12 +10,15 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/conn/advertise.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
 #include "frontd/kafka/private.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/stream/to_logd.h"
+
+enum { TURN_MS = 2000 };
 
 static int64_t own_id(const struct frontd *frontd)
 {
@@ -27,7 +30,7 @@ static struct kafka_broker broker_at(struct kafka_call *call, int64_t id, const 
     struct advertised parsed = {0};
     (void) advertise_parse(address, &parsed); /* a listener has written it */
     return (struct kafka_broker){id, kafka_keep(call, span_of(parsed.host)), parsed.port,
-                                 id == own_id(call->frontd)};
+                                 id == own_id(call->frontd), false};
 }
 
 /* Unless an address is set, the client gets the one at which it has reached this broker, because
@@ -61,6 +64,23 @@ static bool is_live(const struct frontd *frontd, uint32_t node)
     return number >= 0 && neighbours_is_up(frontd->neighbours, (unsigned) number);
 }
 
+/* Does this node miss more logds than it reaches? Gateways do not count: it may be the only one. */
+static bool is_cut_off(const struct frontd *frontd)
+{
+    const struct upstream *logd = NULL;
+    int balance = 0;
+    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
+        if (upstream_link(logd) != NULL) {
+            balance++;
+        } else if (!upstream_rests(logd) &&
+                   (upstream_node(logd) == 0 ||
+                    !peers_is_removed(frontd->peers, upstream_node(logd)))) {
+            balance--;
+        }
+    }
+    return balance < 0;
+}
+
 static int compare_brokers(const void *a, const void *b)
 {
     return (int) (((const struct kafka_broker *) a)->id - ((const struct kafka_broker *) b)->id);
@@ -82,13 +102,15 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
      * to a client on another machine. */
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
     bool is_local = limits_address_is_loopback(&call->session->address);
+    bool lists_all = is_cut_off(frontd);
     while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
         uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
         char address[CLUSTER_CLIENT_SIZE];
         if (str_copy(address, sizeof(address), pb_find_bytes(node, CLUSTER_NODE__KAFKA)) == 0 &&
-            address[0] != '\0' && id != own_id(frontd) && is_live(frontd, id) &&
+            address[0] != '\0' && id != own_id(frontd) && (lists_all || is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {
-            brokers[count++] = broker_at(call, id, address);
+            brokers[count] = broker_at(call, id, address);
+            brokers[count++].is_out_of_reach = !is_live(frontd, id);
         }
     }
     qsort(brokers, count, sizeof(*brokers), compare_brokers);
@@ -106,14 +128,35 @@ const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_co
     return self->brokers;
 }
 
+/* One of the brokers that are out of reach, or NULL. They take turns, because some may be down. */
+static const struct kafka_broker *
+next_out_of_reach(const struct frontd *frontd, const struct kafka_broker *brokers, size_t count)
+{
+    uint64_t turn = loop_now_ms(frontd->loop) / TURN_MS;
+    for (size_t i = 0; i < count; i++) {
+        if (brokers[(turn + i) % count].is_out_of_reach) {
+            return &brokers[(turn + i) % count];
+        }
+    }
+    return NULL;
+}
+
 int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
                      const struct kafka_broker *brokers, size_t count)
 {
     const struct upstream *logd = to_logd_find(call->frontd->logd, stream);
     int64_t node = logd != NULL ? upstream_node(logd) : stream->home;
+    const struct kafka_broker *other = to_logd_reaches(call->frontd->logd, stream)
+                                           ? NULL
+                                           : next_out_of_reach(call->frontd, brokers, count);
+    if (other != NULL) {
+        return other->id;
+    }
     size_t at;
     SEARCH_SORTED(at, count, brokers[at].id < node);
-    return at < count && brokers[at].id == node ? node : own_id(call->frontd);
+    return at < count && brokers[at].id == node && !brokers[at].is_out_of_reach
+               ? node
+               : own_id(call->frontd);
 }
 
 struct span kafka_cluster_id(struct kafka_call *call)

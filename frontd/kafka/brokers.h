@@ -9,13 +9,15 @@ struct kafka_broker {
     struct span host;
     int64_t port;
     bool is_self;
+    bool is_out_of_reach;
 };
 
 /* The live brokers in the order of their numbers. This one is always among them. They are freed
- * with the call. */
+ * with the call. A node that is cut off from most others also lists the brokers that are out of its
+ * reach: clients should turn to those. */
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
 /* The broker that clients should use for a stream: the node that leads it, if that is one of these;
- * else this one. Every broker serves every stream. */
+ * else this one, or one out of reach if the leader is. Every broker serves every stream. */
 int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
                      const struct kafka_broker *brokers, size_t count);
 /* The cluster's ID as text; freed with the call. */

@@ -203,6 +203,9 @@ void kafka_call_free(struct open_call *self)
     if (self->call.on_end != NULL) {
         self->call.on_end(&self->call);
     }
+    if (self->confirming != NULL) {
+        self->confirming->ud = NULL;
+    }
     LIST_FOREACH (&self->asks, node) {
         ask_free(client, LIST_ENTRY(node, struct ask, of_call));
     }
@@ -213,7 +216,7 @@ void kafka_call_free(struct open_call *self)
     }
     list_remove(&self->of_client);
     client->call_count--;
-    client->kept_bytes -= self->request.size;
+    client->kept_bytes -= self->request.size + self->call.kept_bytes;
     buf_release(&self->memory);
     buf_release(&self->request);
     buf_release(&self->call.out.bytes);
@@ -242,9 +245,17 @@ void kafka_reply(struct kafka_call *call)
     kafka_call_end(call, REPLY_READY);
 }
 
+void kafka_call_count(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes += bytes;
+    open_call_of(call)->client->kept_bytes += bytes;
+}
+
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)
 {
-    void *memory = mem_new_array(count > 0 ? (size_t) count : 1, size);
+    size_t items = count > 0 ? (size_t) count : 1;
+    void *memory = mem_new_array(items, size);
+    kafka_call_count(call, items * size + sizeof(memory));
     buf_append(&open_call_of(call)->memory, span_make(&memory, sizeof(memory)));
     return memory;
 }

@@ -45,7 +45,9 @@ struct kafka_call {
     struct span client_id; /* like all spans of `in`, valid until the call ends */
     struct kafka_in in;
     struct kafka_out out;
-    void *state; /* for the handler */
+    void *state;         /* for the handler */
+    uint64_t kept_bytes; /* memory that is freed with the call, without the request and the reply */
+    bool is_catalog_confirmed; /* see kafka_confirm_catalog */
     /* If set, it is called once before the call is freed: after the reply, or without a reply if
      * the connection has closed. Whoever keeps a pointer to the call forgets it here. */
     kafka_step_fn *on_end;
@@ -68,6 +70,9 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
 /* Call `next` once, as soon as all frames of this call have their answers, also if there were none.
  * It may ask again. */
 void kafka_then(struct kafka_call *call, kafka_step_fn *next);
+/* Like kafka_then, but first wait for all changes that the catalogue's leader has now. If that
+ * fails, call->is_catalog_confirmed is false: what this node does not know may exist. */
+void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next);
 /* call->out is complete. The call is freed later in this turn: do not keep it. */
 void kafka_reply(struct kafka_call *call);
 

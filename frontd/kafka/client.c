@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
+#include "frontd/kafka/producers.h"
 #include "frontd/session/auth.h"
 
 enum {
@@ -172,7 +173,8 @@ static bool client_step(struct kafka_client *self, struct span *input)
         conn_block(conn);
         return false;
     }
-    if (first != NULL && first->next != NULL && list_is_empty(&first->asks)) {
+    if (first != NULL && first->next != NULL && list_is_empty(&first->asks) &&
+        first->confirming == NULL) {
         kafka_step_fn *next = first->next;
         first->next = NULL;
         next(&first->call);
@@ -257,7 +259,7 @@ static void client_closed(void *ud)
     wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     self->kafka->connections--;
     hash64_destroy(&self->asks);
-    hash64_destroy(&self->starts);
+    kafka_producers_free(self);
     buf_erase(&self->request);
     mem_free(self);
 }
@@ -300,6 +302,8 @@ void kafka_begin(void *kafka, struct session *session)
     self->session->outlet = &kafka_outlet;
     self->session->outlet_ud = self;
     self->asks = hash64_new();
+    self->producers = hash64_new();
+    self->pauses = kafka_count_pauses(self->kafka);
     list_init(&self->calls);
     list_init(&self->unsent);
     wheel_timer_init(&self->timer, client_tick, self);

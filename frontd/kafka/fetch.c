@@ -206,6 +206,20 @@ static void read_position(struct kafka_call *call, struct kafka_partition *parti
                SKIP(I32, .since = 12), SKIP(I64, .since = 5), GET(I32, &partition->bytes_max));
 }
 
+/* With repeats, a short request could cause many large Reads. */
+static bool has_repeats(const struct kafka_partitions *partitions)
+{
+    struct hash64 *seen = hash64_new();
+    for (size_t i = 0; i < partitions->count; i++) {
+        struct kafka_partition *each = &partitions->all[i];
+        uint64_t key = hash_bytes(each->topic, 0) + (uint64_t) each->index;
+        (void) hash64_put(seen, key | UINT64_C(1) << 63, each); /* the count tells */
+    }
+    size_t count = hash64_count(seen);
+    hash64_destroy(&seen);
+    return count != partitions->count;
+}
+
 void kafka_fetch(struct kafka_call *call)
 {
     struct fetch *self = fetch_new(call);
@@ -221,6 +235,7 @@ void kafka_fetch(struct kafka_call *call)
     }
     self->partitions.has_ids = call->in.version >= 13;
     kafka_partitions_read(&self->partitions, call, read_position);
+    call->in.is_bad |= self->partitions.count > 1 && has_repeats(&self->partitions);
     self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
     self->until_ms = loop_now_ms(call->frontd->loop) +
                      (wait_ms > 0 && bytes_min > 0 ? min_u64((uint64_t) wait_ms, WAIT_MS_MAX) : 0);

@@ -7,7 +7,7 @@
 
 #include "frontd/kafka/tails.h"
 
-enum { NEVER = INT16_MAX, PARTS = 2 };
+enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
 
 static void api_versions(struct kafka_call *call);
 
@@ -87,6 +87,23 @@ void kafka_dispatch(struct kafka_call *call)
     api->handle(call);
 }
 
+uint64_t kafka_count_pauses(struct kafka *self)
+{
+    uint64_t now_ms = loop_now_ms(self->frontd->loop);
+    self->pauses += now_ms > self->awake_ms + TICK_MS + self->frontd->settings->request_timeout_ms;
+    self->awake_ms = now_ms;
+    if (self->connections != 0 && !wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->frontd->loop, &self->timer, TICK_MS);
+    }
+    return self->pauses;
+}
+
+static void tick(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    (void) kafka_count_pauses(ud); /* connections compare the count when they produce */
+}
+
 static uint64_t read_connections(void *ud)
 {
     const struct kafka *self = ud;
@@ -103,6 +120,7 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
         self->parts[1] = *more;
     }
     self->tails = hash64_new();
+    wheel_timer_init(&self->timer, tick, self);
     self->requests = metrics_counter(metrics, "railgun_kafka_requests_total");
     self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total");
     self->fetched = metrics_counter(metrics, "railgun_kafka_fetched_records_total");
@@ -114,6 +132,7 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
 void *kafka_free(struct kafka *self)
 {
     void *state = self->parts[1].state;
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
     kafka_tails_destroy(&self->tails);
     buf_release(&self->scratch);
     buf_release(&self->plain);

@@ -32,6 +32,7 @@ void kafka_partitions_read(struct kafka_partitions *self, struct kafka_call *cal
         }
         KAFKA_READ(in, SKIP(TAGS));
     }
+    kafka_call_count(call, self->capacity * sizeof(*self->all));
 }
 
 void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,

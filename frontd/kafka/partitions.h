@@ -4,6 +4,7 @@
 #define FRONTD_KAFKA_PARTITIONS_H
 
 #include "frontd/kafka/call.h"
+#include "frontd/kafka/producers.h"
 #include "frontd/kafka/tails.h"
 
 struct kafka_partition {
@@ -16,7 +17,7 @@ struct kafka_partition {
     enum kafka_error error;
     struct span problem; /* for people */
     /* Produce */
-    uint64_t start_key;
+    struct kafka_sequences sequences;
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;

@@ -18,9 +18,12 @@ enum kafka_key {
 struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
-    struct hash64 *tails; /* by log group: see tails.h */
-    struct buf scratch;   /* for the body of a frame */
-    struct buf plain;     /* for records after decompression */
+    struct hash64 *tails;     /* by log group: see tails.h */
+    struct buf scratch;       /* for the body of a frame */
+    struct buf plain;         /* for records after decompression */
+    struct wheel_timer timer; /* runs while there are connections */
+    uint64_t awake_ms;        /* when the process was last known to run */
+    uint64_t pauses;
     uint64_t connections;
     uint64_t *requests;
     uint64_t *produced;
@@ -43,12 +46,13 @@ struct kafka_client {
     struct buf request; /* what has arrived of the next request, with its length */
     struct list calls;  /* struct open_call, in the order of the requests */
     size_t call_count;
-    struct list unsent;     /* struct ask: frames that the session has not taken yet */
-    struct hash64 *asks;    /* frames without an answer, by corr */
-    struct hash64 *starts;  /* see produce.c; NULL until needed */
-    uint64_t corr;          /* the last one used */
-    uint64_t kept_bytes;    /* of open calls and unsent frames */
-    uint64_t arrived_bytes; /* since the timer was started */
+    struct list unsent;       /* struct ask: frames that the session has not taken yet */
+    struct hash64 *asks;      /* frames without an answer, by corr */
+    struct hash64 *producers; /* see producers.h */
+    uint64_t pauses;          /* of the process, before this connection began */
+    uint64_t corr;            /* the last one used */
+    uint64_t kept_bytes;      /* of open calls and unsent frames */
+    uint64_t arrived_bytes;   /* since the timer was started */
     struct wheel_timer timer;
     bool has_begun; /* it is too late for TLS */
     bool is_working;
@@ -66,6 +70,7 @@ struct open_call {
     struct list asks;  /* without an answer */
     struct buf memory; /* pointers to free */
     kafka_step_fn *next;
+    struct request *confirming;         /* see confirm.c; `next` waits for it */
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
     enum reply reply;
@@ -83,6 +88,8 @@ static inline struct open_call *open_call_of(const struct kafka_call *call)
 /* A new last call of the client, which takes client->request. */
 struct open_call *kafka_call_new(struct kafka_client *client);
 void kafka_call_free(struct open_call *self);
+/* The call holds so much more memory until it ends. It counts in limits.inbound_total. */
+void kafka_call_count(struct kafka_call *call, size_t bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
 void kafka_call_end(struct kafka_call *call, enum reply reply);
 /* Queue a frame. Without a call, nobody gets the answer. */
@@ -97,6 +104,9 @@ extern const struct outlet kafka_outlet;
 
 /* Read the header of call->in, and start the handler. */
 void kafka_dispatch(struct kafka_call *call);
+/* How often has the process stood still for longer than timeouts.request? A time without
+ * connections may count, too. */
+uint64_t kafka_count_pauses(struct kafka *self);
 
 /* --- login.c --- */
 

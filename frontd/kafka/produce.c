@@ -1,6 +1,6 @@
 /* produce: each batch becomes one atomic Publish, which is durable whatever `acks` says. The stream
- * recognises the repeats of an idempotent producer, so nothing is kept here. Must never report an
- * offset for a batch that failed. */
+ * recognises the repeats of an idempotent producer, and producers.h knows its open batches. Must
+ * never report an offset for a batch that failed. */
 #include "frontd/kafka/private.h"
 
 #include "common/base/err.h"
@@ -17,13 +17,13 @@ enum {
     /* After so many bytes of records, a request goes on only when they are stored. So compression
      * cannot make a small request use much memory, or much time in one turn. */
     STEP_BYTES = 8 << 20,
-    STARTS_MAX = 16384,
 };
 
 struct produce {
     struct kafka_partitions partitions;
     size_t next;
     int64_t acks;
+    bool must_close;
 };
 
 /* --- idempotent producers --- */
@@ -56,33 +56,30 @@ static uint64_t number_of(int64_t next_sequence)
     return ((uint64_t) (next_sequence - 1) & INT32_MAX) + 1;
 }
 
-/* A stream that does not know the producer takes only its oldest open batch. A failed batch is
- * still open: the client repeats it, but may send later ones before it reads the error. So `starts`
- * has the first sequence that was not followed by a success. Is that this batch? */
-static bool is_start(struct kafka_client *client, struct kafka_partition *partition,
-                     const struct kafka_batch *batch)
+/* Note an idempotent batch as open. Returns whether it is the oldest one: a stream that does not
+ * know the producer takes no other. */
+static bool open_batch(struct kafka_call *call, struct kafka_partition *partition,
+                       const struct kafka_batch *batch)
 {
-    uintptr_t number = (uintptr_t) number_of(batch->sequence);
-    if (client->starts == NULL || hash64_count(client->starts) == STARTS_MAX) {
-        hash64_destroy(&client->starts);
-        client->starts = hash64_new();
-    }
-    partition->start_key =
-        hash_bytes(partition->topic, producer_of(batch)) + (uint64_t) partition->index;
-    uintptr_t start = (uintptr_t) hash64_get(client->starts, partition->start_key);
-    if (start == 0) {
-        (void) hash64_put(client->starts, partition->start_key, (void *) number); /* it was new */
-    }
-    return start == 0 || start == number;
+    struct produce *self = call->state;
+    struct kafka_client *client = open_call_of(call)->client;
+    uint64_t key = hash_bytes(partition->topic, producer_of(batch)) + (uint64_t) partition->index;
+    partition->sequences = (struct kafka_sequences){
+        .key = key | UINT64_C(1) << 63,
+        .first = (uint32_t) batch->sequence,
+        .end = (uint32_t) (batch->sequence + batch->count) & INT32_MAX,
+    };
+    int result = kafka_producers_open(client, &partition->sequences);
+    /* A client that has given up this connection may have stored the batch under a new epoch. */
+    self->must_close =
+        result < 0 || client->is_ended || client->pauses != kafka_count_pauses(call->kafka);
+    return result == 1;
 }
 
-static void append_numbers(struct kafka_call *call, struct kafka_partition *partition,
-                           const struct kafka_batch *batch)
+static void append_numbers(struct buf *body, const struct kafka_batch *batch, bool is_oldest)
 {
-    struct buf *body = &call->kafka->scratch;
     uint64_t after = number_of(batch->sequence);
     uint64_t number = number_of(batch->sequence + batch->count);
-    bool is_oldest = is_start(open_call_of(call)->client, partition, batch);
     pb_append_fixed64(body, PUBLISH__PRODUCER, producer_of(batch));
     pb_append_varint(body, PUBLISH__NUMBER, number);
     pb_append_varint(body, PUBLISH__OLDEST, is_oldest ? number : after);
@@ -94,16 +91,12 @@ static void append_numbers(struct kafka_call *call, struct kafka_partition *part
 static void on_published(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct kafka_partition *partition = ud;
-    struct hash64 *starts = open_call_of(call)->client->starts;
     partition->problem = kafka_keep(call, answer->detail);
     partition->error = answer->error == ERR_WRONG_OFFSET ? KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER
                                                          : kafka_error_of(answer->error);
     if (answer->error == 0) {
         partition->offset = (int64_t) pb_find_varint(answer->body, PUBLISH_OK__BASE_OFFSET) - 1;
         *call->kafka->produced += pb_find_varint(answer->body, PUBLISH_OK__COUNT);
-    }
-    if (answer->error == 0 && starts != NULL) {
-        (void) hash64_remove(starts, partition->start_key); /* holds a number */
     }
 }
 
@@ -131,16 +124,18 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     size_t begin = pb_begin(body, PUBLISH__BATCH);
     enum kafka_error error =
         kafka_records_read(partition->records, size_max, &kafka->plain, body, &batch);
+    bool is_idempotent = batch.producer >= 0 && batch.sequence >= 0 && batch.count > 0;
+    bool is_oldest = is_idempotent && open_batch(call, partition, &batch);
     if (error != KAFKA_OK) {
         partition->error = error;
         partition->problem = span_of(batch.problem);
         return size_max;
     }
     pb_end(body, begin);
-    if (batch.producer >= 0 && batch.sequence >= 0) {
-        append_numbers(call, partition, &batch);
+    if (is_idempotent) {
+        append_numbers(body, &batch, is_oldest);
     }
-    if (exists) {
+    if (exists && !self->must_close) {
         kafka_ask(call, RAILGUN__FRAME__BODY_PUBLISH, buf_span(body), on_published, partition);
     }
     return body->size + kafka->plain.size;
@@ -158,7 +153,10 @@ static void produce_reply(struct kafka_call *call)
     const struct produce *self = call->state;
     uint64_t failed = 0;
     for (size_t i = 0; i < self->partitions.count; i++) {
-        failed += self->partitions.all[i].error != KAFKA_OK;
+        struct kafka_partition *each = &self->partitions.all[i];
+        each->error =
+            kafka_producers_end(open_call_of(call)->client, &each->sequences, each->error);
+        failed += each->error != KAFKA_OK;
     }
     *call->kafka->refused += failed;
     kafka_partitions_write(&self->partitions, call, write_partition);
@@ -173,6 +171,10 @@ static void produce_step(struct kafka_call *call)
     size_t count = call->in.is_bad ? 0 : self->partitions.count;
     for (size_t bytes = 0; self->next < count && bytes < STEP_BYTES; self->next++) {
         bytes += publish(call, &self->partitions.all[self->next]);
+        if (self->must_close) {
+            kafka_call_end(call, REPLY_CLOSE);
+            return;
+        }
     }
     open_call_of(call)->lets_next_begin = self->next == count && !call->in.is_bad;
     kafka_then(call, self->next == count ? produce_reply : produce_step);

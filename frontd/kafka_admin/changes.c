@@ -238,6 +238,8 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
             change_fail(change, KAFKA_REQUEST_TIMED_OUT, "this node is starting");
         } else if (room <= 0) {
             change_fail(change, KAFKA_INVALID_REQUEST, "too many partitions in one request");
+        } else if (call->kept_bytes > ADMIN_REPLY_BYTES) {
+            change_fail(change, KAFKA_INVALID_REQUEST, "too many settings in one request");
         }
         read(call, change);
         if (change->count < 1 || change->count > KAFKA_PARTITIONS_MAX) {

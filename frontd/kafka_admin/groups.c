@@ -16,7 +16,8 @@
 
 /* --- coordinators and rights --- */
 
-/* Rendezvous hashing: when a broker comes or goes, only its own groups move. */
+/* Rendezvous hashing: when a broker comes or goes, only its own groups move. A node that is cut
+ * off leaves all groups to the brokers that it does not reach. */
 static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct span group)
 {
     size_t count = 0;
@@ -28,6 +29,7 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
         uint8_t id[sizeof(uint64_t)];
         kafka_put_number(id, sizeof(id), brokers[i].id);
         uint64_t weight = hash_bytes(span_make(id, sizeof(id)), seed);
+        weight = weight >> 1 | (uint64_t) brokers[i].is_out_of_reach << 63;
         if (weight >= highest) {
             highest = weight;
             best = &brokers[i];
@@ -93,7 +95,8 @@ int groups_check_member(struct kafka_call *call, struct span group)
 int groups_error_of(int error)
 {
     enum kafka_error code = kafka_error_of(error);
-    if (code == KAFKA_NOT_LEADER_OR_FOLLOWER || code == KAFKA_REQUEST_TIMED_OUT) {
+    if (code == KAFKA_NOT_LEADER_OR_FOLLOWER || code == KAFKA_REQUEST_TIMED_OUT ||
+        code == KAFKA_STORAGE_ERROR) {
         return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     }
     if (error == ERR_FENCED) { /* the group has native consumers */

@@ -110,20 +110,34 @@ struct fetched_group {
     int error;
 };
 
+static bool is_in_catalog(const struct kafka_call *call, const struct partition *partition)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    const struct catalog_stream *stream =
+        catalog_find_stream(catalog, call->session->namespace_, partition->stream);
+    return stream != NULL && catalog_find_group(catalog, stream, partition->group) != NULL;
+}
+
 static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
     struct span note = {0};
     uint64_t floor = 0;
     uint64_t noted = UINT64_MAX;
-    if (answer->error != 0) {
-        partition->error = answer->error == ERR_NOT_FOUND ? 0 : groups_error_of(answer->error);
+    uint64_t next = 0; /* stays 0 if the group has never been used */
+    if (answer->error == ERR_NOT_FOUND) {
+        partition->error = is_in_catalog(call, partition) ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
+        return;
+    }
+    partition->error = call->kept_bytes > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST
+                                                            : groups_error_of(answer->error);
+    if (partition->error != 0) {
         return;
     }
     (void) PB_READ(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP),
                    PB_TO(GROUP_INFO__FLOOR, &floor), PB_TO(GROUP_INFO__NOTE, &note),
-                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted));
-    partition->number = floor != 0 || noted != UINT64_MAX ? (int64_t) floor : -1;
+                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NEXT_OFFSET, &next));
+    partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
     if (noted == floor) {
         partition->note = kafka_keep(call, note);
     } else if (noted == UINT64_MAX) {
@@ -149,7 +163,10 @@ static void fetch_reply(struct kafka_call *call)
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3), PUT(ARRAY, count, .since = 8));
     for (struct fetched_group *group = call->state; group != NULL; group = group->next) {
         /* clients retry only after an error of the whole group */
-        for (const struct partition *each = group->list.first; each != NULL; each = each->next) {
+        for (struct partition *each = group->list.first; each != NULL; each = each->next) {
+            if (each->error == 0 && each->number == -1 && !call->is_catalog_confirmed) {
+                each->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+            }
             if (each->error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
                 each->error == KAFKA_GROUP_AUTHORIZATION_FAILED) {
                 group->error = each->error;
@@ -180,13 +197,14 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
             each->error = group->error = KAFKA_INVALID_REQUEST;
         } else {
             --*room;
+            each->group = native;
             admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, native, fetch_done,
                             each);
         }
     }
 }
 
-void admin_offset_fetch(struct kafka_call *call)
+static void fetch_begin(struct kafka_call *call)
 {
     struct fetched_group *first = NULL;
     struct fetched_group **link = &first;
@@ -202,7 +220,9 @@ void admin_offset_fetch(struct kafka_call *call)
         bool wants_all = !partitions_read(call, &group->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
         group->error = groups_check(call, group->name, &native);
-        if (wants_all && group->error == 0) {
+        if (wants_all && group->error == 0 && !call->is_catalog_confirmed) {
+            group->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+        } else if (wants_all && group->error == 0) {
             known = known != NULL ? known : groups_known(call);
             const struct known_group *found = hash_remove(known, native);
             group->list = found != NULL ? found->positions : group->list;
@@ -214,4 +234,10 @@ void admin_offset_fetch(struct kafka_call *call)
     }
     call->state = first;
     kafka_then(call, fetch_reply);
+}
+
+/* The group may just have made its first commit through another node. */
+void admin_offset_fetch(struct kafka_call *call)
+{
+    kafka_confirm_catalog(call, fetch_begin);
 }

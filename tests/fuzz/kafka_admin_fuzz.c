@@ -55,6 +55,12 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     FAKE(call)->next = next;
 }
 
+void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
+{
+    call->is_catalog_confirmed = call->in.rest.size % 4 != 0;
+    kafka_then(call, next);
+}
+
 void kafka_reply(struct kafka_call *call)
 {
     FAKE(call)->replies++;

@@ -89,10 +89,10 @@ class Node:
         """Return the log of the gateway."""
         return (self.dir / "log/frontd-15.log").read_text(errors="replace")
 
-    def kill(self, daemon: str) -> None:
-        """Kill a daemon, such as "logd". The node starts it again."""
+    def kill(self, daemon: str, how: int = signal.SIGKILL) -> None:
+        """Send a signal to a daemon, such as "logd". If it dies, the node starts it again."""
         log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")
-        os.kill(int(re.findall(r'event="starting".* pid=(\d+)', log)[-1]), signal.SIGKILL)
+        os.kill(int(re.findall(r'event="starting".* pid=(\d+)', log)[-1]), how)
 
     def command(self, *words: str) -> list[str]:
         """Return a command line of adminctl for this node."""

@@ -2,14 +2,18 @@
 
 import gzip
 import re
+import signal
 import socket
 import struct
+import subprocess
+import time
 from typing import Any
 
 import zstandard
 from gateway_node import PATIENCE, Node, main, wait_for
 from kafka import codec  # type: ignore[import]
-from kafka.protocol import admin, fetch, metadata, produce  # type: ignore[import]
+from kafka.protocol import admin, commit, fetch  # type: ignore[import]
+from kafka.protocol import metadata, produce
 from kafka.record import default_records, legacy_records  # type: ignore[import]
 from kafka.record import memory_records, util
 
@@ -97,11 +101,54 @@ def test_a_repeated_batch_is_stored_once_and_only_a_gap_is_out_of_order(node: No
 
 def test_no_batch_overtakes_a_first_one_that_failed(node: Node) -> None:
     client = Client(node)
-    first, second = (batch(b"x", producer=9, sequence=i) for i in range(2))
-    assert client.produce("late", first) == (3, -1)
+    batches = [batch(b"x", producer=9, sequence=i) for i in range(5)]
+    assert client.produce("late", batches[0]) == (3, -1)
     node.adminctl("stream", "ensure", "late")
-    assert client.produce("late", second) == (45, -1)
-    assert [client.produce("late", each) for each in (first, second)] == [(0, 0), (0, 1)]
+    # 45 would make librdkafka send all again under a new epoch; the last one is a real gap
+    errors = [client.produce("late", batches[i])[0] for i in (1, 0, 2, 1, 2, 4)]
+    assert errors == [19, 0, 19, 0, 0, 45]
+    first, second = (batch(b"x", producer=10, sequence=i) for i in range(2))
+    assert client.produce("late", first[:-2] + b"!\0") == (2, -1)
+    assert client.produce("late", second) == (19, -1)
+    assert [client.produce("late", each) for each in (first, second)] == [(0, 3), (0, 4)]
+
+
+def test_a_gateway_that_stood_still_drops_the_batches_that_waited(_: Node) -> None:
+    with Node("--kafka-port", "0", env={"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
+        client = Client(node)
+        wait_for(lambda: client.send(metadata.MetadataRequest[1](["t"])).receive().topics[0][3])
+        node.kill("frontd-15", signal.SIGSTOP)
+        time.sleep(3.2)  # the pause is what is tested
+        records = batch(b"old", producer=1, sequence=0)
+        client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, records)])]))
+        node.kill("frontd-15", signal.SIGCONT)
+        assert client.input.read(1) == b""
+        wait_for(lambda: Client(node).ask_records(0, t=0).records() == [(0, 0, [])])
+
+
+def test_a_native_group_that_has_acknowledged_nothing_is_at_offset_0(node: Node) -> None:
+    def position(group: str) -> Any:
+        client = Client(node).send(commit.OffsetFetchRequest[1](group, [("backlog", [0])]))
+        return client.receive().topics[0][1][0][1:]
+
+    node.adminctl("stream", "ensure", "backlog")
+    with subprocess.Popen(node.command("consume", "backlog", "-g", "native")) as consumer:
+        try:
+            wait_for(lambda: position("native") == (0, "", 0))
+        finally:
+            consumer.kill()
+    assert position("unknown") == (-1, "", 0)
+
+
+def test_repeated_partitions_cannot_multiply_the_work(node: Node) -> None:
+    node.adminctl("stream", "ensure", "again")
+    client = Client(node)
+    client.send(commit.OffsetCommitRequest[2]("g", -1, "", -1, [("again", [(0, 0, "n" * 4096)])]))
+    assert client.receive().topics[0][1] == [(0, 0)]
+    client.send(commit.OffsetFetchRequest[1]("g", [("again", [0] * 9000)]))
+    assert {each[-1] for each in client.receive().topics[0][1]} == {0, 42}
+    client.send(fetch.FetchRequest[4](-1, 0, 1, 1000, 0, [("again", [(0, 0, 1000)] * 2)]))
+    assert client.input.read(1) == b""
 
 
 def test_bad_batches_get_an_error_and_no_offset(node: Node) -> None:
