@@ -145,7 +145,10 @@ static void answer(struct session *session, const struct gateway_frame *frame)
         return;
     }
     struct gateway_client *self = session->outlet_ud;
-    if (frame->corr != HELLO_CORR) {
+    if (frame->type == BODY(PING)) { /* deliveries wait for this after a change of leader */
+        static_assert(PING__DATA == PONG__DATA, "a Pong has the bytes of its Ping");
+        gateway_send(self, 0, frame->corr, BODY(PONG), frame->body, (struct span){0});
+    } else if (frame->corr != HELLO_CORR) {
         self->events->on_frame(self, frame);
     } else if (frame->type == BODY(HELLO_OK)) {
         self->is_logged_in = true;

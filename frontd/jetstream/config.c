@@ -428,7 +428,9 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     pb_append_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES, jet_number(config, "max_msg_size"));
     pb_append_bytes(spec, STREAM_SPEC__DESCRIPTION, jet_text(config, "description"));
     pb_append_varint(spec, STREAM_SPEC__RETENTION, is_acked);
-    pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
+    if (old.size == 0 || is_acked != (pb_find_varint(old, STREAM_SPEC__RETENTION) != 0)) {
+        pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
+    }
     if (old.size != 0 && window_ms == 0) {
         return;
     }
@@ -441,6 +443,21 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     }
     pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, max_u64(window_ms, DEDUP_MS_MIN));
     pb_end(spec, dedup);
+}
+
+/* Only `interest` may become `limits`. Other changes would remove records, or let in consumers that
+ * a work queue refuses. */
+static bool may_have_retention(struct span wanted, struct span name, struct span old)
+{
+    struct jet_object stored;
+    struct buf json = {0};
+    jet_stream_config(&json, name, old);
+    (void) jet_object_read(&stored, buf_span(&json));
+    struct span was = jet_text(&stored, "retention");
+    bool may = span_equal(was, wanted) || (span_is(was, "interest") && span_is(wanted, "limits"));
+    buf_release(&json);
+    buf_release(&stored.bytes);
+    return may;
 }
 
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -461,6 +478,10 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
         (!matchers_append(&subjects, jet_json(&config, "subjects"), ' ') ||
          (subjects.size == 0 && old.size == 0 && !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
+    }
+    if (is_valid && old.size != 0 &&
+        !may_have_retention(jet_text(&config, "retention"), name, old)) {
+        is_valid = refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
     }
     stream_fields(spec, &config, old);
     if (subjects.size != 0) {

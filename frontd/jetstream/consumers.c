@@ -9,7 +9,7 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
-enum { COUNTED_RECORDS_MAX = 100000 };
+enum { COUNTED_RECORDS_MAX = 100000, COUNTED_BYTES_MAX = 16 << 20 };
 
 static struct jet_member *member_of(struct jet_call *call)
 {
@@ -119,6 +119,7 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     (void) str_to_u64(jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_UNTIL), &until);
     if (left != 0 && (next < until || (filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
         call->scan.keeps_offsets = false;
+        call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
         jet_scan(call, next, filter, next < until, counted);
     } else {
         info_answer(call, left);
@@ -153,6 +154,9 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
 static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
     struct buf body = {0};
+    if (!jet_retention_allows(call, spec, group->spec)) {
+        return;
+    }
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
     pb_append_bytes(&body, ENSURE__GROUP, group->name);
@@ -203,7 +207,7 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
     } else if (!has_room(call)) {
         jet_refuse(call, JET_TOO_MANY_CONSUMERS, "maximum consumers limit reached");
-    } else {
+    } else if (jet_retention_allows(call, buf_span(&spec), span_of(""))) {
         if (member != NULL) { /* of a group that was deleted */
             jet_member_end(member, JET_DELETED);
         }

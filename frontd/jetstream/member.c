@@ -10,12 +10,15 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/base/topic.h"
 
 enum {
     PULL_WAIT_MS = 1000,
     PULL_MESSAGES = 4096,
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
+    MEMBER_PULLS_MAX = 1024, /* each request walks them */
+    CONNECTION_PULLS_MAX = 16384,
     ACK_SUBJECT_SIZE_MIN = 40,
     RETRY_MS = 250,
     IDLE_MS = 1000,
@@ -51,7 +54,7 @@ static void set_spec(struct jet_member *self, struct span spec)
     buf_append(&self->deliver_subject, jet_text(&config, "deliver_subject"));
     self->heartbeat_ms = jet_ms(&config, "idle_heartbeat");
     self->max_deliver = jet_number(&config, "max_deliver");
-    self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, UINT16_MAX) + 1;
+    self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, MEMBER_PULLS_MAX - 1) + 1;
     self->max_batch = jet_number(&config, "max_batch");
     self->max_expires_ms = jet_ms(&config, "max_expires");
     self->max_bytes = jet_number(&config, "max_bytes");
@@ -170,6 +173,8 @@ static void channel_lost(struct jet_member *self, int error, bool is_open)
 
 /* --- attaching --- */
 
+static void start_at(struct jet_member *self, uint64_t offset);
+
 static void attached(struct jet_call *call, const struct jet_answer *answer)
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
@@ -179,6 +184,9 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (self != NULL) {
         self->state = MEMBER_OPEN;
+        if (self->is_in_memory) { /* "new" and "last" must not be resolved a second time */
+            start_at(self, pb_find_varint(answer->body, CONSUME_OK__FLOOR) + 1);
+        }
         if (self->is_new) {
             jet_consumer_info(call, (struct span){0});
         } else {
@@ -206,6 +214,7 @@ static void start_at(struct jet_member *self, uint64_t offset)
     struct buf start = {0};
     pb_append_varint(&start, START__AT, RAILGUN__START__AT__AT_OFFSET);
     pb_append_varint(&start, START__OFFSET, offset);
+    pb_append_varint(&start, START__ALLOW_FUTURE, 1);
     spec_replace(self, GROUP_SPEC__START, buf_span(&start));
     buf_release(&start);
 }
@@ -315,6 +324,7 @@ void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *
     }
     member->served = member->served == pull ? NULL : member->served;
     member->pull_count--;
+    member->jet->pull_count--;
     member->used_ms = now_of(member);
     list_remove(&pull->link);
     buf_release(&pull->to);
@@ -331,6 +341,7 @@ static void pull_add(struct jet_member *self, struct jet_pull wanted, struct spa
     buf_append(&pull->to, to);
     list_push_back(&self->pulls, &pull->link);
     self->pull_count++;
+    self->jet->pull_count++;
 }
 
 static void pull_ask(struct jet_member *self, struct jet_pull *pull)
@@ -555,7 +566,9 @@ static const char *pull_read(const struct jet_member *self, struct span json, st
         !LIST_ENTRY(self->pulls.previous, struct jet_pull, link)->is_no_wait) {
         return "408 Requests Pending";
     }
-    return self->pull_count >= self->max_waiting ? "409 Exceeded MaxWaiting" : NULL;
+    return self->pull_count >= self->max_waiting || self->jet->pull_count >= CONNECTION_PULLS_MAX
+               ? "409 Exceeded MaxWaiting"
+               : NULL;
 }
 
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json)
@@ -576,7 +589,8 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
         return;
     }
     (void) pulls_check(self);
-    const char *status = pull_read(self, json, &pull);
+    const char *status =
+        to.size > TOPIC_SIZE_MAX ? "400 Bad Request" : pull_read(self, json, &pull);
     if (status != NULL) {
         jet_send_status(jet, to, status);
     } else {

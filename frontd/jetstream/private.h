@@ -30,6 +30,10 @@ enum jet_code {
     JET_OVERLAP = 10065,
     JET_WRONG_LAST_ID = 10070,
     JET_WRONG_SEQUENCE = 10071,
+    JET_QUEUE_NEEDS_ACKS = 10098,
+    JET_QUEUE_UNFILTERED = 10099,
+    JET_QUEUE_OVERLAP = 10100,
+    JET_QUEUE_NEEDS_ALL = 10101,
     JET_CONSUMER_EXISTS = 10148,
     JET_NOTHING_TO_UPDATE = 10149,
 };
@@ -59,6 +63,7 @@ struct jet {
     uint64_t catalog_mark;
     bool is_waiting;         /* for the answer to a call */
     uint64_t collected;      /* bytes in `batches` */
+    uint64_t pull_count;     /* of all members */
     struct hash64 *calls;    /* by corr */
     struct list batches;     /* calls that collect records */
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
@@ -106,6 +111,8 @@ struct jet_call {
         uint64_t last;      /* offset of the last one */
         struct buf offsets; /* uint64_t for each of them, if `keeps_offsets` */
         uint64_t from;      /* of the open Read */
+        uint64_t bytes;     /* of the matching records */
+        uint64_t bytes_max; /* beyond it, the scan fails; 0: no limit */
         uint32_t retries;
         bool keeps_offsets;
         bool needs_one; /* it ends at the first match */
@@ -192,6 +199,11 @@ void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_info(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
+
+/* --- retention.c --- */
+/* May the call's stream have a consumer with this GroupSpec? `old` is its stored one, or empty.
+ * Returns false after a refusal. */
+bool jet_retention_allows(struct jet_call *call, struct span spec, struct span old);
 
 /* --- member.c and deliver.c --- */
 

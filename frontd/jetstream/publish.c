@@ -10,6 +10,8 @@
 #include "common/base/str.h"
 #include "common/wire/hot.h"
 
+#include "frontd/session/auth.h"
+
 enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32, ID_SIZE_MAX = 128 };
 enum { ITEM_REPLY = 1, ITEM_SUBJECT = 2 }; /* call->items has one of them for each record */
 
@@ -206,6 +208,14 @@ void jet_store(struct jet *self, struct span stream, const struct jet_message *m
     if (found != NULL && !catalog_stream_has_dedup(found)) {
         wish_refuse(&wishes, JET_REFUSED, span_of("Nats-Msg-Id"),
                     " needs a stream that was created with deduplication");
+    }
+    struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
+    /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
+    if (self->session->who.rules != NULL &&
+        !rules_allow(self->session->who.rules, ACCESS_PUB, &topic, NULL) &&
+        !auth_allows_topic(self->session, ACCESS_PUB, message->subject)) {
+        wish_refuse(&wishes, JET_BAD_REQUEST, span_of("no permission"),
+                    ": a rule denies this subject");
     }
     if (wishes.code != 0 && message->reply.size != 0) {
         jet_send_error(self, message->reply, wishes.code, buf_text(&wishes.problem));

@@ -123,7 +123,9 @@ static void scanned(struct jet_call *call, const struct jet_answer *answer)
         jet_pause(call, SCAN_RETRY_MS, scan_again);
         return;
     }
-    if (answer->error != 0 || (scan->keeps_offsets && scan->count > SCAN_OFFSETS_MAX)) {
+    scan->bytes += answer->batch.size;
+    if (answer->error != 0 || (scan->keeps_offsets && scan->count > SCAN_OFFSETS_MAX) ||
+        (scan->bytes_max != 0 && scan->bytes > scan->bytes_max)) {
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;
     }
@@ -147,7 +149,7 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
     bool is_key = is_last_per_key && filter.size != 0 && topic_check(filter) == NULL &&
                   memchr(filter.data, ',', filter.size) == NULL;
     scan->done = done;
-    scan->end = scan->count = scan->last = 0;
+    scan->end = scan->count = scan->last = scan->bytes = 0;
     buf_reset(&scan->read);
     if (filter.size != 0) {
         pb_append_bytes(&scan->read, is_key ? READ__KEY : READ__FILTER, filter);

@@ -13,6 +13,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
+#include "frontd/session/auth.h"
 
 enum {
     PING_HEARTBEATS = 12, /* two minutes, as clients expect */
@@ -138,6 +139,22 @@ static void log_in(struct nats_client *self, struct span text)
     buf_release(&program);
 }
 
+/* Without the catalogue, messages for streams would not be stored. So the login waits. If that
+ * takes too long, the connection ends without -ERR, and the client keeps what it has buffered. */
+static bool knows_streams(struct nats_client *self)
+{
+    const struct frontd *frontd = self->nats->frontd;
+    if (catalog_is_known(frontd->catalog)) {
+        return true;
+    }
+    if (auth_users_known(frontd) == ERR_AGAIN) {
+        conn_block(self->gateway.conn);
+    } else {
+        conn_fail(self->gateway.conn, ERR_NO_QUORUM, NULL);
+    }
+    return false;
+}
+
 static void client_login(struct gateway_client *gateway, int error, struct span detail)
 {
     struct nats_client *self = (struct nats_client *) gateway;
@@ -153,7 +170,7 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     struct nats_client *self = ud;
     const struct frontd *frontd = self->nats->frontd;
     if (!self->has_connected) {
-        conn_fail(self->gateway.conn, ERR_HELLO_REQUIRED, NULL);
+        conn_fail(self->gateway.conn, self->is_waiting ? ERR_NO_QUORUM : ERR_HELLO_REQUIRED, NULL);
     } else if (self->pings++ > PINGS_MAX) {
         conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
     } else if (self->pings > 1) {
@@ -182,7 +199,8 @@ static bool must_wait(struct nats_client *self, const struct nats_command *comma
 static bool take(struct nats_client *self, const struct nats_command *command)
 {
     if (!self->gateway.is_logged_in && command->op != NATS_EMPTY) {
-        if (!self->has_connected) { /* people who type the commands leave out CONNECT */
+        if (!self->has_connected && knows_streams(self)) {
+            /* people who type the commands leave out CONNECT */
             log_in(self, command->op == NATS_CONNECT ? command->message.payload : span_of("{}"));
         }
         return false;

@@ -90,6 +90,11 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
         if (topic_check(message->reply) != NULL) {
             return "the reply subject is not valid";
         }
+        struct span rest;
+        if (!auth_allows_topic(self->gateway.session, ACCESS_PUB,
+                               topic_split_inbox(message->reply, &rest))) {
+            return "no role or rule allows publishing to the reply subject";
+        }
         address[0] = TOPIC_REPLY_PREFIX;
         memcpy(address + 1, message->reply.data, message->reply.size);
         reply_to = span_make(address, 1 + message->reply.size);

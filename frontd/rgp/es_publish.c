@@ -18,6 +18,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/rgp/reply_rights.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/session/auth.h"
 #include "frontd/switch/inlet.h"
@@ -113,6 +114,10 @@ static int publish_other(struct publish *self, const struct es_message *message)
     }
     if (!auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
         publish_bad(self, ERR_DENIED, "no rule allows this topic");
+        return 0;
+    }
+    if (message->reply_to.size != 0 && !reply_is_allowed(self->session, message->reply_to)) {
+        publish_bad(self, ERR_DENIED, "reply_to: no role or rule allows publishing there");
         return 0;
     }
     switch (routes_find(frontd->routes, self->exchange, message->topic, &route)) {

@@ -10,6 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/rgp/reply_rights.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/session/auth.h"
 #include "frontd/switch/inlet.h"
@@ -64,7 +65,8 @@ static int return_one(struct session *session, struct exchange *exchange, struct
             return ERR_AGAIN;
         }
     }
-    if (topic_is_reply(message->reply_to) && topic_check_reply(message->reply_to) != NULL) {
+    if (topic_is_reply(message->reply_to) && (topic_check_reply(message->reply_to) != NULL ||
+                                              !reply_is_allowed(session, message->reply_to))) {
         return 0;
     }
     if (message->reply_to.size != 0 && !topic_is_reply(message->reply_to) &&

@@ -284,10 +284,12 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
     if (session->who.rules == NULL && (session->who.verbs & verb) != 0) {
         return true;
     }
-    if (topic_is_inbox(matcher)) {
-        return true; /* its ID is the secret */
-    }
+    enum { INBOX_ID_SIZE_MIN = 22 }; /* what NATS libraries generate */
     struct rules_wish wish = {verb, RULES_TOPIC, matcher, {0}};
+    if (topic_is_inbox(matcher) && matcher.size >= strlen(TOPIC_INBOX) + INBOX_ID_SIZE_MIN &&
+        rules_allow(session->who.rules, verb, &wish, NULL)) {
+        return true; /* its ID is the secret, so only a deny rule refuses it */
+    }
     const char *problem = wish_problem(session, &wish);
     if (problem != NULL) {
         audit_denial(session, &wish, problem);

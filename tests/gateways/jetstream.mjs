@@ -258,6 +258,49 @@ const tests = {
     await until(async () => (await jsm.streams.info("jobs")).state.messages === 0);
   },
 
+  async retention() {
+    await jsm.streams.add({ name: "wq", subjects: ["wq.>"], retention: "workqueue" });
+    await assert.rejects(durable("wq", "a", { ack_policy: "none" }), { code: 10098 });
+    await assert.rejects(durable("wq", "a", { deliver_policy: "new" }), { code: 10101 });
+    await assert.rejects(durable("wq", "a", { max_deliver: 3 }), { code: 10052 });
+    await durable("wq", "a", { filter_subject: "wq.a.>" });
+    await durable("wq", "b", { filter_subjects: ["wq.a", "wq.b.*"] });
+    await assert.rejects(durable("wq", "c"), { code: 10099 });
+    await assert.rejects(durable("wq", "c", { filter_subject: "wq.*.x.y" }), { code: 10100 });
+    await assert.rejects(jsm.consumers.update("wq", "a", { max_deliver: 3 }), { code: 10052 });
+    adminctl("group", "ensure", "wq", "a", "--set", "dlq.stream=wq-dead", "--version", "9");
+    await jsm.consumers.update("wq", "a", { max_deliver: 3 });
+
+    await fill("history", "a");
+    for (const retention of ["workqueue", "interest"]) {
+      const change = /** @type {object} */ ({ retention });
+      await assert.rejects(jsm.streams.update("history", change), /change of retention/);
+    }
+    adminctl("stream", "ensure", "gentle", "--set", "retention=acked");
+    await jsm.streams.update("gentle", { description: "changed" });
+    const forced = /"retention_force": ?"?true/;
+    assert.match(adminctl("stream", "info", "wq", "-o", "json"), forced);
+    assert.doesNotMatch(adminctl("stream", "info", "gentle", "-o", "json"), forced);
+  },
+
+  async limits() {
+    await fill("lim", "other");
+    await durable("lim", "c", { filter_subject: "lim.none", max_waiting: 60_000 });
+    const next = "$JS.API.CONSUMER.MSG.NEXT.lim.c";
+    const answers = nc.subscribe("limits.*")[Symbol.asyncIterator]();
+    nc.publish(next, "{}", { reply: `limits.${"x".repeat(300)}` });
+    assert.equal((await answers.next()).value.headers.code, 400);
+    for (let i = 0; i <= 1024; i++) nc.publish(next, "{}", { reply: `limits.${i}` });
+    const { value } = await answers.next();
+    assert.deepEqual([value.subject, value.headers.code], ["limits.1024", 409]);
+    await jsm.consumers.delete("lim", "c");
+    const large = new Uint8Array(900_000);
+    await Promise.all(Array.from({ length: 20 }, () => js.publish("lim.large", large)));
+    await js.publish("lim.other");
+    const counted = await durable("lim", "d", { filter_subject: "lim.large" });
+    assert.ok((await counted.info()).num_pending > 20); // the upper bound
+  },
+
   async native() {
     adminctl("stream", "ensure", "plain");
     adminctl("pub", "plain", "hello");
@@ -296,6 +339,9 @@ const tests = {
     await assert.rejects(ruled.streams.delete("mine"), /no permission/);
     await ruled.consumers.add("mine", { durable_name: "c", ack_policy: "explicit" });
     assert.equal((await take(await ruled.jetstream().consumers.get("mine", "c"), 2)).length, 2);
+    const denied = await user("denied", "--role", "write", "--rule", "deny pub topic:theirs.b.#");
+    await assert.rejects(denied.jetstream().publish("theirs.b.c"), /no permission/);
+    assert.equal((await denied.jetstream().publish("theirs.a")).seq, 2);
     const guest = await user("guest", "--role", "admin,write", "--namespace", "guests");
     await guest.streams.add({ name: "own", subjects: ["mine.>"] });
     assert.equal((await guest.jetstream().publish("mine.a")).stream, "own");
@@ -308,10 +354,26 @@ const tests = {
     const reader = (await (await js.consumers.get("crash")).consume())[Symbol.asyncIterator]();
     await (await worker.next()).value.ackAck({ timeout: PATIENCE });
     assert.equal((await reader.next()).value.seq, 1);
+    await jsm.consumers.add("crash", {
+      name: "new",
+      ack_policy: "none",
+      deliver_policy: "new",
+      inactive_threshold: 600 * SECOND,
+    });
+    const batch = await durable("crash", "batch", { ack_wait: 600 * SECOND });
+    await (await take(batch, 1))[0].ackAck({ timeout: PATIENCE });
     const status = JSON.parse(adminctl("status", "-o", "json"));
     const logd = status.daemons.find((/** @type {{daemon: string}} */ d) => d.daemon === "logd-0");
     process.kill(logd.pid, "SIGKILL");
     await until(() => js.publish("crash.a", "2", { msgID: "2" }).then(Boolean, () => false));
+    // a member that is attached again gets messages at once
+    const members = () => adminctl("group", "info", "crash", "batch", "-o", "json");
+    await until(async () => members().includes("nats pull"));
+    assert.ok((await pull("crash.batch", { batch: 9, no_wait: true })).includes("2"));
+    assert.deepEqual(await pull("crash.new", { batch: 9, no_wait: true, expires: 60 * SECOND }), [
+      "2",
+      408,
+    ]);
     assert.equal((await worker.next()).value.seq, 2);
     assert.equal((await reader.next()).value.seq, 2);
   },

@@ -33,6 +33,14 @@ def test_a_work_queue_is_worked_off(node: Node) -> None:
     node.javascript("jetstream.mjs", "queue")
 
 
+def test_what_would_lose_or_repeat_records_is_refused(node: Node) -> None:
+    node.javascript("jetstream.mjs", "retention")
+
+
+def test_waiting_pulls_and_counting_have_limits(node: Node) -> None:
+    node.javascript("jetstream.mjs", "limits")
+
+
 def test_native_streams_and_groups_are_usable(node: Node) -> None:
     node.javascript("jetstream.mjs", "native")
 

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -11,6 +12,8 @@ import threading
 from pathlib import Path
 
 from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
+
+INBOX = "_INBOX." + "i" * 22
 
 
 class Raw:
@@ -170,9 +173,9 @@ def test_tokens_roles_and_rules_apply(node: Node) -> None:
     assert "Subscription to" in writer.ask("SUB s 1\r\n")
     assert "Subscription to" in writer.ask("SUB _INBOX.> 1\r\n")
     assert "Publish to" in reader.ask("SUB s 1\r\nPUB s 0\r\n\r\n")
-    assert writer.ask("SUB _INBOX.w.* 1\r\nPUB s _INBOX.w.1 0\r\n\r\n") == ""
-    assert reader.ask("PUB _INBOX.w.1 0\r\n\r\n") == "MSG s 1 _INBOX.w.1 0\r\n\r\n"
-    assert writer.ask() == "MSG _INBOX.w.1 1 0\r\n\r\n"
+    assert writer.ask(f"SUB {INBOX}.* 1\r\nPUB s {INBOX}.1 0\r\n\r\n") == ""
+    assert reader.ask(f"PUB {INBOX}.1 0\r\n\r\n") == f"MSG s 1 {INBOX}.1 0\r\n\r\n"
+    assert writer.ask() == f"MSG {INBOX}.1 1 0\r\n\r\n"
     ruled = Raw(node, auth_token=token_of(node, "x", "--rule", "allow pub,sub topic:mine.#"))
     got = ruled.ask("SUB mine.> 1\r\nPUB theirs 0\r\n\r\nPUB mine.a 0\r\n\r\n")
     assert re.fullmatch('-ERR .*"theirs".*\r\nMSG mine.a 1 0\r\n\r\n', got), got
@@ -181,6 +184,74 @@ def test_tokens_roles_and_rules_apply(node: Node) -> None:
     assert '"nats"' in run("curl", "--noproxy", "*", url)
     node.adminctl("user", "delete", "w", "--yes", "w")
     assert writer.line() == "-ERR 'User Authentication Expired'\r\n"
+
+
+def test_only_long_inboxes_are_open_and_deny_rules_close_them(node: Node) -> None:
+    client = Raw(node, auth_token=token_of(node, "asker", "--rule", "allow pub topic:echo"))
+    assert client.ask(f"SUB {INBOX}.* 1\r\n") == ""
+    assert "Subscription to" in client.ask(f"SUB {INBOX[:-1]}.* 2\r\n")
+    assert "Publish to" in client.ask(f"PUB {INBOX[:-1]}.1 0\r\n\r\n")
+    writer = Raw(node, auth_token=token_of(node, "no-rules", "--role", "write"))
+    assert "Subscription to" in writer.ask("SUB _INBOX.alice.> 1\r\n")
+    rule = "deny pub,sub topic:_INBOX.#"
+    denied = Raw(node, auth_token=token_of(node, "denied", "--role", "write", "--rule", rule))
+    assert "Subscription to" in denied.ask(f"SUB {INBOX}.* 1\r\n")
+    assert "Publish to" in denied.ask(f"PUB {INBOX}.1 0\r\n\r\n")
+
+
+def test_a_reply_subject_needs_the_right_to_publish_there(node: Node) -> None:
+    client = Raw(node, auth_token=token_of(node, "sender", "--rule", "allow pub topic:echo"))
+    responder = Raw(node)
+    assert responder.ask("SUB echo 1\r\n") == ""
+    got = client.ask(f"PUB echo payments 0\r\n\r\nPUB echo {INBOX}.1 0\r\n\r\n")
+    assert re.fullmatch("-ERR .*reply subject'\r\n", got), got
+    assert responder.ask() == f"MSG echo 1 {INBOX}.1 0\r\n\r\n"
+
+
+def test_a_native_reply_topic_needs_that_right_too(node: Node) -> None:
+    def field(tag: bytes, value: bytes) -> bytes:
+        assert len(value) < 128
+        return tag + bytes([len(value)]) + value
+
+    token = token_of(node, "native", "--rule", "allow pub topic:echo").encode()
+    host, port = (node.dir / "run/frontd-0.address").read_text().strip().split(":")
+    with socket.create_connection((host, int(port)), PATIENCE) as native:
+        file = native.makefile("rb")
+
+        def ask(corr: int, body: bytes) -> bytes:
+            native.sendall((len(body) + 2).to_bytes(4, "little") + bytes([0x10, corr]) + body)
+            while True:
+                frame = file.read(int.from_bytes(file.read(4), "little"))
+                assert frame
+                if frame.startswith(bytes([0x10, corr])):
+                    return frame
+
+        def publish(corr: int, reply: str) -> bytes:
+            message = field(b"\x0a", b"echo") + field(b"\x2a", f">{reply}".encode())
+            return ask(corr, field(b"\x4a", field(b"\x7a", message)))  # EsPublish
+
+        auth = field(b"\x3a", field(b"\x0a", b"token") + field(b"\x12", token))
+        ask(1, field(b"\x82\x01", auth))  # Hello
+        assert b"reply_to: no role or rule" in publish(2, "payments")
+        assert b"rule" not in publish(3, f"{INBOX}.1")
+
+
+def test_a_gateway_takes_no_messages_before_it_knows_the_streams(_: Node) -> None:
+    with Node("--nats-port", "0", env={"RAILGUN_FRONTD_TIMEOUTS_CATALOG": "60s"}) as node:
+        node.adminctl("stream", "ensure", "early", "--set", "subjects=early")
+        address = node.dir / "run/frontd-15.nats.address"
+        address.unlink()
+        node.kill("raftd", signal.SIGSTOP)
+        try:
+            node.kill("frontd-15")
+            wait_for(lambda: address.exists() and node.address("nats"))
+            client = Raw(node, protocol=0)
+            client.send("PUB early 1\r\nx\r\n")
+            Raw(node)  # its INFO shows that the gateway has had a turn since
+        finally:
+            node.kill("raftd", signal.SIGCONT)
+        assert client.ask() == ""
+        wait_for(lambda: node.adminctl("read", "early", "-f", "%p") == "x")
 
 
 def test_tls_follows_info_and_a_stopping_node_says_so(_: Node) -> None:

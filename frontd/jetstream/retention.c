@@ -1,0 +1,83 @@
+/* retention: refuses consumers that would lose or repeat the records of a stream that removes what
+ * is acknowledged. */
+#include "frontd/jetstream/private.h"
+
+#include "common/base/str.h"
+
+/* Exact if `#` is only the last word. Otherwise it may wrongly return true. */
+static bool matchers_overlap(struct span one, struct span other)
+{
+    while (one.size != 0 || other.size != 0) {
+        struct span a = str_take(&one, '.');
+        struct span b = str_take(&other, '.');
+        if (span_is(a, "#") || span_is(b, "#")) {
+            return true;
+        }
+        if (a.size == 0 || b.size == 0 ||
+            !(span_is(a, "*") || span_is(b, "*") || span_equal(a, b))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool filters_overlap(struct span one, struct span other)
+{
+    bool overlap = one.size == 0 || other.size == 0;
+    while (!overlap && one.size != 0) {
+        struct span matcher = str_trim(str_take(&one, ','));
+        for (struct span rest = other; !overlap && rest.size != 0;) {
+            overlap = matchers_overlap(matcher, str_trim(str_take(&rest, ',')));
+        }
+    }
+    return overlap;
+}
+
+static bool has_rival(const struct jet_call *call, struct span filter)
+{
+    struct span stream = buf_span(&call->stream);
+    struct span none = span_of("");
+    const struct catalog_group *group = NULL;
+    do {
+        group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
+                                   group != NULL ? stream : none,
+                                   group != NULL ? group->name : none, stream, none);
+    } while (group != NULL &&
+             (span_equal(group->name, buf_span(&call->group)) ||
+              !filters_overlap(filter, pb_find_bytes(group->spec, GROUP_SPEC__FILTER))));
+    return group != NULL;
+}
+
+bool jet_retention_allows(struct jet_call *call, struct span spec, struct span old)
+{
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    if (stream == NULL || pb_find_varint(stream->spec, STREAM_SPEC__RETENTION) == 0) {
+        return true;
+    }
+    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    struct span dead_letters = pb_find_bytes(pb_find_bytes(old, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM);
+    struct jet_object settings;
+    struct jet_object config;
+    bool is_allowed = false;
+    jet_stream_settings(call, &settings);
+    (void) jet_object_read(&config,
+                           jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG));
+    bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
+    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0) {
+        jet_refuse(call, JET_REFUSED,
+                   "max_deliver without dead letters on a workqueue or interest "
+                   "stream" JET_UNSUPPORTED);
+    } else if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
+        jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");
+    } else if (is_queue && !span_is(jet_text(&config, "deliver_policy"), "all")) {
+        jet_refuse(call, JET_QUEUE_NEEDS_ALL, "a work queue needs the deliver_policy all");
+    } else if (is_queue && has_rival(call, filter)) {
+        jet_refuse(call, filter.size == 0 ? JET_QUEUE_UNFILTERED : JET_QUEUE_OVERLAP,
+                   "another consumer of this work queue gets some of the same subjects");
+    } else {
+        is_allowed = true;
+    }
+    buf_release(&settings.bytes);
+    buf_release(&config.bytes);
+    return is_allowed;
+}

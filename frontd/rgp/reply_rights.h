@@ -1,0 +1,18 @@
+/* reply_rights: a responder publishes to the reply topic that a message names. It must not lend its
+ * rights to the message's sender. */
+#ifndef FRONTD_RGP_REPLY_RIGHTS_H
+#define FRONTD_RGP_REPLY_RIGHTS_H
+
+#include "common/base/topic.h"
+
+#include "frontd/session/auth.h"
+
+/* May the client send a message with this reply_to, which has passed topic_check_reply? */
+static inline bool reply_is_allowed(const struct session *session, struct span reply_to)
+{
+    struct span key;
+    struct span subject = span_make(reply_to.data + 1, reply_to.size - 1);
+    return auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
+}
+
+#endif
