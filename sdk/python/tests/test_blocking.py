@@ -291,10 +291,12 @@ def test_mistakes_are_named_in_the_words_of_python(stream: Any) -> None:
     stream.publish("x")
     consumer = stream.consume("g")
     message = take(consumer)
-    for words, call in (("timeout must be a number", lambda: stream.consume(timeout="1s")),
-                        ("an offset.*correct the call", lambda: stream.read("last")),
-                        ("handler must be a function", lambda: consumer.run(None)),
-                        ("name their streams", lambda: consumer.commit(message, ["x"])),
-                        ("transactional=True", lambda: consumer.commit(message))):
+    mistakes: dict[str, Any] = {
+        "timeout must be a number": lambda: stream.consume(timeout="1s"),
+        "an offset.*correct the call": lambda: stream.read("last"),
+        "handler must be a function": lambda: consumer.run(None),
+        "name their streams": lambda: consumer.commit(message, ["x"]),
+        "transactional=True": lambda: consumer.commit(message)}
+    for words, call in mistakes.items():
         with pytest.raises((TypeError, railgun.UsageError), match=words):
             call()
