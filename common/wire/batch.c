@@ -211,7 +211,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
         return ERR_TOO_LARGE;
     }
     int result = record_read(raw, &record, &extent);
-    if (result < 0) {
+    if (result != 0) {
         return result;
     }
     if ((extent.has_id && record.id.size == 0) || (record.is_null && record.payload.size != 0)) {
