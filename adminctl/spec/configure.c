@@ -51,7 +51,7 @@ static const struct configure_field stream_fields[] = {
      "how long a deleted stream can be undeleted (default 24h)"},
     {"subjects", "subjects", "MATCHERS",
      "store what NATS clients publish to these subjects, such as 'orders.# audit.*'"},
-    {"labels", "labels", "TEXT", "lines of the form name=value, for programs"},
+    {"labels", "labels", "TEXT", "lines of the form NAME=VALUE, for programs"},
 };
 
 static const struct configure_field group_fields[] = {
@@ -95,7 +95,7 @@ static const struct configure_field group_fields[] = {
      "period in which the percentage is measured (default 60s)"},
     {"breaker-min", "dlq.breaker_min", "N",
      "minimum number of messages before the group can be paused (default 100)"},
-    {"labels", "labels", "TEXT", "lines of the form name=value, for programs"},
+    {"labels", "labels", "TEXT", "lines of the form NAME=VALUE, for programs"},
 };
 
 enum { CONFIGURE_OWN_OPTIONS = 6, MODE_NOT_GIVEN = 99 };

@@ -313,7 +313,7 @@ TEST_WITHIN(the_disk_stays_bounded_under_endless_publishing, 120)
         struct numbers numbers = ask_stream(node);
         ck_assert_uint_eq(numbers.next, next);
         raw_read(raw, stream, numbers.first, &page);
-    } while (page.code == ERR_OUT_OF_RANGE);
+    } while (page.code == -ERR_OUT_OF_RANGE);
     ck_assert_int_eq(page.code, 0);
     buf_release(&page.batch);
 }

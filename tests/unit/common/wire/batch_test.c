@@ -2,6 +2,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/wire/exact.h"
@@ -317,6 +318,23 @@ static void walk_all(struct span batch)
     exact_free(copy);
 }
 
+/* Earlier releases stored any field with the numbers of event_ms and is_null, so we still read
+ * other types there. protobuf-c does not. */
+static bool has_new_field_of_another_type(struct span batch)
+{
+    struct batch_record record;
+    struct pb_field field;
+    while (batch_next(&batch, &record) == 1) {
+        while (pb_next(&record.raw, &field) == 1) {
+            if ((field.number == RECORD__EVENT_MS || field.number == RECORD__IS_NULL) &&
+                field.type != PB_VARINT) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 TEST(any_changed_byte_gives_an_answer_that_protobuf_c_shares)
 {
     struct buf batch CLOSED_BY(buf_release) = {0};
@@ -329,7 +347,7 @@ TEST(any_changed_byte_gives_an_answer_that_protobuf_c_shares)
             if (check_default(buf_span(&batch)) == 0) {
                 Railgun__RecordBatch *theirs =
                     railgun__record_batch__unpack(NULL, batch.size, batch.data);
-                ck_assert(theirs != NULL);
+                ck_assert(theirs != NULL || has_new_field_of_another_type(buf_span(&batch)));
                 railgun__record_batch__free_unpacked(theirs, NULL);
             }
         }
