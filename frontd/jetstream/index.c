@@ -108,7 +108,7 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     struct span subject = jet_text(&config, "deliver_subject");
     struct span key = key_of(self, namespace_, subject);
     entry_add(self->pushes, key, group->stream, group->name);
-    if (subject.size != 0 && !has_push(old, key, group)) { /* somebody may be waiting for it */
+    if (subject.size != 0 && !has_push(old, key, group)) { /* a client may have subscribed */
         LIST_FOREACH (&self->connections, node) {
             struct jet *jet = LIST_ENTRY(node, struct jet, link);
             if (span_equal(jet->session->namespace_, namespace_)) {

@@ -98,8 +98,8 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
     }
     struct kafka_broker *brokers = KAFKA_NEW(call, nodes + 1, struct kafka_broker);
     brokers[count++] = own_broker(call, nodes <= 1);
-    /* Who has not logged in learns nothing about the cluster. And a loopback address is of no use
-     * to a client on another machine. */
+    /* A client learns about the cluster only after its login. A client on another machine cannot
+     * use a loopback address. */
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
     bool is_local = limits_address_is_loopback(&call->session->address);
     bool lists_all = is_cut_off(frontd);
