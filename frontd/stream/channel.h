@@ -8,7 +8,7 @@
  * ENSURING     the group does not exist yet: raftd creates it, then the catalogue shows it
  * ATTACHING    logd is making the consumer a member; the client waits for ConsumeOk
  * OPEN         deliveries arrive
- * LOST         logd is gone or leads no more, and the member ended; its messages are delivered again
+ * LOST         logd is gone or leads no more; the member ended, and its messages come again
  * REATTACHING  logd is making the consumer a member again; the client only notices a pause
  * DRAINING     the client is leaving: no more deliveries, but it may still acknowledge what it
  *              holds; logd answers when nothing is left

@@ -20,9 +20,9 @@ struct origins_stored {
     uint32_t count;
 };
 
-/* A publish was committed. The producer that was silent for longest is forgotten if its last publish
- * was stored before `silent_us`. Stored times jump when a clock is set, so the caller knows which
- * one was ORIGINS_SILENT_US ago. */
+/* A publish was committed. The producer that was silent for longest is forgotten if its last
+ * publish was stored before `silent_us`. Stored times jump when a clock is set, so the caller knows
+ * which one was ORIGINS_SILENT_US ago. */
 void origins_apply(struct origins *self, const struct origin *origin,
                    const struct origins_stored *stored, uint64_t silent_us);
 
