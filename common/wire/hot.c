@@ -597,6 +597,10 @@ int hot_ack_read(struct span body, struct hot_ack *ret_ack)
             valid = is_varint(&field);
             ack.sync = field.value != 0;
             break;
+        case ACK__LATE:
+            valid = is_varint(&field);
+            ack.late = field.value != 0;
+            break;
         case ACK__EPOCH:
             valid = is_varint(&field);
             ack.epoch = field.value;

@@ -135,6 +135,7 @@ struct hot_ack {
     bool has_up_to;
     uint64_t up_to;
     bool sync;
+    bool late;
     uint64_t epoch;
     uint32_t ranges;
     uint32_t nacks;
