@@ -5,9 +5,9 @@
 
 #include "common/wire/client.pb-c.h"
 
+#include "frontd/gateway/nats_wire.h"
 #include "frontd/jetstream/jetstream.h"
 #include "frontd/nats/nats.h"
-#include "frontd/nats/wire.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 

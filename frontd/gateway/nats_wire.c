@@ -1,5 +1,5 @@
-/* wire: see the header. Must never trust a length in the input. */
-#include "frontd/nats/wire.h"
+/* nats_wire: see the header. Must never trust a length in the input. */
+#include "frontd/gateway/nats_wire.h"
 
 #include <strings.h>
 
@@ -212,7 +212,7 @@ const char *nats_headers_read(struct span block, struct buf *fields)
     return NULL;
 }
 
-static void append_encoded(struct buf *out, struct span text, bool is_name)
+void nats_header_encode(struct buf *out, struct span text, bool is_name)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
@@ -243,10 +243,10 @@ void nats_headers_write(struct span message, struct buf *block)
             buf_append_byte(block, ' ');
         } else {
             buf_append_text(block, name.size != 0 ? "\r\n" : "\r\n%");
-            append_encoded(block, name, true);
+            nats_header_encode(block, name, true);
             buf_append_text(block, ": ");
         }
-        append_encoded(block, value, false);
+        nats_header_encode(block, value, false);
     }
     buf_append_text(block, "\r\n\r\n");
 }

@@ -1,7 +1,7 @@
-/* wire: the text of the NATS protocol: commands, CONNECT's options, header blocks and subjects. No
- * I/O and no state. */
-#ifndef FRONTD_NATS_WIRE_H
-#define FRONTD_NATS_WIRE_H
+/* nats_wire: the text of the NATS protocol: commands, CONNECT's options, header blocks and
+ * subjects. No I/O and no state. */
+#ifndef FRONTD_GATEWAY_NATS_WIRE_H
+#define FRONTD_GATEWAY_NATS_WIRE_H
 
 #include "common/base/buf.h"
 
@@ -48,6 +48,8 @@ bool nats_options_read(struct buf *json, struct nats_options *self);
 const char *nats_headers_read(struct span block, struct buf *fields);
 /* The reverse, for the bytes of an EsMessage that has headers. */
 void nats_headers_write(struct span message, struct buf *block);
+/* Append a header's name or value, with percent-encoding for what it must not contain. */
+void nats_header_encode(struct buf *out, struct span text, bool is_name);
 
 /* Append the matcher for the subject of a SUB. Returns NULL, or the reason for refusing it. */
 const char *nats_matcher(struct span subject, struct buf *matcher);
