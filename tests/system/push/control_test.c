@@ -107,8 +107,9 @@ TEST_WITH(site, a_restored_push_posts_nothing_until_it_gets_a_secret)
 TEST_WITH(site, a_push_that_nobody_serves_says_so)
 {
     site_restart(site, "push.enabled=false");
-    RUN("push; $A push ls | grep unserved");
-    WAIT_INFO("\"unserved\"");
+    RUN("push");
+    WAIT_INFO("\"unserved\""); /* first: a list does not wait until frontd has reached logd */
+    RUN("$A push ls | grep unserved");
     site_restart(site, "push.enabled=true");
     WAIT_INFO("\"running\"");
     node_kill(site->node, NODE_PUSHD);
