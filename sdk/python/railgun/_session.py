@@ -154,9 +154,19 @@ def forget_parent() -> None:
 os.register_at_fork(after_in_child=forget_parent)
 
 
+class LinkAfterFork:
+    """Connects a session that has no link of its own. A `__getattr__` would slow every attribute,
+    and the lock of a `cached_property` may be held at the fork."""
+
+    def __get__(self, session: "Session", owner: object) -> _native.Link:
+        wait_for([connected := submit(session.connect)], None)
+        connected.result()
+        return session.link
+
+
 class Session:
     """A connection that blocks. Its coroutines never suspend. All that uses it refers to it."""
-    link: _native.Link
+    link = LinkAfterFork()
     inherited: _native.Link  # the parent's, which refuses every call
 
     def __init__(self, server: str, options: dict[str, object], timeout: float) -> None:
@@ -183,14 +193,6 @@ class Session:
             else:  # this may be a child that is still importing, and then forgets its finalizers
                 util.register_after_fork(self, lambda _: close_with_worker(util))
         return link
-
-    def __getattr__(self, name: str) -> _native.Link:
-        """The first use after a fork."""
-        if name != "link":
-            raise AttributeError(name)
-        wait_for([connected := submit(self.connect)], None)
-        connected.result()
-        return self.link
 
     def __reduce__(self) -> str:
         raise TypeError("a Railgun client cannot be pickled: connect in the other process")

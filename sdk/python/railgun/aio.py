@@ -61,10 +61,11 @@ class Stream:
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        arguments = session.link, self.name, payload, key, id, headers
-        receipt = None if session.lanes else _native.publish(*arguments)
+        receipt = None if session.lanes else _native.publish(session.link, self.name, payload, key,
+                                                             id, headers)
         if receipt is None:
-            receipt = await session.start(self.name, functools.partial(_native.publish, *arguments))
+            receipt = await session.start(self.name, functools.partial(
+                _native.publish, session.link, self.name, payload, key, id, headers))
         if session.must_yield():
             await session.sleep(0)
         return Receipt(session, receipt)
