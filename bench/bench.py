@@ -13,6 +13,7 @@ import batches
 import by_key
 import consensus
 import from_python
+import gateways
 import history
 import idle
 import javascript
@@ -42,6 +43,7 @@ ONE_NODE: Plan = {
     "tls": ("Encrypted connections", batches.encrypted),
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
+    "gateways": ("NATS and Kafka clients", gateways.on_one_node),
     "python": ("Python", from_python.on_one_node),
     "javascript": ("JavaScript", javascript.on_one_node),
     "history": ("Old records", history.old_records),

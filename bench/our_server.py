@@ -24,6 +24,7 @@ class Railgun(Server):
         self.tls = tls
         self.indirect = indirect
         self.logd_conf = logd_conf
+        self.up_options: list[str] = []
         self.logd_pids: list[int] = []
         self.env = {"LD_LIBRARY_PATH": os.path.join(programs, "..", "lib")}
 
@@ -54,7 +55,7 @@ class Railgun(Server):
         join = ["--join", output_of([*self.ctl(), "cluster", "token"]).strip()] if node else []
         self.cleanup.callback(self.stop, node)
         output_of([*self.ctl(node), "up", "--detach", "--port", "0", "--cluster-port",
-                   str(FIRST_CLUSTER_PORT + node * PORTS_OF_NODE), *join])
+                   str(FIRST_CLUSTER_PORT + node * PORTS_OF_NODE), *join, *self.up_options])
 
     def stop(self, node: int) -> None:
         """It is no error if the node has not started."""

@@ -10,6 +10,22 @@ PAYLOAD_BYTES = 100
 TRIAL_RECORDS_OF_CLIENT = 50
 
 
+def nats_client(settings: Settings, urls: list[str], env: dict[str, str], work: str, stream: str,
+                options: Options) -> list[str]:
+    """Makes the stream if the work needs one. Returns the command for the server that leads it."""
+    def command(work: str, node: int) -> list[str]:
+        return [settings.tool("nats"), work, "-stream", stream, "-url", urls[node]]
+
+    node = 0
+    if work not in ("ephemeral", "request"):
+        ensure = [*command("ensure", 0), "-replicas", str(len(urls))]
+        node = int(json_run(output_of(ensure, os.environ | env))["leader"])
+    words = [*command(work, node), "-seconds", str(settings.seconds)]
+    for key, value in options.items():
+        words += [f"-{key}", str(value)]
+    return words
+
+
 class Nats(Server):
     """With JetStream. Clients connect to the server that leads the stream."""
 
@@ -46,18 +62,9 @@ class Nats(Server):
                             "--routes", ",".join(routes)]
             self.serve(command, port)
 
-    def client(self, work: str, stream: str, node: int) -> list[str]:
-        return [self.settings.tool("nats"), work, "-stream", stream,
-                "-url", f"{'tls' if self.tls else 'nats'}://127.0.0.1:{self.ports[node]}"]
-
     def run(self, work: str, stream: str, options: Options) -> Run:
-        node = 0
-        if work not in ("ephemeral", "request"):
-            ensure = [*self.client("ensure", stream, 0), "-replicas", str(len(self.ports))]
-            node = int(json_run(output_of(ensure, os.environ | self.env))["leader"])
-        words = [*self.client(work, stream, node), "-seconds", str(self.settings.seconds)]
-        for key, value in options.items():
-            words += [f"-{key}", str(value)]
+        urls = [f"{'tls' if self.tls else 'nats'}://127.0.0.1:{port}" for port in self.ports]
+        words = nats_client(self.settings, urls, self.env, work, stream, options)
         return self.measure(Command(words, self.env))
 
 

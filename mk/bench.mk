@@ -27,16 +27,17 @@ bench-raft: ## measure the consensus core, in memory, beside Debian's libraft
 	@$(BUILD_NOW) BUILD=release $(addprefix build/release/bench/,raft_bench raft_idle libraft)
 	@$(BENCH) --only raft
 
-bench-tools: $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits nats redis mosquitto)
+bench-tools: $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits nats kafka redis mosquitto)
 
 # Programs that use none of our internal code. libraft has functions with the same names as ours.
-BENCH_ALONE := $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits redis mosquitto libraft)
+BENCH_ALONE := $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits kafka redis mosquitto libraft)
 BENCH_LOAD  := bench/load/load.c bench/load/load.h
 $(B)/bench/load_railgun: bench/load/railgun.c $(BENCH_LOAD) $(B)/lib/librailgun.so
 $(B)/bench/load_keys: bench/load/keys.c $(BENCH_LOAD) $(B)/lib/librailgun.so
 $(B)/bench/load_http: bench/load/http.c $(BENCH_LOAD)
 $(B)/bench/load_valkey: bench/load/valkey.c $(BENCH_LOAD)
 $(B)/bench/bare_limits: bench/bare_limits.c
+$(B)/bench/kafka: bench/peers/kafka.c
 $(B)/bench/redis: bench/peers/redis.c
 $(B)/bench/mosquitto: bench/peers/mosquitto.c
 $(B)/bench/libraft: bench/peers/libraft.c
@@ -45,6 +46,7 @@ BENCH_WITH_load_keys    := $(BENCH_WITH_load_railgun)
 BENCH_WITH_load_http    := -lhttp_parser -lpthread -lm
 BENCH_WITH_load_valkey  := -lhiredis -lpthread -lm
 BENCH_WITH_bare_limits  := -lzmq -lpthread
+BENCH_WITH_kafka        := -lrdkafka
 BENCH_WITH_redis        := -lhiredis
 BENCH_WITH_mosquitto    := -lmosquitto
 BENCH_WITH_libraft      := -lraft

@@ -41,7 +41,7 @@ var (
 	subs     = flag.Int("subs", 1, "subscribers")
 	topics   = flag.Int("topics", 1, "topics")
 	window   = flag.Int("window", 100000, "ephemeral messages that are not delivered yet")
-	clients  = flag.Int("clients", 1, "writers or workers")
+	clients  = flag.Int("clients", 1, "writers, workers, or requests at a time")
 	seconds  = flag.Float64("seconds", 1, "how long single records are measured")
 	longer   = flag.Float64("longer", 1, "a factor for -seconds")
 	ahead    = flag.Int("ahead", 1, "workers: messages of one fetch")
@@ -102,7 +102,7 @@ func main() {
 		"ephemeral": func(out *result) {
 			ephemeral(*url, *count, *size, *subs, *topics, *window, out)
 		},
-		"request": func(out *result) { request(*url, *count, *size, out) },
+		"request": func(out *result) { request(*url, *count, *size, *clients, out) },
 		"version": func(*result) { fmt.Println(nats.Version) },
 	}
 	if len(os.Args) < 2 || works[os.Args[1]] == nil {

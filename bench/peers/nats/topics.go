@@ -6,6 +6,7 @@ package main
 import (
 	"encoding/binary"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -117,25 +118,36 @@ func ephemeral(url string, count, size, subs, topics, window int, out *result) {
 	}
 }
 
-func request(url string, count, size int, out *result) {
+// request has `inFlight` goroutines on one connection. Each waits for its reply.
+func request(url string, count, size, inFlight int, out *result) {
 	responder, requester := connect(url), connect(url)
 	_, err := responder.Subscribe("bench", func(m *nats.Msg) { must(m.Respond(m.Data)) })
 	must(err)
 	must(responder.Flush())
-	payload := make([]byte, size)
-	latencies := make([]float64, 0, count)
+	latencies := make([]float64, count)
+	var wrong int64
+	var all sync.WaitGroup
+	all.Add(inFlight)
 	start := time.Now()
-	for i := 0; i < count; i++ {
-		binary.LittleEndian.PutUint64(payload, uint64(i))
-		t := time.Now()
-		m, err := requester.Request("bench", payload, 5*time.Second)
-		must(err)
-		latencies = append(latencies, float64(time.Since(t).Nanoseconds())/1000)
-		if binary.LittleEndian.Uint64(m.Data) != uint64(i) {
-			out.OutOfOrder++
-		}
+	for first := 0; first < inFlight; first++ {
+		go func(first int) {
+			defer all.Done()
+			payload := make([]byte, size)
+			for i := first; i < count; i += inFlight {
+				binary.LittleEndian.PutUint64(payload, uint64(i))
+				t := time.Now()
+				m, err := requester.Request("bench", payload, 5*time.Second)
+				must(err)
+				latencies[i] = float64(time.Since(t).Nanoseconds()) / 1000
+				if numberIn(m) != uint64(i) {
+					atomic.AddInt64(&wrong, 1)
+				}
+			}
+		}(first)
 	}
+	all.Wait()
 	out.Seconds = time.Since(start).Seconds()
+	out.OutOfOrder = int(wrong)
 	out.P50, out.P99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
 	responder.Close()
 	requester.Close()

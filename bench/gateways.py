@@ -1,0 +1,67 @@
+"""The rows for clients of NATS and Kafka. The same NATS client works with Railgun and with NATS."""
+import functools
+
+import report
+from batches import CONSUME, PUBLISH, READ
+from comparison import OTHER_BUILD, OURS, Results, Side, Step, compare
+from our_server import Railgun
+from peer_servers import Nats, nats_client
+from processes import Command, Options, Run, output_of
+from report import Section
+from settings import Settings
+
+
+class Gateway(Railgun):
+    """A node whose clients use the protocol "nats" or "kafka"."""
+
+    def __init__(self, settings: Settings, programs: str, protocol: str) -> None:
+        super().__init__(settings, programs)
+        self.protocol = protocol
+        self.up_options = [f"--{protocol}-port", "0"]
+
+    def address(self) -> str:
+        with open(self.path("run", f"frontd-15.{self.protocol}.address"), encoding="ascii") as file:
+            return file.read().strip()
+
+    def run(self, work: str, stream: str, options: Options) -> Run:
+        if self.protocol == "nats":
+            return self.measure(Command(nats_client(
+                self.settings, [f"nats://{self.address()}"], {}, work, stream, options)))
+        output_of([*self.ctl(), "stream", "ensure", stream])
+        return self.measure(Command([self.settings.tool("kafka"), work, self.address(), stream,
+                                     str(options["count"]), str(options["size"])]))
+
+
+def gateway_sides(settings: Settings, protocol: str, steps: list[Step]) -> list[Side]:
+    builds = {OURS: settings.programs, OTHER_BUILD: settings.against}
+    return [Side(name, functools.partial(Gateway, settings, programs, protocol), steps)
+            for name, programs in builds.items() if programs]
+
+
+def beside_nats(settings: Settings, steps: list[Step]) -> Results:
+    return compare(settings, gateway_sides(settings, "nats", steps),
+                   lambda: [Side("NATS", lambda: Nats(settings), steps)])
+
+
+def on_one_node(settings: Settings) -> Section:
+    def work(count: int, size: int = 100, **more: int) -> Options:
+        return {"count": settings.records(count), "size": size} | more
+
+    subjects = work(1_200_000)
+    many = beside_nats(settings, [
+        Step("to a subscriber, 100 B", "ephemeral", "e", work(4_000_000)),
+        Step("to a subscriber, 1 KiB", "ephemeral", "e", work(1_500_000, 1024)),
+        Step("to a subscriber, a new subject each", "ephemeral", "e",
+             subjects | {"topics": subjects["count"]}),
+        Step("requests, 64 at a time", "request", "r", work(300_000, clients=64)),
+        Step(f"JetStream: {PUBLISH}", "publish", "s", work(500_000)),
+        Step(f"JetStream: {CONSUME}", "consume", "s", work(500_000))])
+    single = beside_nats(settings, [Step("one request at a time", "request", "r", work(20_000))])
+    steps = [Step(PUBLISH, "publish", "s", work(6_000_000)),
+             Step(READ, "read", "s", work(6_000_000))]
+    kafka = compare(settings, gateway_sides(settings, "kafka", steps), lambda: [
+        Side("with librailgun", lambda: Railgun(settings, settings.programs), steps)])
+    return Section("With nats.go:\n\n" + report.rates(many) + report.processor_times(many)
+                   + report.latencies(single) + "With librdkafka:\n\n" + report.rates(kafka)
+                   + report.processor_times(kafka),
+                   Results(runs=many.runs | single.runs | kafka.runs))

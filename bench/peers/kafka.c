@@ -1,0 +1,138 @@
+/* kafka: does the work of `adminctl bench publish` and `read` with librdkafka, on partition 0.
+ * Usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE. Prints `begin` and `end` around the work,
+ * and then one line of JSON. Payloads contain a counter, to check that all come, in order. */
+#include <librdkafka/rdkafka.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+enum { PATIENCE_MS = 30000, AT_ONCE = 1000 };
+
+static double now_s(void)
+{
+    struct timespec t;
+    (void) clock_gettime(CLOCK_MONOTONIC, &t);
+    return (double) t.tv_sec + (double) t.tv_nsec * 1e-9;
+}
+
+static _Noreturn void fail(const char *text)
+{
+    (void) fprintf(stderr, "kafka: %s\n", text);
+    exit(1);
+}
+
+static void must(rd_kafka_resp_err_t error)
+{
+    if (error != RD_KAFKA_RESP_ERR_NO_ERROR) {
+        fail(rd_kafka_err2str(error));
+    }
+}
+
+static void set(rd_kafka_conf_t *conf, const char *name, const char *value)
+{
+    char problem[256];
+    if (rd_kafka_conf_set(conf, name, value, problem, sizeof(problem)) != RD_KAFKA_CONF_OK) {
+        fail(problem);
+    }
+}
+
+static void delivered(rd_kafka_t *client, const rd_kafka_message_t *message, void *ud)
+{
+    (void) client;
+    (void) ud;
+    must(message->err);
+}
+
+static rd_kafka_t *client_new(rd_kafka_type_t type, const char *address)
+{
+    char problem[256];
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    set(conf, "bootstrap.servers", address);
+    if (type == RD_KAFKA_PRODUCER) {
+        set(conf, "enable.idempotence", "true");
+        rd_kafka_conf_set_dr_msg_cb(conf, delivered);
+    } else { /* by default it pauses for a second whenever 100,000 records wait */
+        set(conf, "queued.min.messages", "10000000");
+        set(conf, "queued.max.messages.kbytes", "2000000");
+    }
+    rd_kafka_t *client = rd_kafka_new(type, conf, problem, sizeof(problem));
+    if (client == NULL) {
+        fail(problem);
+    }
+    return client;
+}
+
+static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, uint64_t to,
+                    size_t size)
+{
+    char *payload = calloc(1, size);
+    if (payload == NULL) {
+        fail("no memory");
+    }
+    for (uint64_t number = from; number < to; number++) {
+        memcpy(payload, &number, sizeof(number));
+        while (rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, payload, size, NULL, 0, NULL) != 0) {
+            if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) {
+                must(rd_kafka_last_error());
+            }
+            (void) rd_kafka_poll(client, 1);
+        }
+    }
+    must(rd_kafka_flush(client, PATIENCE_MS));
+    free(payload);
+}
+
+/* Returns how many records were not the next one. */
+static unsigned long read_all(rd_kafka_topic_t *topic, uint64_t from, uint64_t to)
+{
+    rd_kafka_message_t *messages[AT_ONCE];
+    unsigned long wrong = 0;
+    for (uint64_t next = from; next < to;) {
+        size_t most = to - next < AT_ONCE ? to - next : AT_ONCE;
+        ssize_t count = rd_kafka_consume_batch(topic, 0, PATIENCE_MS, messages, most);
+        if (count <= 0) {
+            fail("fewer records than published");
+        }
+        for (ssize_t i = 0; i < count; i++, next++) {
+            must(messages[i]->err);
+            wrong += memcmp(messages[i]->payload, &next, sizeof(next)) != 0;
+            rd_kafka_message_destroy(messages[i]);
+        }
+    }
+    return wrong;
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 6) {
+        fail("usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE");
+    }
+    int is_producer = strcmp(argv[1], "publish") == 0;
+    unsigned long count = strtoul(argv[4], NULL, 10);
+    size_t size = strtoul(argv[5], NULL, 10);
+    unsigned long wrong = 0;
+    rd_kafka_t *client = client_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, argv[2]);
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, argv[3], NULL);
+    /* The first record is not measured: librdkafka waits up to a second before it begins. */
+    if (is_producer) {
+        publish(client, topic, 0, 1, size);
+    } else if (rd_kafka_consume_start(topic, 0, RD_KAFKA_OFFSET_BEGINNING) == 0) {
+        wrong = read_all(topic, 0, 1);
+    } else {
+        must(rd_kafka_last_error());
+    }
+    (void) puts("begin");
+    (void) fflush(stdout);
+    double began = now_s();
+    if (is_producer) {
+        publish(client, topic, 1, count, size);
+    } else {
+        wrong += read_all(topic, 1, count);
+    }
+    (void) printf("end\n{\"count\":%lu,\"msgs_per_s\":%.0f,\"lost\":0,\"out_of_order\":%lu,"
+                  "\"duplicates\":0}\n",
+                  count, (double) count / (now_s() - began), wrong);
+    return 0;
+}
