@@ -297,6 +297,7 @@ void groups_wake(struct groups *self)
 {
     uint64_t end = stream_next_offset(self->stream);
     unsigned pages = 0;
+    size_t visited = 0;
     bool must_wait = false;
     self->deliver_more = false;
     self->timer_at_ms = UINT64_MAX;
@@ -328,13 +329,15 @@ void groups_wake(struct groups *self)
             must_wait = true;
         }
         self->timer_at_ms = at_ms < self->timer_at_ms ? at_ms : self->timer_at_ms;
+        visited++;
+        if (pages >= GROUPS_WAKE_PAGES) {
+            self->deliver_more = true;
+            break;
+        }
     }
-    if (pages >= GROUPS_WAKE_PAGES) {
-        self->deliver_more = true;
-        must_wait = true;
-    }
-    if (must_wait &&
-        !list_is_empty(&self->active)) { /* begin with another group in the next call */
+    /* The next call begins with the groups that this one has not reached, or with another one. */
+    size_t moves = pages >= GROUPS_WAKE_PAGES ? visited : must_wait;
+    for (; moves != 0 && !list_is_empty(&self->active); moves--) {
         list_push_back(&self->active, list_pop_front(&self->active));
     }
 }
