@@ -102,6 +102,9 @@ static void ack_ranges(struct groups *self, struct member *member, const struct 
     struct hot_nack nack;
     bool is_nack;
     while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
+        if (!is_nack && ack->late) {
+            group_claim(member->hosted->group, &member->share, range.first, range.last);
+        }
         if (!is_nack) {
             group_handle_range(member->hosted->group, &member->share, GROUP_ACK, range.first,
                                range.last, &self->results);
@@ -117,6 +120,9 @@ static void ack_nacks(struct groups *self, struct member *member, const struct h
     struct hot_nack nack;
     bool is_nack;
     while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
+        if (is_nack && ack->late && !nack.no_count) {
+            group_claim(member->hosted->group, &member->share, nack.range.first, nack.range.last);
+        }
         if (is_nack) {
             nack_handle(self, member, &nack, is_request);
         }
@@ -167,8 +173,8 @@ static void ack_return_refused(struct groups *self, struct member *member,
 }
 
 /* Handle all nacks first, wherever they are in the frame, because a message that is both returned
- * and acknowledged must be delivered again. In strict order, a range also acknowledges everything
- * below it. */
+ * and acknowledged must be delivered again, unless the frame is late. In strict order, a range also
+ * acknowledges everything below it. */
 static void ack_walk(struct groups *self, struct member *member, const struct hot_ack *ack,
                      bool is_request)
 {
@@ -177,6 +183,9 @@ static void ack_walk(struct groups *self, struct member *member, const struct ho
         ack_return_refused(self, member, ack);
     }
     ack_ranges(self, member, ack);
+    if (ack->has_up_to && ack->late) {
+        group_claim_up_to(member->hosted->group, &member->share, ack->up_to);
+    }
     if (ack->has_up_to) {
         group_ack_up_to(member->hosted->group, &member->share, ack->up_to);
     }
@@ -248,6 +257,7 @@ void member_handle_extend(struct member *member, struct bus_message *message)
     ack_results_reset(&self->results);
     struct span rest = message->meta;
     struct pb_field field;
+    bool is_late = pb_find_varint(rest, EXTEND__LATE) != 0;
     unsigned ranges = 0;
     int more;
     while ((more = pb_next(&rest, &field)) > 0) {
@@ -259,6 +269,9 @@ void member_handle_extend(struct member *member, struct bus_message *message)
             ++ranges > HOT_ACK_RANGES_MAX) {
             more = ERR_BAD_REQUEST;
             break;
+        }
+        if (is_late) {
+            group_claim(member->hosted->group, &member->share, range.first, range.last);
         }
         group_handle_range(member->hosted->group, &member->share, GROUP_EXTEND, range.first,
                            range.last, &self->results);

@@ -24,7 +24,7 @@
  *   held     ──► ready     nacked, released, deadline missed, or the member has left
  *   held     ──► delayed   nacked with a delay
  *   delayed  ──► ready     due, or released
- *   ready    ──► held      delivered again
+ *   ready    ──► held      delivered again, or claimed (also from delayed, or another member)
  *   ready    ──► skipped   the data is damaged
  *
  * The work depends on the number of ranges, not of messages. Credit is counted in messages and in
@@ -213,6 +213,12 @@ struct group_nack {
 void group_handle_nack(struct group *self, struct group_member *member,
                        const struct group_nack *nack, uint64_t first, uint64_t last,
                        struct ack_results *results);
+/* Call it before a late report: the member holds the unfinished messages of [first, last] again,
+ * whoever has them now. Does nothing unless the group is shared. Never claims a new message. */
+void group_claim(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
+/* The same for `up_to` and the messages below it that have failed. Others below it may have been
+ * released before any program saw them. */
+void group_claim_up_to(struct group *self, struct group_member *member, uint64_t up_to);
 /* Acknowledge everything that the member holds up to and including `up_to`. */
 void group_ack_up_to(struct group *self, struct group_member *member, uint64_t up_to);
 

@@ -529,3 +529,28 @@ TEST(pending_lists_what_is_not_acknowledged_in_order)
     ck_assert(group_pending_list(group, 4, 3, pending_print, &text));
     ck_assert_str_eq(buf_text(&text), "5-6:held/1/0 9-9:held/1/0 10-10:ready/1/0 ");
 }
+
+TEST(a_member_claims_what_was_delivered_and_nothing_else)
+{
+    struct group *group CLOSED_BY(leave_all) = group_make(0, 0, 0);
+    static struct group_member first;
+    static struct group_member late;
+    struct ack_results results CLOSED_BY(ack_results_release) = {0};
+    const struct group_nack delay = {.has_delay = true, .delay_ms = 1000};
+    join(group, &first, 1, 6, 1000);
+    expect_page(group, 10, &first, 1, 6);
+    join(group, &late, 2, 0, 0);
+    ck_assert_str_eq(handle(group, &first, GROUP_RELEASE, 1, 1), "");
+    ck_assert_str_eq(handle(group, &first, GROUP_NACK, 2, 2), "");
+    group_handle_nack(group, &first, &delay, 5, 5, &results);
+    group_claim_up_to(group, &late, 7);
+    ck_assert_uint_eq(ranges_total(late.held), 0);
+    group_claim_up_to(group, &late, 4); /* 1 was only released, and 3 has not failed */
+    ck_assert_str_eq(handle(group, &late, GROUP_ACK, 1, 4),
+                     "1-1:STALE_DELIVERY 3-3:STALE_DELIVERY");
+    group_claim(group, &late, 1, UINT64_MAX);
+    ck_assert_uint_eq(ranges_total(first.held), 0);
+    ck_assert_str_eq(handle(group, &late, GROUP_ACK, 1, 9),
+                     "2-2:ALREADY 4-4:ALREADY 7-9:NOT_DELIVERED");
+    ck_assert_uint_eq(group_floor(group), 6);
+}
