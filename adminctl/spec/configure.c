@@ -34,7 +34,8 @@ static const struct configure_field stream_fields[] = {
     {"max-records", "max_records", "N",
      "remove the oldest records above this number; 0: no limit (default)"},
     {"retention", "retention", "HOW",
-     "limits (default); acked: keep a record until every durable group has acknowledged it"},
+     "limits (default); acked: keep a record until every durable group has acknowledged it; "
+     "interest: also remove what no group's filter matches"},
     {"retention-force", "retention_force", "BOOL",
      "true: with acked, the limits above also remove records that are not acknowledged"},
     {"dedup", "dedup.mode", "MODE", "compare message IDs: off (default), optional, required"},

@@ -222,6 +222,9 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     }
     ensure_put_locked(out, info->locked, info->n_locked);
     put_outbox(out, info);
+    if (info->unmatched_offset != 0) {
+        output_number(out, "unmatched_offset", info->unmatched_offset);
+    }
     output_list(out, "corrupt");
     for (size_t i = 0; i < info->n_corrupt; i++) {
         output_object(out, NULL);

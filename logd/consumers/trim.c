@@ -3,6 +3,7 @@
  * the groups still need. The replicated state is changed by group_state_trim. */
 #include "logd/consumers/groups.h"
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
@@ -108,8 +109,13 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset)
          i++) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
-        if (stream_scan(self->stream, at, (uint32_t) min_u64(last - at + 1, UINT32_MAX),
-                        GROUP_PAGE_BYTES_MAX, &read, &corrupt_last) != 0) {
+        int error = stream_scan(self->stream, at, (uint32_t) min_u64(last - at + 1, UINT32_MAX),
+                                GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
+        if (error == ERR_CORRUPT) { /* no later group could get these records */
+            at = corrupt_last + 1;
+            continue;
+        }
+        if (error != 0) {
             break;
         }
         struct page_walk walk = page_walk_begin(&read);

@@ -4,6 +4,7 @@
 #include "common/base/invariant.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/ids/cold.h"
@@ -40,6 +41,8 @@ static int config_read_spec(struct span spec, struct config_fields *fields)
                 PB_TO(STREAM_SPEC__RETENTION_FORCE, &retention->force),
                 PB_TO(STREAM_SPEC__FENCE, &fields->fence),
                 PB_TO(STREAM_SPEC__RESTORING, &fields->restoring));
+    retention->interest =
+        pb_find_varint(spec, STREAM_SPEC__RETENTION) == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
     return error == 0 && dedup.data != NULL ? ids_spec_read(dedup, &fields->ids) : error;
 }
 

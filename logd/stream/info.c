@@ -12,6 +12,7 @@
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 
 enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
@@ -101,6 +102,9 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                      stream->logd->listeners->groups_count(stream->groups));
     pb_append_varint(meta, STREAM_INFO__LOG_GROUP, stream->log_group);
     info_put_corrupt(meta, stream);
+    if (retention_unmatched(stream) != 0) {
+        pb_append_varint(meta, STREAM_INFO__UNMATCHED_OFFSET, retention_unmatched(stream));
+    }
     pb_append_varint(meta, STREAM_INFO__TERM,
                      stream->replica != NULL ? replica_term(stream->replica) : 0);
     pb_append_varint(meta, STREAM_INFO__COMMIT_INDEX,

@@ -1,6 +1,6 @@
 /* retention: checks streams with limits and proposes trims. Owns a heap of these streams, sorted by
  * the time of the next check. Ages must never depend on the wall clock, and a stream is never
- * checked more often than options.retention_ms. */
+ * checked more often than options.retention_ms, unless a check could remove only a part. */
 #include "logd/stream/retention.h"
 
 #include <inttypes.h>
@@ -16,6 +16,7 @@
 
 enum {
     RETENTION_LOOKS_PER_TURN = 64,
+    RETENTION_SOON_MS = 5,
     RETENTION_AGAIN_MS = 60000,   /* next check if the stream cannot be read */
     RETENTION_NEVER_MS = 3600000, /* longest time between two checks */
     /* Expired records may stay for another 1 % of max_age. These are the smallest and the largest
@@ -41,6 +42,8 @@ struct retained {
     uint64_t minute_base;
     uint64_t minute_removed;
     bool is_behind; /* the age rule reached its limit in this minute */
+    bool has_more;  /* the last check compared only a part of the settled records with filters */
+    uint64_t unmatched; /* the record at which it stopped, because no filter matches; 0: none */
 };
 
 struct retention {
@@ -189,8 +192,15 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     size_t count =
         stream->logd->listeners->groups_settled_upto(stream->groups, &facts->settled_upto);
     facts->has_groups = count != 0 && stream->groups_known <= count;
-    return !facts->has_groups ||
-           logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
+    if (!facts->has_groups || stream->retained->limits.interest) {
+        return true;
+    }
+    uint64_t settled = min_u64(facts->settled_upto, stream->next_offset - 1);
+    bool is_complete = logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
+    stream->retained->has_more = !is_complete && facts->settled_upto >= stream->first_offset;
+    stream->retained->unmatched =
+        is_complete && facts->settled_upto < settled ? facts->settled_upto + 1 : 0;
+    return is_complete;
 }
 
 static uint64_t age_late_ms(uint64_t max_age_ms)
@@ -220,8 +230,11 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         return step_ms; /* new limits are proposed: wait until they are applied */
     }
     if (retained->proposed > stream->first_offset) {
-        return step_ms; /* a trim is in flight */
+        /* a trim is in flight */
+        return retained->has_more ? RETENTION_SOON_MS : step_ms;
     }
+    retained->has_more = false;
+    retained->unmatched = 0;
     struct retention_facts facts = {
         .first_offset = stream->first_offset,
         .next_offset = stream->next_offset,
@@ -246,7 +259,14 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         again_ms += age_late_ms(limits->max_age_ms);
         again_ms = again_ms < RETENTION_NEVER_MS ? again_ms : RETENTION_NEVER_MS;
     }
-    return is_complete ? again_ms : step_ms;
+    return is_complete ? again_ms : retained->has_more ? RETENTION_SOON_MS : step_ms;
+}
+
+uint64_t retention_unmatched(const struct stream *stream)
+{
+    const struct retained *retained = stream->retained;
+    return retained != NULL && retained->unmatched >= stream->first_offset ? retained->unmatched
+                                                                           : 0;
 }
 
 void retention_look(struct stream *stream)

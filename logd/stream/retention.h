@@ -12,6 +12,7 @@
  *                by 1 s if that is longer, but never by more than 60 s
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
  *                forces its other limits. It stops at a record that no group's filter matches
+ *   INTEREST     the same, but it does not stop there
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
  * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease
@@ -40,6 +41,7 @@ struct retention_limits { /* limits; 0 means no limit */
     uint64_t max_records;
     bool acked;
     bool force;
+    bool interest; /* with `acked` */
 };
 
 struct retention *retention_new(struct logd *logd);
@@ -59,6 +61,9 @@ void retention_lead(struct stream *stream);
 
 /* More of the catalogue is known: do the checks that waited for it. */
 void retention_resume(struct retention *self);
+
+/* The offset of the record at which ACKED has stopped because no filter matches it; 0: none. */
+uint64_t retention_unmatched(const struct stream *stream);
 
 /* Check now; for tests. */
 void retention_look(struct stream *stream);

@@ -242,6 +242,11 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         if (error == 0 && spec_uses_labels(&request->wanted)) {
             error = level_need(self, "a specification with labels or subjects", problem);
         }
+        if (error == 0 && request->wanted.kind == SPEC_STREAM &&
+            request->wanted.numbers[SPEC_STREAM_RETENTION] ==
+                RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
+            error = level_need(self, "the retention interest", problem);
+        }
         error = error == 0 && for_transactions ? level_need(self, "a transaction", problem) : error;
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);

@@ -16,7 +16,7 @@
 #define SPEC_COUNT_MAX    UINT64_C(1000000000)
 
 static const char *const spec_dedup_modes[] = {"off", "optional", "required"};
-static const char *const spec_retentions[] = {"limits", "acked"};
+static const char *const spec_retentions[] = {"limits", "acked", "interest"};
 static const char *const spec_group_modes[] = {"shared", "exclusive", "keyed"};
 static const char *const spec_orders[] = {"strict", "relaxed"};
 static const char *const spec_dlq_errors[] = {"block", "park"};

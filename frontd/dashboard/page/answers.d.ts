@@ -52,7 +52,7 @@ interface Stream {
   last_record: string; first_offset: number; next_offset: number; records: number; bytes: number;
   replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
-  outbox?: WaitingOutputs[]; outputs_dropped?: number;
+  outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
 interface GroupItem {

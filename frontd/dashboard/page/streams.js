@@ -132,6 +132,8 @@ export function stream({ names: [, name], signal }) {
       tile("Next offset", format.count(info.next_offset)));
     patch(warning, info.copying && "Replicas are being copied to other nodes. ",
       ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `),
+      Boolean(info.unmatched_offset) &&
+        `Nothing is removed, because no group's filter matches offset ${info.unmatched_offset}. `,
       Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +
         "could not be stored, because the target was removed. ");
     outboxCard.hidden = !info.outbox?.length;
