@@ -58,30 +58,13 @@ void jet_info_done(struct jet_call *call)
     jet_send(call->jet, buf_span(&call->reply), buf_span(&call->data));
 }
 
-/* Does a subject match both matchers? `#` is taken as the last word. */
-static bool matchers_overlap(struct span a, struct span b)
-{
-    while (a.size != 0 || b.size != 0) {
-        struct span one = str_take(&a, '.');
-        struct span other = str_take(&b, '.');
-        if (span_is(one, "#") || span_is(other, "#")) {
-            return true;
-        }
-        if (one.size == 0 || other.size == 0 ||
-            !(span_is(one, "*") || span_is(other, "*") || span_equal(one, other))) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool stream_is_listed(const struct jet *jet, const struct catalog_stream *stream,
                              struct span matcher)
 {
     struct span subjects = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS);
     bool matches = matcher.size == 0;
     while (!matches && subjects.size != 0) {
-        matches = matchers_overlap(str_take(&subjects, ' '), matcher);
+        matches = jet_matchers_overlap(str_take(&subjects, ' '), matcher);
     }
     return matches && auth_sees(jet->session, stream->name);
 }
@@ -235,6 +218,7 @@ static const struct route {
     {"API.CONSUMER.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
     {"API.CONSUMER.DURABLE.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
     {"API.CONSUMER.INFO.", "consumer_info", CONSUMER, jet_consumer_info},
+    {"API.CONSUMER.PAUSE.", "consumer_pause", CONSUMER, jet_consumer_pause},
     {"API.CONSUMER.DELETE.", "consumer_delete", CONSUMER, jet_consumer_delete},
 };
 

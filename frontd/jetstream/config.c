@@ -15,7 +15,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#define AT(name) RAILGUN__START__AT__AT_##name
+#define AT(name)        RAILGUN__START__AT__AT_##name
+#define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name
 
 enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
 
@@ -140,6 +141,20 @@ struct span jet_label(struct span labels, const char *name)
     return (struct span){0};
 }
 
+void jet_settings_read(struct jet_object *self, struct span labels)
+{
+    (void) jet_object_read(self, jet_label(labels, JET_LABEL_CONFIG));
+}
+
+void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
+{
+    struct pb_field field;
+    for (struct span at = spec; pb_next(&spec, &field) == 1; at = spec) {
+        buf_append(out, span_make(at.data, field.number != number ? at.size - spec.size : 0));
+    }
+    pb_append_bytes(out, number, bytes);
+}
+
 /* Append the field `labels` with these settings, and all other lines of the old one. */
 static void labels_append(struct buf *spec, uint32_t field, struct span config, struct span old)
 {
@@ -217,8 +232,7 @@ void jet_time_append(struct buf *out, uint64_t us)
     }
 }
 
-/* Read a time as in RFC 3339. Returns 0 if it is malformed. */
-static uint64_t time_read(struct span time)
+uint64_t jet_time_read(struct span time)
 {
     char text[64] = "@";
     struct position position = {0};
@@ -237,7 +251,7 @@ static uint64_t time_read(struct span time)
 
 /* --- settings --- */
 
-enum type { UNUSED, NUMBER, FLAG, TEXT, TEXTS };
+enum type { UNUSED, NUMBER, FLAG, TEXT, TEXTS, DURATIONS };
 
 struct setting {
     const char *name;
@@ -283,6 +297,7 @@ static const struct setting group_settings[] = {
     {"ack_policy", TEXT, "\"none\"", "none all explicit"},
     {"ack_wait", NUMBER, "30000000000", NULL},
     {"max_deliver", NUMBER, "-1", NULL},
+    {"backoff", DURATIONS, NULL, NULL},
     {"filter_subject", TEXT, NULL, NULL},
     {"filter_subjects", TEXTS, NULL, NULL},
     {"replay_policy", TEXT, "\"instant\"", "instant"},
@@ -299,6 +314,7 @@ static const struct setting group_settings[] = {
     {"inactive_threshold", NUMBER, NULL, NULL},
     {"num_replicas", NUMBER, "0", NULL},
     {"mem_storage", FLAG, NULL, NULL},
+    {"pause_until", TEXT, NULL, NULL},
     {"metadata", TEXTS, NULL, NULL},
     {0},
 };
@@ -326,6 +342,39 @@ static bool texts_append(struct buf *out, struct span json, bool is_object)
     return parser.problem == NULL && (!is_object || count % 2 == 0);
 }
 
+/* Take the next number of a JSON array. Returns 0 at its end, and for anything else. */
+static uint64_t number_take(struct span *array)
+{
+    struct span item = str_take(array, ',');
+    uint64_t number = 0;
+    size_t begin = item.size != 0 && item.data[0] == '[';
+    size_t end = item.size - (item.size > begin && item.data[item.size - 1] == ']');
+    return item.size != 0 &&
+                   str_to_u64(str_trim(span_make(item.data + begin, end - begin)), &number) == 0
+               ? min_u64(number, INT64_MAX)
+               : 0;
+}
+
+uint64_t jet_backoff_ms(struct span array, uint64_t attempt)
+{
+    uint64_t ns = 0;
+    for (; attempt != 0 && array.size != 0; attempt--) {
+        ns = number_take(&array);
+    }
+    return (ns + JET_NS_PER_MS - 1) / JET_NS_PER_MS;
+}
+
+static bool durations_append(struct buf *out, struct span array)
+{
+    uint64_t ns = array.data[0] == '[';
+    for (char separator = '['; ns != 0 && array.size != 0; separator = ',') {
+        ns = number_take(&array);
+        buf_printf(out, "%c%" PRIu64, separator, ns);
+    }
+    buf_append_byte(out, ']');
+    return ns != 0;
+}
+
 static bool value_append(struct buf *out, const struct setting *setting,
                          const struct jet_object *object)
 {
@@ -344,6 +393,8 @@ static bool value_append(struct buf *out, const struct setting *setting,
         return text.size != 0 && (setting->choices == NULL || is_among(text, setting->choices));
     case TEXTS:
         return texts_append(out, json, strcmp(setting->name, "metadata") == 0);
+    case DURATIONS:
+        return durations_append(out, json);
     case UNUSED:
     default:
         buf_append_text(out, setting->usual);
@@ -417,7 +468,8 @@ static bool object_end(struct buf *out, const struct setting *table, struct buf 
 
 static void stream_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
-    bool is_acked = !span_is(jet_text(config, "retention"), "limits");
+    struct span retention = jet_text(config, "retention");
+    bool is_acked = !span_is(retention, "limits");
     uint64_t age_ms = jet_ms(config, "max_age");
     uint64_t window_ms = jet_ms(config, "duplicate_window");
     pb_append_varint(spec, STREAM_SPEC__REPLICAS,
@@ -427,7 +479,8 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     pb_append_varint(spec, STREAM_SPEC__MAX_RECORDS, jet_number(config, "max_msgs"));
     pb_append_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES, jet_number(config, "max_msg_size"));
     pb_append_bytes(spec, STREAM_SPEC__DESCRIPTION, jet_text(config, "description"));
-    pb_append_varint(spec, STREAM_SPEC__RETENTION, is_acked);
+    pb_append_varint(spec, STREAM_SPEC__RETENTION,
+                     span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked);
     if (old.size == 0 || is_acked != (pb_find_varint(old, STREAM_SPEC__RETENTION) != 0)) {
         pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
     }
@@ -445,19 +498,20 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     pb_end(spec, dedup);
 }
 
+static const char *retention_name(uint64_t retention)
+{
+    return retention == RETENTION(LIMITS)     ? "limits"
+           : retention == RETENTION(INTEREST) ? "interest"
+                                              : "workqueue";
+}
+
 /* Only `interest` may become `limits`. Other changes would remove records, or let in consumers that
  * a work queue refuses. */
-static bool may_have_retention(struct span wanted, struct span name, struct span old)
+static bool may_have_retention(struct span wanted, struct span old)
 {
-    struct jet_object stored;
-    struct buf json = {0};
-    jet_stream_config(&json, name, old);
-    (void) jet_object_read(&stored, buf_span(&json));
-    struct span was = jet_text(&stored, "retention");
-    bool may = span_equal(was, wanted) || (span_is(was, "interest") && span_is(wanted, "limits"));
-    buf_release(&json);
-    buf_release(&stored.bytes);
-    return may;
+    uint64_t was = pb_find_varint(old, STREAM_SPEC__RETENTION);
+    return span_is(wanted, retention_name(was)) ||
+           (was == RETENTION(INTEREST) && span_is(wanted, "limits"));
 }
 
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -479,8 +533,7 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
          (subjects.size == 0 && old.size == 0 && !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
     }
-    if (is_valid && old.size != 0 &&
-        !may_have_retention(jet_text(&config, "retention"), name, old)) {
+    if (is_valid && old.size != 0 && !may_have_retention(jet_text(&config, "retention"), old)) {
         is_valid = refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
     }
     stream_fields(spec, &config, old);
@@ -504,11 +557,8 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
     buf_append_text(&all, ",\"description\":");
     json_string(&all, pb_find_bytes(spec, STREAM_SPEC__DESCRIPTION));
     subjects_append(&all, "subjects", pb_find_bytes(spec, STREAM_SPEC__SUBJECTS), ' ');
-    if (pb_find_varint(spec, STREAM_SPEC__RETENTION) == 0) {
-        buf_append_text(&all, ",\"retention\":\"limits\"");
-    } else if (!span_is(jet_text(&stored, "retention"), "interest")) {
-        buf_append_text(&all, ",\"retention\":\"workqueue\"");
-    }
+    buf_printf(&all, ",\"retention\":\"%s\"",
+               retention_name(pb_find_varint(spec, STREAM_SPEC__RETENTION)));
     number_append(&all, "num_replicas", pb_find_varint(spec, STREAM_SPEC__REPLICAS));
     number_append(&all, "max_msgs", pb_find_varint(spec, STREAM_SPEC__MAX_RECORDS));
     number_append(&all, "max_bytes", pb_find_varint(spec, STREAM_SPEC__MAX_BYTES));
@@ -539,7 +589,7 @@ static bool start_append(struct buf *spec, const struct jet_object *config)
 {
     struct span policy = jet_text(config, "deliver_policy");
     uint64_t offset = jet_number(config, "opt_start_seq");
-    uint64_t us = time_read(jet_text(config, "opt_start_time"));
+    uint64_t us = jet_time_read(jet_text(config, "opt_start_time"));
     size_t start = pb_begin(spec, GROUP_SPEC__START);
     if (offset != 0) {
         pb_append_varint(spec, START__AT, AT(OFFSET));
@@ -592,7 +642,17 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     if (jet_text(&config, "durable_name").size == 0 && jet_ms(&config, "inactive_threshold") == 0) {
         number_append(&given, "inactive_threshold", UINT64_C(5000) * JET_NS_PER_MS);
     }
+    uint64_t first_ms = jet_backoff_ms(jet_json(&config, "backoff"), 1);
+    if (first_ms != 0) {
+        number_append(&given, "ack_wait", first_ms * JET_NS_PER_MS);
+    }
     buf_release(&config.bytes);
+    if (old.size != 0) { /* only a pause request changes this */
+        jet_settings_read(&config, pb_find_bytes(old, GROUP_SPEC__LABELS));
+        buf_append_text(&given, ",\"pause_until\":");
+        json_string(&given, jet_text(&config, "pause_until"));
+        buf_release(&config.bytes);
+    }
     bool is_valid = object_end(&label, group_settings, &given, problem);
     (void) jet_object_read(&config, buf_span(&label));
     struct span to = jet_text(&config, "deliver_subject");
@@ -655,6 +715,23 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
     (void) object_end(out, group_settings, &all, NULL);
     buf_release(&stored.bytes);
     buf_release(&stored_filter);
+}
+
+void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)
+{
+    struct buf json = {0};
+    struct buf label = {0};
+    struct buf field = {0};
+    jet_group_config(&json, name, old);
+    json.size--; /* the closing brace */
+    buf_append_text(&json, ",\"pause_until\":");
+    json_string(&json, until);
+    (void) object_end(&label, group_settings, &json, NULL);
+    labels_append(&field, GROUP_SPEC__LABELS, buf_span(&label), old);
+    jet_spec_replace(spec, old, GROUP_SPEC__LABELS,
+                     pb_find_bytes(buf_span(&field), GROUP_SPEC__LABELS));
+    buf_release(&label);
+    buf_release(&field);
 }
 
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)

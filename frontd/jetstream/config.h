@@ -37,10 +37,18 @@ bool jet_object_has_only(const struct jet_object *self, const char *names, struc
 
 /* The value of a line of `labels`; empty if there is none. */
 struct span jet_label(struct span labels, const char *name);
+/* Read the settings that are kept in `labels`. */
+void jet_settings_read(struct jet_object *self, struct span labels);
+/* Append a specification in which one field has other bytes. */
+void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
 /* Append the native matcher for a subject with wildcards. Returns false if there is none. */
 bool jet_matcher_append(struct buf *out, struct span subject);
 /* Append a time as in RFC 3339, without quotes. */
 void jet_time_append(struct buf *out, uint64_t us);
+/* The reverse. Returns 0 if it is malformed. */
+uint64_t jet_time_read(struct span time);
+/* The wait for an attempt (from 1 on) by the setting `backoff`; 0 if the array is empty. */
+uint64_t jet_backoff_ms(struct span array, uint64_t attempt);
 
 /* Append the StreamSpec or GroupSpec for a client's settings. `old` is the specification that it
  * replaces, or empty. Return false, and append the reason, if the settings are refused. */
@@ -48,6 +56,8 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
                      struct buf *problem);
 bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
                     struct buf *problem);
+/* Append the GroupSpec `old` with another `pause_until`; empty: none. */
+void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until);
 /* Append the settings of a stream or group as JSON. Native fields come before labels. */
 void jet_stream_config(struct buf *out, struct span name, struct span spec);
 void jet_group_config(struct buf *out, struct span name, struct span spec);

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/minmax.h"
@@ -41,9 +42,9 @@ static bool is_bound(struct span info, const struct jet_member *member)
     if (member == NULL || member->deliver_subject.size == 0) {
         return count != 0;
     }
-    return count > (member->state == MEMBER_OPEN) ||
-           member->jet->host->is_subscribed(member->jet->client,
-                                            buf_span(&member->deliver_subject));
+    return count > (member->state == MEMBER_OPEN && member->is_pushing) ||
+           member->jet->host->is_bound(member->jet->client, buf_span(&member->deliver_subject),
+                                       buf_span(&member->deliver_group));
 }
 
 static struct span spec_of(struct jet_call *call)
@@ -52,6 +53,19 @@ static struct span spec_of(struct jet_call *call)
     return member != NULL && member->is_in_memory
                ? buf_span(&member->spec)
                : pb_find_bytes(buf_span(&call->info), GROUP_INFO__SPEC);
+}
+
+/* Append members that tell of a pause, and a comma. */
+static void pause_append(struct buf *out, struct span spec)
+{
+    struct jet_object config;
+    jet_settings_read(&config, pb_find_bytes(spec, GROUP_SPEC__LABELS));
+    uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
+    uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
+    buf_printf(out, "\"paused\":%s,\"pause_remaining\":%" PRIu64 ",",
+               left_us != 0 ? "true" : "false",
+               min_u64(left_us, INT64_MAX / JET_NS_PER_US) * JET_NS_PER_US);
+    buf_release(&config.bytes);
 }
 
 static void info_answer(struct jet_call *call, uint64_t pending)
@@ -64,7 +78,9 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     uint64_t open = unacknowledged(info);
     uint64_t sequence = member != NULL ? member->sequence : 0;
     jet_show_name(&name, buf_span(&call->group), true);
-    buf_append_text(out, "{\"stream_name\":\"");
+    buf_append_byte(out, '{');
+    pause_append(out, spec_of(call));
+    buf_append_text(out, "\"stream_name\":\"");
     jet_show_name(out, buf_span(&call->stream), false);
     buf_append_text(out, "\",\"name\":");
     json_string(out, buf_span(&name));
@@ -146,6 +162,8 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
     if (pb_find_varint(answer->body, ENSURE_OK__RESULT) ==
         RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the consumer has just been changed by somebody else");
+    } else if (call->data.size != 0) { /* a pause */
+        jet_info_done(call);
     } else {
         jet_consumer_info(call, (struct span){0});
     }
@@ -154,9 +172,6 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
 static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
     struct buf body = {0};
-    if (!jet_retention_allows(call, spec, group->spec)) {
-        return;
-    }
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
     pb_append_bytes(&body, ENSURE__GROUP, group->name);
@@ -198,16 +213,16 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         if (jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
                              group != NULL ? group->spec : buf_span(&member->spec))) {
             jet_consumer_info(call, (struct span){0});
-        } else if (may_update) {
-            update(call, group, buf_span(&spec));
-        } else {
+        } else if (!may_update) {
             jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
+        } else if (jet_retention_allows(call, &spec, group->spec)) {
+            update(call, group, buf_span(&spec));
         }
     } else if (span_is(action, "update")) {
         jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
     } else if (!has_room(call)) {
         jet_refuse(call, JET_TOO_MANY_CONSUMERS, "maximum consumers limit reached");
-    } else if (jet_retention_allows(call, buf_span(&spec), span_of(""))) {
+    } else if (jet_retention_allows(call, &spec, span_of(""))) {
         if (member != NULL) { /* of a group that was deleted */
             jet_member_end(member, JET_DELETED);
         }
@@ -240,6 +255,33 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         buf_release(&config.bytes);
     }
     buf_release(&request.bytes);
+}
+
+void jet_consumer_pause(struct jet_call *call, struct span json)
+{
+    const struct catalog_group *group = group_of(call);
+    struct jet_object request;
+    struct buf name = {0};
+    struct buf spec = {0};
+    if (group == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        return;
+    }
+    if (jet_request_read(call, &request, json, "pause_until")) {
+        struct span until = jet_text(&request, "pause_until");
+        uint64_t until_us = jet_time_read(until);
+        jet_show_name(&name, group->name, true);
+        jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
+        buf_append_byte(&call->data, '{');
+        pause_append(&call->data, buf_span(&spec));
+        buf_append_text(&call->data, "\"pause_until\":\"");
+        jet_time_append(&call->data, until_us);
+        buf_append_text(&call->data, "\"}");
+        update(call, group, buf_span(&spec));
+    }
+    buf_release(&request.bytes);
+    buf_release(&name);
+    buf_release(&spec);
 }
 
 void jet_consumer_delete(struct jet_call *call, struct span json)

@@ -1,5 +1,9 @@
 /* deliver: sends a group's messages to the client, and passes its acknowledgements on. A message
- * that nobody waits for any more goes back to the group, and that is no failure. */
+ * that nobody waits for any more goes back to the group, and that is no failure.
+ *
+ * An acknowledgement counts at any time and from any connection, but not for a later group or
+ * stream of the same name. So the nanoseconds of the time in its subject are the last digits of the
+ * group's ID. (Some clients misread the longer form of the subject, which has room for an ID.) */
 #include "frontd/jetstream/private.h"
 
 #include <inttypes.h>
@@ -13,6 +17,7 @@
 #include "common/wire/hot.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
+enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
 
 /* --- acknowledgements for the group --- */
 
@@ -37,7 +42,8 @@ static void run_end(struct jet_member *self)
 void jet_acks_flush(struct jet_member *self)
 {
     run_end(self);
-    if (self->acks.size != 0) {
+    if (self->acks.size != 0 && jet_member_is_current(self)) {
+        pb_append_varint(&self->acks, ACK__LATE, 1);
         jet_tell(self->jet, self->channel, 0, BODY(ACK), buf_span(&self->acks));
     }
     buf_reset(&self->acks);
@@ -78,6 +84,7 @@ static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint6
 static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead)
 {
     struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
+    self->may_have_more = true;
     if (may_be_dead && pb_find_bytes(dlq, DLQ_SPEC__STREAM).size != 0) {
         nack(self, offset, NACK__REJECT, 1);
     } else {
@@ -113,7 +120,8 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
                          uint64_t pending, struct jet_message *ret_message)
 {
     struct jet *jet = self->jet;
-    const uint64_t numbers[] = {attempt, walk->offset, self->sequence + 1, walk->ts_us * 1000,
+    const uint64_t numbers[] = {attempt, walk->offset, self->sequence + 1,
+                                walk->ts_us * JET_NS_PER_US + self->group_id % JET_NS_PER_US,
                                 pending};
     char more[48] = "";
     buf_reset(&jet->text);
@@ -182,6 +190,14 @@ static bool is_replaced(const struct jet_member *self, uint64_t offset)
                     offset_compare) == NULL);
 }
 
+/* `backoff` is the ack_wait for each attempt; the group knows only the first. A later attempt is
+ * therefore returned with its delay at once, and its acknowledgement is a late one. */
+static void back_off(struct jet_member *self, uint64_t offset, uint64_t attempt)
+{
+    uint64_t ms = jet_backoff_ms(buf_span(&self->backoff), attempt);
+    nack(self, offset, NACK__DELAY_MS, min_u64(ms, DELAY_MS_MAX));
+}
+
 void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
 {
     uint64_t remaining = pb_find_varint(answer->body, DELIVER__REMAINING);
@@ -189,6 +205,7 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
     struct span bytes;
     struct hot_redelivered again = {0};
     struct jet_message message;
+    self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk);) {
         while (again.last < walk.offset && pb_next_bytes(&rest, DELIVER__REDELIVERED, &bytes)) {
             (void) hot_redelivered_read(bytes, &again);
@@ -214,6 +231,12 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
         self->last_offset = max_u64(self->last_offset, walk.offset);
         if (self->policy == ACK_NONE) {
             acknowledge(self, walk.offset);
+        } else {
+            self->may_hold = true;
+            self->since_us = min_u64(self->since_us, walk.ts_us);
+        }
+        if (self->policy != ACK_NONE && attempt > 1 && self->backoff.size != 0) {
+            back_off(self, walk.offset, attempt);
         }
         flow_check(self);
     }
@@ -272,7 +295,10 @@ static uint64_t delay_ms_of(struct span text)
 static void extend(struct jet_member *self, uint64_t offset, struct span reply)
 {
     struct buf body = {0};
+    jet_acks_flush(self);
+    self->may_hold = true;
     range_append(&body, EXTEND__RANGES, offset, offset);
+    pb_append_varint(&body, EXTEND__LATE, 1);
     if (reply.size != 0) {
         jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(EXTEND), &body, confirmed);
     } else {
@@ -281,37 +307,74 @@ static void extend(struct jet_member *self, uint64_t offset, struct span reply)
     buf_release(&body);
 }
 
-void jet_ack(struct jet *jet, struct span subject, const struct jet_message *message)
+/* Does the time in an acknowledgement's subject fit the member's group and stream? */
+static bool fits(const struct jet_member *self, uint64_t ns)
 {
-    struct span key = key_take(&subject);
+    return self != NULL && ns % JET_NS_PER_US == self->group_id % JET_NS_PER_US &&
+           ns / JET_NS_PER_US >= self->since_us;
+}
+
+/* The member that passes an acknowledgement on; NULL: none. It is not attached if that must wait. */
+static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t ns)
+{
     struct jet_member *self = hash_get(jet->members, key);
+    /* the catalogue is asked only for the first of those that are sent together */
+    bool is_known =
+        fits(self, ns) && (list_is_linked(&self->acking) || jet_member_is_current(self));
+    uint64_t now_ms = loop_now_ms(jet->frontd->loop);
+    if (!jet->refuses_ack && !is_known) {
+        self = jet_member_join_key(jet, key);
+    }
+    if (jet->refuses_ack || !fits(self, ns)) {
+        jet->refuses_ack = false;
+        return NULL;
+    }
+    self->used_ms = now_ms;
+    if (!jet_member_is_attached(self) && self->ack_by_ms == 0) {
+        self->ack_by_ms = now_ms + ATTACH_MS;
+        jet_member_wake(self);
+    }
+    return self->state >= MEMBER_OPEN || now_ms < self->ack_by_ms ? self : NULL;
+}
+
+bool jet_ack(struct jet *jet, struct span subject, const struct jet_message *message)
+{
+    enum { ATTEMPT, OFFSET, SEQUENCE, NS, COUNT };
+    struct span key = key_take(&subject);
     struct span more = message->payload;
     struct span word = str_take(&more, ' ');
     bool is_next = span_is(word, "+NXT");
-    uint64_t offset = 0;
-    (void) str_take(&subject, '.');
-    if (self == NULL || self->state < MEMBER_OPEN ||
-        str_to_u64(str_take(&subject, '.'), &offset) != 0 || offset == 0) {
-        jet_send_status(jet, message->reply, "503"); /* the message comes again */
-        return;
+    uint64_t numbers[COUNT] = {0};
+    for (size_t i = 0; i < COUNT; i++) {
+        (void) str_to_u64(str_take(&subject, '.'), &numbers[i]); /* else it stays 0 */
     }
-    self->used_ms = loop_now_ms(jet->frontd->loop);
-    if (span_is(word, "+WPI")) {
+    uint64_t offset = numbers[OFFSET];
+    struct jet_member *self = offset != 0 ? member_for(jet, key, numbers[NS]) : NULL;
+    if (self == NULL) {
+        jet_send_status(jet, message->reply, "503");
+        return true;
+    }
+    if (self->state < MEMBER_OPEN) {
+        return false;
+    }
+    if (span_is(word, "+WPI") && self->backoff.size == 0) {
         extend(self, offset, message->reply);
-        return;
+        return true;
     }
     if (message->reply.size != 0) { /* the answer must be about this message alone */
         jet_acks_flush(self);
     }
     if (span_is(word, "-NAK")) {
         nack(self, offset, NACK__DELAY_MS, delay_ms_of(more));
+    } else if (span_is(word, "+WPI")) {
+        back_off(self, offset, max_u64(numbers[ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {
         terminate(self, offset, true);
     } else if (word.size == 0 || span_is(word, "+ACK") || span_is(word, "+OK") || is_next) {
         acknowledge(self, offset);
     } else {
         jet_send_status(jet, message->reply, "503");
-        return;
+        return true;
     }
     if (is_next) {
         jet_pull_request(jet, key, message->reply, more);
@@ -319,7 +382,9 @@ void jet_ack(struct jet *jet, struct span subject, const struct jet_message *mes
         run_end(self);
         list_remove(&self->acking);
         pb_append_varint(&self->acks, ACK__SYNC, 1);
+        pb_append_varint(&self->acks, ACK__LATE, 1);
         jet_ask(jet_call_new(jet, message->reply), self->channel, BODY(ACK), &self->acks,
                 confirmed);
     }
+    return true;
 }

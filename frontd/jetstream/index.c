@@ -13,6 +13,7 @@ struct entry {
     struct buf key;
     struct buf stream;
     struct buf what; /* a matcher, or a group */
+    uint64_t group_id;
 };
 
 static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
@@ -24,7 +25,8 @@ static struct span key_of(struct jetstream *self, struct span namespace_, struct
     return buf_span(&self->key);
 }
 
-static void entry_add(struct hash *table, struct span key, struct span stream, struct span what)
+static struct entry *entry_add(struct hash *table, struct span key, struct span stream,
+                               struct span what)
 {
     struct entry *entry = MEM_NEW(struct entry);
     struct entry *first = hash_get(table, key);
@@ -37,6 +39,7 @@ static void entry_add(struct hash *table, struct span key, struct span stream, s
     } else {
         (void) hash_put(table, buf_span(&entry->key), entry);
     }
+    return entry;
 }
 
 static void table_destroy(struct hash **table)
@@ -72,15 +75,15 @@ static void stream_add(struct jetstream *self, const struct catalog_stream *stre
             fixed.size = (size_t) (word.data + word.size - matcher.data);
         }
         self->depths |= UINT32_C(1) << depth;
-        entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name, matcher);
+        (void) entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name,
+                         matcher);
     }
 }
 
 static bool has_push(const struct hash *table, struct span key, const struct catalog_group *group)
 {
     const struct entry *entry = hash_get(table, key);
-    while (entry != NULL && !(span_equal(buf_span(&entry->stream), group->stream) &&
-                              span_equal(buf_span(&entry->what), group->name))) {
+    while (entry != NULL && entry->group_id != group->group_id) {
         entry = entry->next;
     }
     return entry != NULL;
@@ -107,7 +110,7 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     (void) jet_object_read(&config, label);
     struct span subject = jet_text(&config, "deliver_subject");
     struct span key = key_of(self, namespace_, subject);
-    entry_add(self->pushes, key, group->stream, group->name);
+    entry_add(self->pushes, key, group->stream, group->name)->group_id = group->group_id;
     if (subject.size != 0 && !has_push(old, key, group)) { /* a client may have subscribed */
         LIST_FOREACH (&self->connections, node) {
             struct jet *jet = LIST_ENTRY(node, struct jet, link);

@@ -233,8 +233,10 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
                                    const struct jet_message *message)
 {
     if (take_prefix(&rest, "ACK.")) {
-        jet_ack(self, rest, message);
-    } else if (take_prefix(&rest, "FC.")) {
+        self->is_waiting = !jet_ack(self, rest, message);
+        return self->is_waiting ? JET_AGAIN : JET_TAKEN;
+    }
+    if (take_prefix(&rest, "FC.")) {
         jet_flow_answer(self, rest);
     } else {
         bool is_pull = take_prefix(&rest, "API.CONSUMER.MSG.NEXT.");

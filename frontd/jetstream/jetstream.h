@@ -9,6 +9,7 @@
 #include "common/base/span.h"
 
 #include "frontd/gateway/gateway.h"
+#include "frontd/gateway/nats_wire.h"
 
 /* Channels and corrs from this number on belong to JetStream. */
 enum { JET_NUMBERS_FROM = 1 << 30 };
@@ -26,6 +27,8 @@ struct jet_host {
      * there is none. */
     bool (*send)(struct gateway_client *client, struct span to, const struct jet_message *message);
     bool (*is_subscribed)(struct gateway_client *client, struct span to);
+    /* Is there a subscription with exactly this subject and queue group (empty: none)? */
+    bool (*is_bound)(struct gateway_client *client, struct span subject, struct span queue);
     /* Report that a PUB without a reply subject has failed. */
     void (*refuse)(struct gateway_client *client, struct span subject, const char *reason);
 };

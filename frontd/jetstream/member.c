@@ -12,6 +12,8 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
+#include "frontd/stream/channel.h"
+
 enum {
     PULL_WAIT_MS = 1000,
     PULL_MESSAGES = 4096,
@@ -22,6 +24,8 @@ enum {
     ACK_SUBJECT_SIZE_MIN = 40,
     RETRY_MS = 250,
     IDLE_MS = 1000,
+    ATTACHING_MS = 30000,
+    ACKS_FIRST_MS = 20, /* acknowledgements that waited for the channel go before its first Pull */
     HEARTBEAT_MS_MIN = 50,
     NO_WAIT_MS = 5000, /* so long may a request with no_wait wait for the stream's leader */
 };
@@ -52,6 +56,13 @@ static void set_spec(struct jet_member *self, struct span spec)
                                             : ACK_EXPLICIT;
     buf_reset(&self->deliver_subject);
     buf_append(&self->deliver_subject, jet_text(&config, "deliver_subject"));
+    buf_reset(&self->deliver_group);
+    buf_append(&self->deliver_group, jet_text(&config, "deliver_group"));
+    buf_reset(&self->backoff);
+    if (pb_find_varint(spec, GROUP_SPEC__MODE) == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED) {
+        buf_append(&self->backoff, jet_json(&config, "backoff"));
+    }
+    self->paused_until_us = jet_time_read(jet_text(&config, "pause_until"));
     self->heartbeat_ms = jet_ms(&config, "idle_heartbeat");
     self->max_deliver = jet_number(&config, "max_deliver");
     self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, MEMBER_PULLS_MAX - 1) + 1;
@@ -101,9 +112,11 @@ static void member_fire(struct wheel_timer *timer, void *ud)
 static struct jet_member *member_new(struct jet *jet, struct span stream, struct span group,
                                      struct span spec)
 {
+    const struct catalog_stream *found = jet_find_stream(jet, stream);
     struct jet_member *self = MEM_NEW(struct jet_member);
     self->jet = jet;
     self->used_ms = now_of(self);
+    self->since_us = found != NULL ? found->created_us : 0;
     buf_append(&self->stream, stream);
     buf_append(&self->group, group);
     key_append(&self->key, stream, group);
@@ -115,11 +128,54 @@ static struct jet_member *member_new(struct jet *jet, struct span stream, struct
     return self;
 }
 
+bool jet_member_is_current(struct jet_member *self)
+{
+    const struct catalog_group *group =
+        jet_find_group(self->jet, buf_span(&self->stream), buf_span(&self->group));
+    if (self->is_in_memory || self->is_new) {
+        return true;
+    }
+    if (group == NULL || group->group_id != self->group_id) {
+        return false;
+    }
+    if (!span_equal(group->spec, buf_span(&self->spec))) {
+        set_spec(self, group->spec);
+    }
+    return true;
+}
+
 struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group)
 {
     struct jet_member *self = jet_member_find(jet, stream, group);
     const struct catalog_group *found = jet_find_group(jet, stream, group);
-    return self == NULL && found != NULL ? member_new(jet, stream, group, found->spec) : self;
+    if (self != NULL && !jet_member_is_current(self)) {
+        jet_member_end(self, JET_DELETED);
+        self = NULL;
+    }
+    if (self == NULL && found != NULL) {
+        self = member_new(jet, stream, group, found->spec);
+        self->group_id = found->group_id;
+        jet_member_wake(self);
+    }
+    return self;
+}
+
+struct jet_member *jet_member_join_key(struct jet *jet, struct span key)
+{
+    struct buf stream = {0};
+    struct buf group = {0};
+    jet_stream_name(&stream, str_take(&key, '.'));
+    jet_group_name(&group, key);
+    struct jet_member *self = jet_member_join(jet, buf_span(&stream), buf_span(&group));
+    buf_release(&stream);
+    buf_release(&group);
+    return self;
+}
+
+uint64_t jet_member_pause_ms(const struct jet_member *self)
+{
+    uint64_t now_us = self->paused_until_us != 0 ? timesource_real_us(timesource_system()) : 0;
+    return self->paused_until_us > now_us ? (self->paused_until_us - now_us) / 1000 + 1 : 0;
 }
 
 /* Later frames of the channel are dropped. The group takes back what the client holds. */
@@ -132,20 +188,41 @@ static void channel_close(struct jet_member *self, bool is_open)
     (void) hash64_remove(self->jet->channels, self->channel);
     self->state = MEMBER_CLOSED;
     self->channel = 0;
+    self->may_hold = false;
     self->pull_corr = 0;
     self->served = NULL;
 }
 
+/* A channel that has lost its leader is not left to attach by itself: it would drop the
+ * acknowledgements until then, and get their messages again. */
+bool jet_member_is_attached(struct jet_member *self)
+{
+    const struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    if (self->state >= MEMBER_OPEN && (channel == NULL || channel->logd == NULL)) {
+        channel_close(self, true);
+        jet_member_wake(self);
+    } else if (self->state >= MEMBER_OPEN && channel->attach_serial != self->attach_serial) {
+        self->attach_serial = channel->attach_serial;
+        self->may_have_more = true;
+    }
+    return self->state >= MEMBER_OPEN;
+}
+
 void jet_member_end(struct jet_member *self, const char *status)
 {
+    if (status != NULL && now_of(self) < self->ack_by_ms) {
+        self->jet->refuses_ack = true;
+        gateway_wake(self->jet->client);
+    }
     LIST_FOREACH (&self->pulls, node) {
         jet_pull_end(self, LIST_ENTRY(node, struct jet_pull, link), status);
     }
     channel_close(self, true);
     (void) hash_remove(self->jet->members, buf_span(&self->key));
     wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
-    struct buf *bufs[] = {&self->key,   &self->stream, &self->group,          &self->spec,
-                          &self->lasts, &self->acks,   &self->deliver_subject};
+    struct buf *bufs[] = {
+        &self->key,  &self->stream,          &self->group,         &self->spec,   &self->lasts,
+        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
@@ -160,8 +237,9 @@ static void channel_lost(struct jet_member *self, int error, bool is_open)
     channel_close(self, is_open);
     if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED) {
         jet_member_end(self, JET_DELETED);
-    } else if (self->is_new || (info != NULL && info->class_ == ERR_CLASS_REJECT &&
-                                error != ERR_STALE_DELIVERY && error != ERR_FENCED)) {
+    } else if (self->is_new ||
+               (info != NULL && info->class_ == ERR_CLASS_REJECT && error != ERR_STALE_DELIVERY &&
+                error != ERR_FENCED && (error != ERR_QUOTA || !self->is_pushing))) {
         buf_printf(&status, "400 %s", err_text(error));
         jet_member_end(self, buf_text(&status));
     } else {
@@ -173,38 +251,10 @@ static void channel_lost(struct jet_member *self, int error, bool is_open)
 
 /* --- attaching --- */
 
-static void start_at(struct jet_member *self, uint64_t offset);
-
-static void attached(struct jet_call *call, const struct jet_answer *answer)
-{
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
-    if (jet_has_failed(call, answer) && self != NULL) {
-        channel_lost(self, answer->error, false);
-    } else if (answer->error == 0 && self == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
-    } else if (self != NULL) {
-        self->state = MEMBER_OPEN;
-        if (self->is_in_memory) { /* "new" and "last" must not be resolved a second time */
-            start_at(self, pb_find_varint(answer->body, CONSUME_OK__FLOOR) + 1);
-        }
-        if (self->is_new) {
-            jet_consumer_info(call, (struct span){0});
-        } else {
-            jet_member_run(self);
-        }
-    }
-}
-
-/* Replace a field of the member's specification. */
 static void spec_replace(struct jet_member *self, uint32_t number, struct span bytes)
 {
     struct buf spec = {0};
-    struct pb_field field;
-    struct span rest = buf_span(&self->spec);
-    for (struct span at = rest; pb_next(&rest, &field) == 1; at = rest) {
-        buf_append(&spec, span_make(at.data, field.number != number ? at.size - rest.size : 0));
-    }
-    pb_append_bytes(&spec, number, bytes);
+    jet_spec_replace(&spec, buf_span(&self->spec), number, bytes);
     set_spec(self, buf_span(&spec));
     buf_release(&spec);
 }
@@ -226,7 +276,7 @@ static void consume_ask(struct jet_call *call, const struct jet_member *self, ui
     pb_append_bytes(&body, CONSUME__STREAM, buf_span(&self->stream));
     pb_append_bytes(&body, CONSUME__GROUP, buf_span(&self->group));
     pb_append_bytes(&body, CONSUME__CONSUMER,
-                    span_of(self->deliver_subject.size != 0 ? "nats push" : "nats pull"));
+                    span_of(self->is_pushing ? "nats push" : "nats pull"));
     if (self->is_new || self->is_in_memory) {
         pb_append_bytes(&body, CONSUME__SPEC, buf_span(&self->spec));
     }
@@ -237,28 +287,75 @@ static void consume_ask(struct jet_call *call, const struct jet_member *self, ui
     jet_ask(call, channel, BODY(CONSUME), &body, done);
 }
 
-/* The last record of each subject is known. */
-static void lasts_found(struct jet_call *call, const struct jet_answer *answer)
+/* The member that a step of attaching is for. Returns NULL if it has ended, or the step failed. */
+static struct jet_member *member_after(struct jet_call *call, const struct jet_answer *answer)
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
-    const struct jet_scan *scan = &call->scan;
-    struct buf labels = {0};
-    uint64_t first = scan->end;
-    if (answer->error != 0 || self == NULL) {
-        attached(call, answer);
+    if (jet_has_failed(call, answer) && self != NULL) {
+        channel_lost(self, answer->error, true);
+    } else if (answer->error == 0 && self == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else if (self != NULL && call->scan.offsets.size != 0) {
+        self->lasts = call->scan.offsets;
+        call->scan.offsets = (struct buf){0};
+    }
+    return answer->error == 0 ? self : NULL;
+}
+
+static void opened(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    if (self == NULL) {
         return;
     }
-    buf_reset(&self->lasts);
-    buf_append(&self->lasts, buf_span(&scan->offsets));
-    if (scan->offsets.size != 0) {
-        memcpy(&first, scan->offsets.data, sizeof(first));
-    }
+    self->state = MEMBER_OPEN;
+    self->retry_ms = self->ack_by_ms != 0 ? now_of(self) + ACKS_FIRST_MS : 0;
+    self->ack_by_ms = 0;
     if (self->is_new) {
-        start_at(self, self->starts_at_last && scan->last != 0 ? scan->last : first);
+        jet_consumer_info(call, (struct span){0});
+    } else {
+        jet_member_wake(self);
     }
-    if (self->is_new && self->is_last_per_subject) {
+}
+
+static void attached(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    uint64_t next = pb_find_varint(answer->body, CONSUME_OK__FLOOR) + 1;
+    if (self == NULL) {
+        return;
+    }
+    const struct catalog_group *group =
+        jet_find_group(self->jet, buf_span(&self->stream), buf_span(&self->group));
+    if (self->is_in_memory) { /* "new" and "last" must not be resolved a second time */
+        start_at(self, next);
+    } else if (self->is_new && group != NULL) {
+        self->group_id = group->group_id;
+    }
+    if (!self->is_new && next < self->until && self->lasts.size == 0) {
+        call->scan.keeps_offsets = true;
+        jet_scan(call, 0, pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__FILTER), true, opened);
+    } else {
+        opened(call, answer);
+    }
+}
+
+/* For a new consumer: the last record of each subject is known. */
+static void lasts_found(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    struct buf labels = {0};
+    uint64_t first = call->scan.end;
+    if (self == NULL) {
+        return;
+    }
+    if (self->lasts.size != 0) {
+        memcpy(&first, self->lasts.data, sizeof(first));
+    }
+    start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
+    if (self->is_last_per_subject) {
         buf_append(&labels, pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__LABELS));
-        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, scan->end);
+        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, call->scan.end);
         spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
     }
     buf_release(&labels);
@@ -276,8 +373,9 @@ static void attach(struct jet_member *self, struct jet_call *call)
     self->state = MEMBER_OPENING;
     self->channel = call->channel = channel_next(self->jet);
     (void) hash64_put(self->jet->channels, self->channel, self);
-    call->scan.keeps_offsets = self->is_last_per_subject;
-    if (self->is_last_per_subject || (self->is_new && self->starts_at_last && filter.size != 0)) {
+    self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
+    if (self->is_new && (self->is_last_per_subject || (self->starts_at_last && filter.size != 0))) {
+        call->scan.keeps_offsets = self->is_last_per_subject;
         jet_scan(call, 0, filter, true, lasts_found);
     } else {
         consume_ask(call, self, self->channel, attached);
@@ -359,7 +457,7 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     pb_append_varint(&body, PULL__BYTES, bytes);
     pb_append_varint(&body, PULL__WAIT_MS, self->is_last_pull ? 0 : min_u64(wait_ms, PULL_WAIT_MS));
     self->served = pull;
-    self->is_giving_back = false;
+    self->is_giving_back = self->may_have_more = false;
     self->pull_corr = ++self->jet->last_corr;
     jet_tell(self->jet, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
     buf_release(&body);
@@ -381,17 +479,27 @@ static void heartbeat(struct jet_member *self, struct jet_pull *pull)
     buf_release(&text);
 }
 
-/* End the pulls that are over, and send heartbeats. Returns when the next of these is due. */
+static bool is_bound(const struct jet_member *self)
+{
+    return self->jet->host->is_bound(self->jet->client, buf_span(&self->deliver_subject),
+                                     buf_span(&self->deliver_group));
+}
+
+/* End the pulls that are over, and send heartbeats, which tell that the leader is in reach. Returns
+ * when the next of these is due. */
 static uint64_t pulls_check(struct jet_member *self)
 {
     const struct jet *jet = self->jet;
+    bool is_attached = jet_member_is_attached(self);
     uint64_t due_ms = UINT64_MAX;
     LIST_FOREACH (&self->pulls, node) {
         struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
         /* the answer to the open Pull comes by itself, unless logd hangs */
         uint64_t end_ms = pull->expires_ms + (pull == self->served ? PULL_WAIT_MS : 0);
-        if (!jet->host->is_subscribed(jet->client, buf_span(&pull->to)) ||
-            (pull->is_push && !span_equal(buf_span(&pull->to), buf_span(&self->deliver_subject)))) {
+        struct span to = buf_span(&pull->to);
+        bool beats = is_attached && pull->heartbeat_ms != 0;
+        if (pull->is_push ? !span_equal(to, buf_span(&self->deliver_subject)) || !is_bound(self)
+                          : !jet->host->is_subscribed(jet->client, to)) {
             jet_pull_end(self, pull, NULL);
             continue;
         }
@@ -399,12 +507,11 @@ static uint64_t pulls_check(struct jet_member *self)
             jet_pull_end(self, pull, "408 Request Timeout");
             continue;
         }
-        if (pull->heartbeat_ms != 0 && now_of(self) >= pull->sent_ms + pull->heartbeat_ms) {
+        if (beats && now_of(self) >= pull->sent_ms + pull->heartbeat_ms) {
             heartbeat(self, pull);
         }
         due_ms = min_u64(due_ms, pull->expires_ms != 0 ? end_ms : UINT64_MAX);
-        due_ms = min_u64(due_ms,
-                         pull->heartbeat_ms != 0 ? pull->sent_ms + pull->heartbeat_ms : UINT64_MAX);
+        due_ms = min_u64(due_ms, beats ? pull->sent_ms + pull->heartbeat_ms : UINT64_MAX);
     }
     return due_ms;
 }
@@ -414,8 +521,8 @@ static void push_check(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
     struct buf body = {0};
-    if (self->jet->host->is_subscribed(self->jet->client, to)) {
-        if (self->state == MEMBER_DRAINING) {
+    if (is_bound(self)) {
+        if (self->state == MEMBER_DRAINING || !self->is_pushing) {
             channel_close(self, true);
         }
         self->flow_bytes = self->flow_number = 0;
@@ -424,7 +531,7 @@ static void push_check(struct jet_member *self)
                      .messages = UINT64_MAX, .heartbeat_ms = self->heartbeat_ms, .is_push = true},
                  to);
         jet_member_wake(self);
-    } else if (self->state == MEMBER_OPEN && !self->is_in_memory) {
+    } else if (self->state == MEMBER_OPEN && self->is_pushing && !self->is_in_memory) {
         self->state = MEMBER_DRAINING;
         jet_acks_flush(self);
         pb_append_varint(&body, CANCEL__DRAIN, 1);
@@ -441,53 +548,65 @@ static uint64_t idle_until_ms(const struct jet_member *self)
     if (self->is_in_memory) {
         return self->used_ms + pb_find_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS);
     }
-    if (self->sequence == 0 || self->policy == ACK_NONE || self->state == MEMBER_CLOSED) {
+    if (self->ack_by_ms != 0) { /* a new member would let the connection wait again */
+        return self->used_ms + ATTACHING_MS;
+    }
+    if (!self->may_hold || self->state == MEMBER_CLOSED) {
         return self->used_ms + IDLE_MS;
     }
     return wait_ms != 0 ? self->used_ms + wait_ms + IDLE_MS : UINT64_MAX;
 }
 
+/* Attach, or ask for messages. Returns when to look again. */
+static uint64_t channel_check(struct jet_member *self)
+{
+    uint64_t pause_ms = jet_member_pause_ms(self);
+    if (now_of(self) < self->retry_ms) {
+        return self->retry_ms;
+    }
+    if (self->state == MEMBER_CLOSED && (self->pull_count != 0 || self->ack_by_ms != 0)) {
+        struct jet_call *call = jet_call_new(self->jet, (struct span){0});
+        buf_append(&call->stream, buf_span(&self->stream));
+        if (self->is_in_memory && self->last_offset != 0) {
+            start_at(self, self->last_offset + 1);
+        }
+        attach(self, call);
+    } else if (self->state == MEMBER_OPEN && self->pull_count != 0 && self->pull_corr == 0) {
+        if (pause_ms != 0 || jet_is_stalled(self)) { /* look for changes now and then */
+            return now_of(self) + min_u64(pause_ms - 1, RETRY_MS) + 1;
+        }
+        pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
+    }
+    /* a channel that has not got any message loses its leader without a word */
+    return self->pull_count != 0 ? now_of(self) + PULL_WAIT_MS : UINT64_MAX;
+}
+
 void jet_member_run(struct jet_member *self)
 {
     struct jet *jet = self->jet;
-    const struct catalog_group *group =
-        jet_find_group(jet, buf_span(&self->stream), buf_span(&self->group));
     if (self->is_new) {
         return;
     }
-    if (group == NULL && !self->is_in_memory) {
+    if (!jet_member_is_current(self)) {
         jet_member_end(self, JET_DELETED);
         return;
-    }
-    if (group != NULL && !span_equal(group->spec, buf_span(&self->spec))) {
-        set_spec(self, group->spec);
     }
     uint64_t due_ms = pulls_check(self);
     if (self->pull_count == 0 && self->deliver_subject.size != 0) {
         push_check(self);
         due_ms = self->pull_count != 0 ? 0 : due_ms;
     }
-    if (self->pull_count == 0) {
-        due_ms = idle_until_ms(self);
-        if (due_ms <= now_of(self)) {
-            jet_member_end(self, NULL);
-            return;
-        }
-    } else if (self->state == MEMBER_CLOSED && now_of(self) < self->retry_ms) {
-        due_ms = min_u64(due_ms, self->retry_ms);
-    } else if (self->state == MEMBER_CLOSED) {
-        struct jet_call *call = jet_call_new(jet, (struct span){0});
-        buf_append(&call->stream, buf_span(&self->stream));
-        if (self->is_in_memory && self->last_offset != 0) {
-            start_at(self, self->last_offset + 1);
-        }
-        attach(self, call);
-    } else if (self->state == MEMBER_OPEN && self->pull_corr == 0 && !jet_is_stalled(self) &&
-               now_of(self) >= self->retry_ms) {
-        pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
-    } else if (now_of(self) < self->retry_ms) {
-        due_ms = min_u64(due_ms, self->retry_ms);
+    if (self->ack_by_ms > now_of(self)) {
+        due_ms = min_u64(due_ms, self->ack_by_ms);
+    } else if (self->ack_by_ms != 0) {
+        gateway_wake(jet->client);
     }
+    if (self->pull_count == 0 && idle_until_ms(self) <= now_of(self)) {
+        jet_member_end(self, NULL);
+        return;
+    }
+    due_ms = min_u64(due_ms, self->pull_count == 0 ? idle_until_ms(self) : UINT64_MAX);
+    due_ms = min_u64(due_ms, channel_check(self));
     wheel_cancel(loop_wheel(jet->frontd->loop), &self->timer);
     if (due_ms != UINT64_MAX) {
         wheel_add(loop_wheel(jet->frontd->loop), &self->timer, due_ms);
@@ -506,7 +625,11 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
         if (pb_find_varint(answer->body, GROUP_EVENT__TYPE) ==
             RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
             self->last_offset = 0;
+            if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
+                channel_close(self, true);
+            }
         }
+        jet_member_wake(self); /* the leader may be lost */
     } else if (answer->type == BODY(CANCEL)) {
         channel_lost(self, -(int) pb_find_varint(answer->body, CANCEL__CODE), false);
     } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
@@ -520,7 +643,8 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
         }
         if (answer->error != 0) {
             self->retry_ms = now_of(self) + RETRY_MS;
-        } else if (served != NULL && self->is_last_pull) {
+        } else if (served != NULL && self->is_last_pull && jet_member_is_attached(self) &&
+                   !self->may_have_more) {
             jet_pull_end(self, served, served->has_got ? "408 Request Timeout" : "404 No Messages");
         }
         jet_member_run(self);
@@ -575,14 +699,8 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
 {
     struct jet_member *self = hash_get(jet->members, key);
     struct jet_pull pull = {0};
-    if (self == NULL) {
-        struct buf stream = {0};
-        struct buf group = {0};
-        jet_stream_name(&stream, str_take(&key, '.'));
-        jet_group_name(&group, key);
-        self = jet_member_join(jet, buf_span(&stream), buf_span(&group));
-        buf_release(&stream);
-        buf_release(&group);
+    if (self == NULL || !jet_member_is_current(self)) {
+        self = jet_member_join_key(jet, key);
     }
     if (self == NULL) {
         jet_send_status(jet, to, "503"); /* as if nobody listened: clients then look again */

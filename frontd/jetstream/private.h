@@ -15,6 +15,8 @@
 
 #define JET_DELETED "409 Consumer Deleted"
 
+enum { JET_NS_PER_US = 1000 };
+
 /* Values of err_code that clients know. */
 enum jet_code {
     JET_BAD_REQUEST = 10003,
@@ -62,6 +64,7 @@ struct jet {
     uint32_t last_channel;
     uint64_t catalog_mark;
     bool is_waiting;         /* for the answer to a call */
+    bool refuses_ack;        /* the member that it waited for has ended */
     uint64_t collected;      /* bytes in `batches` */
     uint64_t pull_count;     /* of all members */
     struct hash64 *calls;    /* by corr */
@@ -198,12 +201,15 @@ void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_info(struct jet_call *call, struct span json);
+void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
 
 /* --- retention.c --- */
 /* May the call's stream have a consumer with this GroupSpec? `old` is its stored one, or empty.
- * Returns false after a refusal. */
-bool jet_retention_allows(struct jet_call *call, struct span spec, struct span old);
+ * May add dead letters to it. Returns false after a refusal. */
+bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old);
+/* Does a subject match both matchers? It may wrongly return true unless `#` is the last word. */
+bool jet_matchers_overlap(struct span one, struct span other);
 
 /* --- member.c and deliver.c --- */
 
@@ -229,17 +235,26 @@ struct jet_member {
     struct buf stream;
     struct buf group;
     struct buf spec;
+    uint64_t group_id; /* 0: in memory, or new */
+    uint64_t since_us; /* older records were in a deleted stream of this name */
     uint32_t channel;
+    uint64_t attach_serial; /* of the channel */
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
     bool is_new; /* a request is creating the group */
     bool is_in_memory;
+    bool is_pushing; /* the channel was opened for a subscription */
+    bool may_hold;   /* it may have messages that are not acknowledged */
     struct wheel_timer timer;
     uint64_t created_us;
     uint64_t used_ms;
     uint64_t retry_ms;
+    uint64_t ack_by_ms; /* until then, acknowledgements wait for the channel; 0: none has come */
     /* from the settings */
     enum { ACK_EXPLICIT, ACK_ALL, ACK_NONE } policy;
     struct buf deliver_subject;
+    struct buf deliver_group;
+    struct buf backoff; /* JSON */
+    uint64_t paused_until_us;
     uint64_t heartbeat_ms;
     uint64_t max_deliver;
     uint64_t max_waiting;
@@ -258,6 +273,7 @@ struct jet_member {
     uint64_t pull_corr;      /* of the open Pull; 0: none */
     struct jet_pull *served; /* for which it was sent; NULL: that has ended */
     bool is_last_pull;       /* `served` ends with it */
+    bool may_have_more;      /* the open Pull may end short although there are messages */
     bool is_giving_back;     /* the rest of the open Pull */
     uint64_t sequence;
     uint64_t last_offset;
@@ -273,6 +289,14 @@ struct jet_member {
 struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group);
 /* Find the member or make one. Returns NULL if the group does not exist. */
 struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group);
+/* The same for "STREAM.CONSUMER", as shown. */
+struct jet_member *jet_member_join_key(struct jet *jet, struct span key);
+/* Is its group the one that has this name now? Then it also takes the newest settings. */
+bool jet_member_is_current(struct jet_member *self);
+/* Has it a channel to the stream's leader? */
+bool jet_member_is_attached(struct jet_member *self);
+/* How long its pause still lasts. */
+uint64_t jet_member_pause_ms(const struct jet_member *self);
 /* Create the call's group, and answer with its information. */
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
 /* The same for a group that another request of this connection is creating. */
@@ -284,13 +308,12 @@ void jet_member_wake(struct jet_member *self);
 void jet_member_end(struct jet_member *self, const char *status);
 void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer);
 void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status);
-/* `key` is "STREAM.CONSUMER", as shown. */
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json);
 bool jet_is_stalled(const struct jet_member *self);
 void jet_deliver(struct jet_member *self, const struct jet_answer *answer);
 void jet_acks_flush(struct jet_member *self);
-/* `subject` is what follows "$JS.ACK." or "$JS.FC.". */
-void jet_ack(struct jet *jet, struct span subject, const struct jet_message *message);
+/* `subject` is what follows "$JS.ACK." or "$JS.FC.". Returns false if the input must wait. */
+bool jet_ack(struct jet *jet, struct span subject, const struct jet_message *message);
 void jet_flow_answer(struct jet *jet, struct span subject);
 
 #endif

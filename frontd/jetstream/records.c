@@ -10,7 +10,7 @@
 
 #define AT(name) RAILGUN__START__AT__AT_##name
 
-enum { SCAN_OFFSETS_MAX = 1000000, SCAN_RETRIES_MAX = 200, SCAN_RETRY_MS = 25 };
+enum { OFFSETS_BYTES_MAX = 32 << 20, SCAN_RETRIES_MAX = 200, SCAN_RETRY_MS = 25 };
 
 struct jet_walk jet_walk_of(const struct jet_answer *answer)
 {
@@ -54,18 +54,12 @@ struct span jet_subject_of(const struct batch_record *record, struct span shown_
     return record->key.size != 0 && topic_check(record->key) == NULL ? record->key : shown_stream;
 }
 
-/* Bytes that would end the name or the line are percent-encoded. */
-static void header_part_append(struct buf *out, struct span text, bool is_name)
+static void header_append(struct buf *out, struct span name, struct span value)
 {
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if (byte == '\r' || byte == '\n' || (is_name && (byte <= ' ' || byte == ':'))) {
-            buf_printf(out, "%%%02X", byte);
-        } else {
-            buf_append_byte(out, byte);
-        }
-    }
-    buf_append_text(out, is_name ? ": " : "\r\n");
+    nats_header_encode(out, name, true);
+    buf_append_text(out, ": ");
+    nats_header_encode(out, value, false);
+    buf_append_text(out, "\r\n");
 }
 
 void jet_headers_append(struct buf *out, const struct batch_record *record, const char *more)
@@ -80,12 +74,10 @@ void jet_headers_append(struct buf *out, const struct batch_record *record, cons
     buf_append_text(out, "NATS/1.0\r\n");
     while (batch_header_next(&rest, &name, &value) == 1) {
         lacks_id = lacks_id && !span_is(name, "Nats-Msg-Id");
-        header_part_append(out, name, true);
-        header_part_append(out, value, false);
+        header_append(out, name, value);
     }
     if (lacks_id) {
-        buf_append_text(out, "Nats-Msg-Id: ");
-        header_part_append(out, record->id, false);
+        header_append(out, span_of("Nats-Msg-Id"), record->id);
     }
     buf_printf(out, "%s\r\n", more);
 }
@@ -103,6 +95,21 @@ static void read_ask(struct jet_call *call, uint64_t from, struct span more, jet
     buf_append(&body, more);
     call->scan.from = from;
     jet_ask(call, 0, BODY(READ), &body, done);
+}
+
+/* The memory of the connection's lists of offsets, without that of the current call. */
+static uint64_t offsets_bytes(const struct jet *jet)
+{
+    const struct jet_member *member = NULL;
+    const struct jet_call *call = NULL;
+    uint64_t bytes = 0;
+    for (size_t cursor = 0; (member = hash_next(jet->members, &cursor)) != NULL;) {
+        bytes += member->lasts.size;
+    }
+    for (size_t cursor = 0; (call = hash64_next(jet->calls, &cursor)) != NULL;) {
+        bytes += call->scan.offsets.size;
+    }
+    return bytes;
 }
 
 static jet_done_fn scanned;
@@ -124,7 +131,9 @@ static void scanned(struct jet_call *call, const struct jet_answer *answer)
         return;
     }
     scan->bytes += answer->batch.size;
-    if (answer->error != 0 || (scan->keeps_offsets && scan->count > SCAN_OFFSETS_MAX) ||
+    if (answer->error != 0 ||
+        (scan->keeps_offsets &&
+         offsets_bytes(call->jet) + scan->offsets.size > OFFSETS_BYTES_MAX) ||
         (scan->bytes_max != 0 && scan->bytes > scan->bytes_max)) {
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;

@@ -1,11 +1,10 @@
-/* retention: refuses consumers that would lose or repeat the records of a stream that removes what
- * is acknowledged. */
+/* retention: keeps consumers from losing or repeating the records of a stream that removes what is
+ * acknowledged. */
 #include "frontd/jetstream/private.h"
 
 #include "common/base/str.h"
 
-/* Exact if `#` is only the last word. Otherwise it may wrongly return true. */
-static bool matchers_overlap(struct span one, struct span other)
+bool jet_matchers_overlap(struct span one, struct span other)
 {
     while (one.size != 0 || other.size != 0) {
         struct span a = str_take(&one, '.');
@@ -27,7 +26,7 @@ static bool filters_overlap(struct span one, struct span other)
     while (!overlap && one.size != 0) {
         struct span matcher = str_trim(str_take(&one, ','));
         for (struct span rest = other; !overlap && rest.size != 0;) {
-            overlap = matchers_overlap(matcher, str_trim(str_take(&rest, ',')));
+            overlap = jet_matchers_overlap(matcher, str_trim(str_take(&rest, ',')));
         }
     }
     return overlap;
@@ -48,26 +47,33 @@ static bool has_rival(const struct jet_call *call, struct span filter)
     return group != NULL;
 }
 
-bool jet_retention_allows(struct jet_call *call, struct span spec, struct span old)
+/* Without dead letters, a message that exceeds max_deliver would be removed. */
+static void dead_letters_append(struct buf *spec, struct span stream)
+{
+    size_t dlq = pb_begin(spec, GROUP_SPEC__DLQ);
+    size_t name = pb_begin(spec, DLQ_SPEC__STREAM);
+    buf_append(spec, stream);
+    buf_append_text(spec, "-dead");
+    pb_end(spec, name);
+    pb_append_varint(spec, DLQ_SPEC__MAX_FAILED, 0); /* the member counts the attempts */
+    pb_end(spec, dlq);
+}
+
+bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old)
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
     if (stream == NULL || pb_find_varint(stream->spec, STREAM_SPEC__RETENTION) == 0) {
         return true;
     }
-    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    struct span filter = pb_find_bytes(buf_span(spec), GROUP_SPEC__FILTER);
     struct span dead_letters = pb_find_bytes(pb_find_bytes(old, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM);
     struct jet_object settings;
     struct jet_object config;
     bool is_allowed = false;
     jet_stream_settings(call, &settings);
-    (void) jet_object_read(&config,
-                           jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG));
+    jet_settings_read(&config, pb_find_bytes(buf_span(spec), GROUP_SPEC__LABELS));
     bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
-    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0) {
-        jet_refuse(call, JET_REFUSED,
-                   "max_deliver without dead letters on a workqueue or interest "
-                   "stream" JET_UNSUPPORTED);
-    } else if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
+    if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");
     } else if (is_queue && !span_is(jet_text(&config, "deliver_policy"), "all")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ALL, "a work queue needs the deliver_policy all");
@@ -76,6 +82,9 @@ bool jet_retention_allows(struct jet_call *call, struct span spec, struct span o
                    "another consumer of this work queue gets some of the same subjects");
     } else {
         is_allowed = true;
+    }
+    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0) {
+        dead_letters_append(spec, stream->name);
     }
     buf_release(&settings.bytes);
     buf_release(&config.bytes);

@@ -141,8 +141,7 @@ void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_con
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
     struct span spec = stream != NULL ? stream->spec : span_of("");
-    (void) jet_object_read(ret_config,
-                           jet_label(pb_find_bytes(spec, STREAM_SPEC__LABELS), JET_LABEL_CONFIG));
+    jet_settings_read(ret_config, pb_find_bytes(spec, STREAM_SPEC__LABELS));
 }
 
 void jet_stream_purge(struct jet_call *call, struct span json)

@@ -152,7 +152,7 @@ static void host_refuse(struct gateway_client *client, struct span subject, cons
     nats_refuse((struct nats_client *) client, "Publish", subject, span_of(reason));
 }
 
-const struct jet_host nats_jet_host = {host_send, host_is_subscribed, host_refuse};
+const struct jet_host nats_jet_host = {host_send, host_is_subscribed, nats_is_bound, host_refuse};
 
 bool nats_publish(struct nats_client *self, const struct nats_message *message)
 {

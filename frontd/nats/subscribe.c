@@ -283,11 +283,11 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
 }
 
 static bool send_if_free(struct nats_client *self, struct list *node,
-                         const struct nats_message *message, bool *has_served_queue)
+                         const struct nats_message *message, struct nats_subscription **worker)
 {
     struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
-    if (message != NULL && (one->group.size == 0 || !*has_served_queue)) {
-        *has_served_queue |= one->group.size != 0;
+    if (message != NULL && (one->group.size == 0 || *worker == NULL)) {
+        *worker = one->group.size != 0 ? one : *worker;
         write_message(self, one, message);
     }
     return true;
@@ -296,21 +296,42 @@ static bool send_if_free(struct nats_client *self, struct list *node,
 bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message)
 {
     struct nats_subscription *first = hash_get(self->by_subject, to);
-    bool has_served_queue = false;
+    struct nats_subscription *worker = NULL; /* the one with a queue group that got it */
     bool is_found = false;
     if (first != NULL) {
         LIST_FOREACH (&first->of_index, node) {
-            (void) send_if_free(self, node, message, &has_served_queue);
+            (void) send_if_free(self, node, message, &worker);
         }
-        is_found = send_if_free(self, &first->of_index, message, &has_served_queue);
+        is_found = send_if_free(self, &first->of_index, message, &worker);
+    }
+    if (worker != NULL && worker != first && !worker->is_ended) { /* it is the last next time */
+        (void) hash_remove(self->by_subject, to);
+        (void) hash_put(self->by_subject, worker->subject, worker);
     }
     LIST_FOREACH (&self->wild, node) {
         if (nats_matches(LIST_ENTRY(node, struct nats_subscription, of_index)->subject, to)) {
-            is_found = send_if_free(self, node, message, &has_served_queue);
+            is_found = send_if_free(self, node, message, &worker);
         }
     }
     write_out(self, (struct span){0});
     return is_found;
+}
+
+bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue)
+{
+    struct nats_subscription *first =
+        hash_get(((struct nats_client *) client)->by_subject, subject);
+    struct nats_subscription *one = first;
+    struct buf group = {0};
+    if (queue.size != 0) {
+        name_group(&group, &(struct nats_command){.message.subject = subject, .queue = queue});
+    }
+    while (one != NULL && !span_equal(buf_span(&one->group), buf_span(&group))) {
+        one = LIST_ENTRY(one->of_index.next, struct nats_subscription, of_index);
+        one = one != first ? one : NULL;
+    }
+    buf_release(&group);
+    return one != NULL;
 }
 
 void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame)

@@ -190,6 +190,82 @@ const tests = {
     assert.equal((await all.info()).ack_floor.stream_seq, 3);
     const slow = await durable("ack", "slow", { ack_wait: SECOND / 5, max_ack_pending: 1 });
     assert.deepEqual(sequences(await take(slow, 2)), [1, 1]);
+    const once = await durable("ack", "once", { max_deliver: 1 });
+    (await take(once, 1))[0].nak(); // no_wait looks beyond the message that is given up
+    assert.deepEqual((await pull("ack.once", { no_wait: true, max_bytes: 999 }))[0], "2");
+  },
+
+  async late() {
+    /** Acknowledge on a new connection. Returns whether that was confirmed.
+     * @param {Message} message */
+    async function elsewhere(message, word = "+ACK") {
+      const other = await connect({ servers });
+      const { reply } = /** @type {any} */ (message);
+      const answer = other.request(reply, word, { timeout: PATIENCE });
+      return answer.then(Boolean, () => false).finally(() => other.close());
+    }
+    /** @param {string} name */
+    const info = (name) => JSON.parse(adminctl("group", "info", "late", name, "-o", "json"));
+    await fill("late", "a", "a", "a", "a");
+    const slow = await durable("late", "slow", { ack_wait: SECOND / 10 });
+    const [one, two, three] = await take(slow, 3);
+    await until(async () => info("slow").in_flight === 0);
+    one.ack();
+    const hasty = await connect({ servers }); // it does not wait for anything but PONG
+    hasty.publish(/** @type {any} */ (two).reply, "+ACK");
+    await hasty.drain();
+    await until(async () => info("slow").floor === 2);
+    assert.ok(await elsewhere(three, "-NAK"));
+    const [again] = await take(slow, 1);
+    assert.deepEqual([again.seq, again.info.deliveryCount], [3, 2]);
+    const unseen = { reply: /** @type {any} */ (three).reply.replace(".1.3.", ".1.4.") };
+    assert.equal(await elsewhere(/** @type {any} */ (unseen)), false);
+
+    // another connection holds it; then the consumer and the stream are created again
+    const old = await take(await durable("late", "c"), 3);
+    assert.ok(await elsewhere(old[0]));
+    assert.equal(info("c").floor, 1);
+    await jsm.consumers.delete("late", "c");
+    const newer = await take(await durable("late", "c"), 3);
+    await assert.rejects(old[1].ackAck({ timeout: PATIENCE }));
+    assert.equal(await elsewhere(old[2]), false);
+    assert.equal(info("c").in_flight, 3);
+    await jsm.streams.delete("late");
+    await fill("late", "a", "a", "a");
+    const newest = await take(await durable("late", "c"), 3);
+    assert.equal(await elsewhere(newer[0]), false);
+    const [was, is] = [newer[0], newest[0]].map((each) => /** @type {any} */ (each).reply);
+    const digits = /\d{3}\.\d+$/; // as if the IDs of both groups ended alike
+    const alike = { reply: was.replace(digits, digits.exec(is)[0]) };
+    assert.equal(await elsewhere(/** @type {any} */ (alike)), false);
+    assert.equal(info("c").in_flight, 3);
+
+    const all = await durable("late", "all", { ack_policy: "all", ack_wait: SECOND / 10 });
+    const batch = await take(all, 2);
+    await until(async () => info("all").in_flight === 0);
+    assert.ok(await elsewhere(batch[1]));
+    assert.equal(info("all").floor, 2);
+  },
+
+  async settings() {
+    await fill("set", "a");
+    const consumer = await durable("set", "c", { backoff: [SECOND / 10, 600 * SECOND] });
+    const [, second] = await take(consumer, 2);
+    const info = () => JSON.parse(adminctl("group", "info", "set", "c", "-o", "json"));
+    await until(async () => info().delayed === 1);
+    second.nak();
+    const [third] = await take(consumer, 1);
+    assert.equal(third.info.deliveryCount, 3);
+    await third.ackAck({ timeout: PATIENCE });
+    assert.equal(info().floor, 1);
+
+    assert.ok((await jsm.consumers.pause("set", "c", new Date(Date.now() + 3600_000))).paused);
+    assert.ok((await jsm.consumers.update("set", "c", { max_deliver: 9 })).paused);
+    await js.publish("set.a", "2");
+    assert.deepEqual(await pull("set.c", { expires: SECOND / 5 }), [408]);
+    const waiting = take(consumer, 1);
+    assert.equal((await jsm.consumers.resume("set", "c")).paused, false);
+    assert.deepEqual(sequences(await waiting), [2]);
   },
 
   async pulls() {
@@ -262,14 +338,24 @@ const tests = {
     await jsm.streams.add({ name: "wq", subjects: ["wq.>"], retention: "workqueue" });
     await assert.rejects(durable("wq", "a", { ack_policy: "none" }), { code: 10098 });
     await assert.rejects(durable("wq", "a", { deliver_policy: "new" }), { code: 10101 });
-    await assert.rejects(durable("wq", "a", { max_deliver: 3 }), { code: 10052 });
     await durable("wq", "a", { filter_subject: "wq.a.>" });
     await durable("wq", "b", { filter_subjects: ["wq.a", "wq.b.*"] });
     await assert.rejects(durable("wq", "c"), { code: 10099 });
     await assert.rejects(durable("wq", "c", { filter_subject: "wq.*.x.y" }), { code: 10100 });
-    await assert.rejects(jsm.consumers.update("wq", "a", { max_deliver: 3 }), { code: 10052 });
-    adminctl("group", "ensure", "wq", "a", "--set", "dlq.stream=wq-dead", "--version", "9");
-    await jsm.consumers.update("wq", "a", { max_deliver: 3 });
+    // what exceeds max_deliver is kept, and so is what no filter matches
+    await jsm.consumers.update("wq", "a", { max_deliver: 1 });
+    for (const word of ["a.x", "a.x", "c"]) await js.publish(`wq.${word}`, word);
+    const worker = await js.consumers.get("wq", "a");
+    for (const message of await take(worker, 2)) message[message.seq === 1 ? "nak" : "ack"]();
+    for (const name of ["a", "b"]) await pull(`wq.${name}`, { no_wait: true });
+    await until(async () => /unmatched_offset +3/.test(adminctl("stream", "info", "wq")));
+    assert.equal(adminctl("read", "wq-dead", "-f", "%p"), "a.x");
+
+    await jsm.streams.add({ name: "int", subjects: ["int.*"], retention: "interest" });
+    const interested = await durable("int", "a", { filter_subject: "int.a" });
+    for (const word of ["b", "a"]) await js.publish(`int.${word}`);
+    (await take(interested, 1))[0].ack();
+    await until(async () => (await jsm.streams.info("int")).state.messages === 0);
 
     await fill("history", "a");
     for (const retention of ["workqueue", "interest"]) {
@@ -362,13 +448,14 @@ const tests = {
     });
     const batch = await durable("crash", "batch", { ack_wait: 600 * SECOND });
     await (await take(batch, 1))[0].ackAck({ timeout: PATIENCE });
+    const [held] = await take(await durable("crash", "held", { ack_wait: 600 * SECOND }), 1);
+    // this also makes it durable that `held` was delivered
+    await (await take(await durable("crash", "last"), 1))[0].ackAck({ timeout: PATIENCE });
     const status = JSON.parse(adminctl("status", "-o", "json"));
     const logd = status.daemons.find((/** @type {{daemon: string}} */ d) => d.daemon === "logd-0");
     process.kill(logd.pid, "SIGKILL");
     await until(() => js.publish("crash.a", "2", { msgID: "2" }).then(Boolean, () => false));
-    // a member that is attached again gets messages at once
-    const members = () => adminctl("group", "info", "crash", "batch", "-o", "json");
-    await until(async () => members().includes("nats pull"));
+    assert.ok(await held.ackAck({ timeout: PATIENCE }));
     assert.ok((await pull("crash.batch", { batch: 9, no_wait: true })).includes("2"));
     assert.deepEqual(await pull("crash.new", { batch: 9, no_wait: true, expires: 60 * SECOND }), [
       "2",
@@ -403,6 +490,26 @@ const tests = {
     await js.publish("push.a", "3");
     const late = await js.consumers.getPushConsumer("push", "p");
     assert.deepEqual(sequences(await collect(await late.consume(), 1)), [3]);
+
+    // only the exact subject and queue group count; its subscriptions take turns
+    const config = { ack_policy: "none", deliver_subject: "to.both", deliver_group: "q" };
+    const monitor = await connect({ servers });
+    const watching = [monitor.subscribe("to.>"), monitor.subscribe("to.both")];
+    const counts = [0, 0, 0];
+    for (const i of counts.keys()) {
+      other.subscribe("to.both", {
+        queue: "q",
+        callback: (_, message) => void (counts[i] += message.reply ? 1 : 0),
+      });
+    }
+    await Promise.all([monitor.flush(), other.flush()]);
+    for (const count of [1, 2]) {
+      await jsm.consumers.add("push", { durable_name: "both", .../** @type {object} */ (config) });
+      await until(async () => counts.every((each) => each === count));
+      await jsm.consumers.delete("push", "both");
+    }
+    assert.ok(watching.every((each) => each.getReceived() === 0));
+    await monitor.close();
     await other.close();
   },
 };

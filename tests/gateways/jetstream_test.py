@@ -21,6 +21,14 @@ def test_every_kind_of_acknowledgement_reaches_the_group(node: Node) -> None:
     node.javascript("jetstream.mjs", "acknowledgements")
 
 
+def test_a_late_acknowledgement_counts_but_only_for_its_own_message(node: Node) -> None:
+    node.javascript("jetstream.mjs", "late")
+
+
+def test_consumers_back_off_and_pause(node: Node) -> None:
+    node.javascript("jetstream.mjs", "settings")
+
+
 def test_pulls_end_with_a_status_and_then_take_nothing(node: Node) -> None:
     node.javascript("jetstream.mjs", "pulls")
 
