@@ -242,6 +242,13 @@ TEST_WITH(site, a_push_of_single_payloads_reads_no_offsets_and_replays_dead_lett
     ck_assert(site_got(site, "Railgun-Offset: 1\r\n"));
 }
 
+TEST_WITH(site, a_batch_has_the_headers_of_its_records)
+{
+    RUN("$A pub orders x -H trace=7; push");
+    TAKE(1, 2, 1);
+    ck_assert(site_got(site, "\"headers\": [{\"name\": \"trace\", \"value\": \"7\"}]"));
+}
+
 /* Send until pushd closes the connection. */
 static void flood(struct site *site, const char *start, const char *piece)
 {
