@@ -4,6 +4,7 @@
 
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/private.h"
 
 /* When a run is split, a member gets nothing if its queue is longer than twice the shortest queue
@@ -96,12 +97,26 @@ static uint32_t gather(struct frontd *frontd, const struct route_group *group,
     return count;
 }
 
+/* Do its members have the policy WAIT? */
+static bool group_waits(const struct route_group *group)
+{
+    for (uint32_t i = 0; i < group->count; i++) {
+        if (group->members[i].count != 0 && (group->members[i].ids[0] & PACE_ID_BIT) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool switch_group_has_room(struct frontd *frontd, const struct route_group *group)
 {
     enum distance waiting = DISTANCES; /* distance of the nearest frontd without room */
     for (uint32_t i = 0; i < group->count; i++) {
         const struct route_members *members = &group->members[i];
         if (!members->is_local && !neighbours_has_room(frontd->neighbours, members->frontd)) {
+            if (!neighbours_is_up(frontd->neighbours, members->frontd) && group_waits(group)) {
+                return false; /* it is being connected, and its members would miss their share */
+            }
             enum distance distance = distance_of(frontd, members);
             waiting = distance < waiting ? distance : waiting;
         }
@@ -131,6 +146,7 @@ static uint32_t give(struct frontd *frontd, const struct switch_pick *pick, stru
                                   run->request, run->timeout_ms, run->messages)) {
         taken = run->count;
         result->is_forwarded = true;
+        pace_forwarded(run, &pick->id, 1);
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, pick->frontd, 1);
         }
@@ -276,6 +292,46 @@ static void give_many(struct frontd *frontd, const struct route_group *group, st
     }
 }
 
+/* --- members with the policy WAIT: they always have credit, so distance must not count --- */
+
+/* Split the run among the members with at most `queued_max` bytes, beginning with a random one.
+ * Returns false if nobody took anything. */
+static bool spread(struct frontd *frontd, const struct route_group *group, uint64_t queued_max,
+                   struct run *run, struct switch_result *result)
+{
+    uint32_t before = run->count;
+    uint32_t at = (uint32_t) prng_below(&frontd->switching->prng, group->member_count);
+    uint32_t i = 0;
+    for (uint32_t left = group->member_count; left != 0 && run->count != 0; left--, at++) {
+        for (; at >= group->members[i].count; i = (i + 1) % group->count) {
+            at -= group->members[i].count;
+        }
+        const struct route_members *members = &group->members[i];
+        struct switch_pick pick;
+        bool has_credit = members->is_local
+                              ? pick_local(frontd, members->ids[at], &pick)
+                              : neighbours_has_room(frontd->neighbours, members->frontd) &&
+                                    pick_remote(frontd, members->frontd, members->ids[at], &pick);
+        if (has_credit && pick.queued <= queued_max) {
+            (void) give_part(frontd, &pick, run, (run->count + left - 1) / left, result);
+        }
+    }
+    return run->count != before;
+}
+
+/* A slow member gets more only if all others are about as slow. */
+static bool give_evenly(struct frontd *frontd, const struct route_group *group, struct run *run,
+                        struct switch_result *result)
+{
+    uint64_t queued_max = frontd->settings->es_outbound_bytes / 2 + 1;
+    for (; queued_max <= PACE_OUTBOUND_BYTES_MAX; queued_max *= 2) {
+        if (spread(frontd, group, queued_max, run, result)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- sticky by key --- */
 
 static uint64_t weight(uint64_t key, uint64_t id)
@@ -350,11 +406,15 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
 void switch_group(struct frontd *frontd, struct exchange *exchange, const struct route_group *group,
                   struct run *run, struct switch_result *result)
 {
+    bool is_even = !group->sticky_by_key && group_waits(group);
     struct run rest = *run;
     rest.copy = NULL;
     rest.is_shared = false;
     while (rest.count != 0) {
         uint32_t before = rest.count;
+        if (is_even && give_evenly(frontd, group, &rest, result)) {
+            continue;
+        }
         bool is_keyed = group->sticky_by_key && messages_key(rest.messages).size != 0;
         if (is_keyed) {
             give_sticky(frontd, group, &rest, result);

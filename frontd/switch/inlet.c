@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum {
     STEPS_PER_TURN = 64, /* waiting frames handled per session and turn */
@@ -38,6 +39,7 @@ struct inlet {
     uint64_t progress_ms; /* when a waiting frame, or a part of one, was last processed */
     struct list of_paused;
     uint64_t pause_cause;
+    uint64_t pause_end_ms; /* of the current or the last pause */
     struct wheel_timer pause_timer;
 };
 
@@ -116,6 +118,7 @@ static void inlet_resume(struct wheel_timer *timer, void *ud)
     struct inlet *self = ud;
     wheel_cancel(loop_wheel(self->session->frontd->loop), timer);
     list_remove(&self->of_paused);
+    self->pause_end_ms = loop_now_ms(self->session->frontd->loop);
     inlets_progress(self->session->frontd->inlets);
 }
 
@@ -146,8 +149,11 @@ void inlet_charge(struct session *session, uint64_t bytes)
 void inlet_pause(struct session *session, uint64_t cause, uint64_t ms)
 {
     struct inlet *self = session_inlet(session);
-    self->pause_cause = cause;
-    if (!list_is_linked(&self->of_paused)) {
+    uint64_t end_ms = loop_now_ms(session->frontd->loop) + ms;
+    if (end_ms > self->pause_end_ms) {
+        self->pause_cause = cause;
+        self->pause_end_ms = end_ms;
+        list_remove(&self->of_paused);
         list_push_back(&session->frontd->inlets->paused, &self->of_paused);
         loop_timer_start(session->frontd->loop, &self->pause_timer, ms);
     }
@@ -373,11 +379,12 @@ static void inlets_run_fire(struct wheel_timer *timer, void *ud)
 }
 
 /* Has the first frame waited too long? If its client wants no answer, the time is measured from the
- * last progress of this inlet. So a publisher that is faster than the lookups loses no frames. */
+ * last progress of this inlet. So a publisher that is faster than the lookups loses no frames, nor
+ * does one that is slowed down for a subscriber. */
 static bool inlet_is_late(const struct inlet *self, const struct inlets *inlets)
 {
     const struct inlet_entry *entry = LIST_ENTRY(self->entries.next, struct inlet_entry, of_inlet);
-    uint64_t since_ms = entry->since_ms;
+    uint64_t since_ms = max_u64(entry->since_ms, self->pause_end_ms);
     if (entry->view.corr == 0 && self->progress_ms > since_ms) {
         since_ms = self->progress_ms;
     }

@@ -42,7 +42,8 @@ struct inlet_memo *inlet_memo(struct frontd *frontd);
  * turn, its next frames wait for the next turn. */
 void inlet_charge(struct session *session, uint64_t bytes);
 
-/* Let the session's next frames wait for this long, or until inlets_resume with this `cause`. */
+/* Let the session's next frames wait for this long, or until inlets_resume with this `cause`. Of
+ * several pauses, the longest counts. */
 void inlet_pause(struct session *session, uint64_t cause, uint64_t ms);
 
 /* All inlets with waiting frames. */

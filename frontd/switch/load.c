@@ -1,5 +1,5 @@
-/* load: exchanges the load of group members with other frontds. Idle members are neither sent nor
- * stored. Must never keep more than LOADS_MAX entries. */
+/* load: exchanges the load of group members and of subscriptions with the policy WAIT with other
+ * frontds. Idle ones are neither sent nor stored. Must never keep more than LOADS_MAX entries. */
 #include "common/base/bytes.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
@@ -8,10 +8,13 @@
 #include "common/wire/pb.h"
 
 #include "frontd/neighbours/neighbours.h"
+#include "frontd/switch/inlet.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/private.h"
 
 enum {
     TELL_MS = 50,
+    TELL_URGENT_MS = 2, /* publishers slow down, or continue, when they learn of it */
     LOADS_MAX = 1 << 20,
     LOADS_IN_MESSAGE = 1024,
     QUEUED_STEP = 64 << 10, /* smaller changes of a queue are not sent */
@@ -98,6 +101,7 @@ static void load_put(struct switch_state *self, unsigned from, uint64_t id, uint
         if (load != NULL) {
             (void) hash64_remove(self->loads, id);
             mem_free(load);
+            inlets_resume(self->frontd->inlets, id);
         }
         return;
     }
@@ -235,6 +239,7 @@ void switch_tell_loads(struct frontd *frontd)
     struct switch_state *self = frontd->switching;
     struct telling telling = {.frontd = frontd, .neighbour = -1};
     struct list *node = NULL;
+    self->is_urgent = false;
     for (size_t at = 0; at + 8 <= self->gone.size; at += 8) {
         telling_add(&telling, bytes_get_u64(self->gone.data + at), 0, true);
     }
@@ -270,6 +275,10 @@ void switch_load_changed(struct frontd *frontd, struct subscription *member)
     struct member_load *load = subscription_load(member);
     if (!list_is_linked(&load->of_changed)) {
         list_push_back(&self->changed, &load->of_changed);
+    }
+    if ((subscription_id(member) & PACE_ID_BIT) != 0 && !self->is_urgent) {
+        self->is_urgent = true;
+        loop_timer_start(frontd->loop, &self->timer, TELL_URGENT_MS);
     }
     tell_later(self);
 }

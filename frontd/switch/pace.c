@@ -3,45 +3,80 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/run/log.h"
 
 #include "frontd/switch/inlet.h"
+#include "frontd/switch/private.h"
 
 enum {
     STEP_BYTES = 64 << 10, /* a publisher pauses after so many bytes for a slow subscriber */
     STEP_MS = 10,
-    PAUSE_MS_MAX = 200,
+    UNREAD_BYTES_PER_MS = 512 << 10, /* the pause grows with what the subscriber has not read */
+    PAUSE_MS_MAX = 1000,
     STUCK_MS = 10000,
+    /* what another frontd may have sent before it learns that the subscriber is slow */
+    IN_FLIGHT_BYTES_MAX = 64 << 20,
 };
 
-void pace_sent(struct session *subscriber, struct session *publisher, uint64_t bytes)
+static void slow_down(struct session *publisher, uint64_t cause, uint64_t bytes, uint64_t unread)
+{
+    publisher->slowed_bytes += bytes;
+    if (publisher->slowed_bytes >= STEP_BYTES) {
+        uint64_t step_ms = STEP_MS + unread / UNREAD_BYTES_PER_MS;
+        inlet_pause(publisher, cause,
+                    min_u64(publisher->slowed_bytes * step_ms / STEP_BYTES, PAUSE_MS_MAX));
+        publisher->slowed_bytes = 0;
+    }
+}
+
+void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes)
 {
     const struct frontd *frontd = subscriber->frontd;
-    uint64_t slow_bytes = frontd->settings->es_outbound_bytes;
-    if (conn_outbound_bytes(subscriber->conn) <= slow_bytes) {
+    struct conn *conn = subscriber->conn;
+    uint64_t unread = conn_outbound_bytes(conn);
+    if (unread <= frontd->settings->es_outbound_bytes) {
         return;
     }
     uint64_t now_ms = loop_now_ms(frontd->loop);
     if (subscriber->slow_since_ms == 0) {
         subscriber->slow_since_ms = now_ms;
     }
-    conn_want_room_below(subscriber->conn, slow_bytes / 2);
-    if (now_ms >= max_u64(subscriber->slow_since_ms, conn_sent_ms(subscriber->conn)) + STUCK_MS) {
-        conn_fail(subscriber->conn, ERR_OVERLOADED, "the subscriber has read nothing for 10 s");
-    } else if (publisher != NULL) {
-        publisher->slowed_bytes += bytes;
-        if (publisher->slowed_bytes >= STEP_BYTES) {
-            inlet_pause(publisher, subscriber->publisher,
-                        min_u64(publisher->slowed_bytes * STEP_MS / STEP_BYTES, PAUSE_MS_MAX));
-            publisher->slowed_bytes = 0;
+    conn_want_room_below(conn, frontd->settings->es_outbound_bytes / 2);
+    if (now_ms >= max_u64(subscriber->slow_since_ms, conn_sent_ms(conn)) + STUCK_MS) {
+        conn_fail(conn, ERR_OVERLOADED, "the subscriber has read nothing for 10 s");
+    }
+    if (conn_state(conn) >= CONN_CLOSING) {
+        log_warn("a subscriber is too slow", "client=%s action=\"its connection is closed\"",
+                 subscriber->address_text);
+    } else if (run->publisher != NULL) {
+        slow_down(run->publisher, subscriber->publisher, bytes, unread);
+    } else if (run->origin != ROUTE_LOCAL) {
+        conn_allow_outbound(conn, PACE_OUTBOUND_BYTES_MAX + IN_FLIGHT_BYTES_MAX);
+    }
+}
+
+void pace_forwarded(const struct run *run, const uint64_t *ids, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && run->publisher != NULL; i++) {
+        uint64_t unread = 0;
+        if ((ids[i] & PACE_ID_BIT) != 0 &&
+            switch_load_of(run->publisher->frontd->switching, ids[i], &unread) && unread != 0) {
+            slow_down(run->publisher, ids[i], run->messages.size, unread);
         }
     }
 }
 
-void pace_room(struct session *subscriber)
+bool pace_room(struct session *subscriber)
 {
-    if (subscriber->slow_since_ms != 0 &&
-        conn_outbound_bytes(subscriber->conn) < subscriber->frontd->settings->es_outbound_bytes) {
-        subscriber->slow_since_ms = 0;
-        inlets_resume(subscriber->frontd->inlets, subscriber->publisher);
+    uint64_t slow_bytes = subscriber->frontd->settings->es_outbound_bytes;
+    if (subscriber->slow_since_ms == 0) {
+        return false;
     }
+    if (conn_outbound_bytes(subscriber->conn) >= slow_bytes) {
+        conn_want_room_below(subscriber->conn, slow_bytes / 2);
+        return false;
+    }
+    subscriber->slow_since_ms = 0;
+    inlets_resume(subscriber->frontd->inlets, subscriber->publisher);
+    return true;
 }

@@ -1,15 +1,22 @@
 /* pace: slows down publishers while a subscriber with the policy WAIT has much output, and closes
- * the connection of one that does not read. @thread loop */
+ * the connection of one that does not read. Other frontds learn of it as load (load.c).
+ * @thread loop */
 #ifndef FRONTD_SWITCH_PACE_H
 #define FRONTD_SWITCH_PACE_H
 
 #include "frontd/session/session.h"
+#include "frontd/switch/subscription.h"
 
 enum { PACE_OUTBOUND_BYTES_MAX = 64 << 20 };
 
-/* So many bytes were added to the subscriber's output. `publisher` is NULL on another frontd. */
-void pace_sent(struct session *subscriber, struct session *publisher, uint64_t bytes);
-/* The session's output has become shorter. */
-void pace_room(struct session *subscriber);
+/* Set in the ids of subscriptions with the policy WAIT, so that every frontd can tell. */
+#define PACE_ID_BIT (UINT64_C(1) << 63)
+
+/* So many bytes of the run were added to the subscriber's output. */
+void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes);
+/* The run was forwarded to these subscriptions of another frontd. */
+void pace_forwarded(const struct run *run, const uint64_t *ids, uint32_t count);
+/* The session's output has become shorter. Returns true if it was slow, and is not any more. */
+bool pace_room(struct session *subscriber);
 
 #endif

@@ -32,6 +32,7 @@ struct switch_state {
     /* ids of removed members that other frontds still think busy: uint64_t each */
     struct buf gone;
     struct wheel_timer timer;
+    bool is_urgent; /* the timer runs for a subscription with the policy WAIT */
     struct buf scratch;
     struct switch_pick picks[SWITCH_PICKS_MAX];
 };

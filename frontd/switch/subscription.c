@@ -180,7 +180,11 @@ static void subscription_put(struct subscription *self, struct run *run, size_t 
     subscription_account_out(self, size, count);
     subscription_tell_request(self, run->origin, run->request, run->timeout_ms);
     if (self->policy == SUBSCRIPTION_WAIT) {
-        pace_sent(self->session, run->publisher, size);
+        pace_sent(self->session, run, size);
+        if (self->session->slow_since_ms != 0) {
+            subscription_track_load(self);
+            subscription_check_load(self);
+        }
     }
 }
 
@@ -579,7 +583,11 @@ void subscriptions_session_room(struct session *session)
     struct subscription *last = NULL;
     list_init(&due);
     list_init(&stuck);
-    pace_room(session);
+    if (pace_room(session)) {
+        LIST_FOREACH (&session->subscriptions, each) {
+            subscription_check_load(LIST_ENTRY(each, struct subscription, of_session));
+        }
+    }
     while (!list_is_empty(&session->subscriptions)) {
         struct list *node = session->subscriptions.next;
         if (LIST_ENTRY(node, struct subscription, of_session)->queue == NULL) {
@@ -639,7 +647,8 @@ void subscription_grant(struct subscription *self, uint64_t messages, uint64_t b
 
 bool subscription_is_idle(const struct subscription *self)
 {
-    return self->queue == NULL && subscription_is_willing(self);
+    bool is_slow = self->policy == SUBSCRIPTION_WAIT && self->session->slow_since_ms != 0;
+    return self->queue == NULL && !is_slow && subscription_is_willing(self);
 }
 
 void subscription_check_load(struct subscription *self)

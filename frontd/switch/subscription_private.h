@@ -36,7 +36,7 @@ struct member_group {
 
 struct member {
     struct list of_group;
-    struct member_group *group;
+    struct member_group *group; /* NULL: a slow subscription with WAIT, which only has a load */
     struct subscription *subscription;
     struct member_load load;
     bool is_idle; /* the value that was last passed to switch_load_changed */
@@ -52,7 +52,7 @@ struct subscription {
     struct subscription_queue *queue;     /* NULL: empty */
     struct subscription_credit *credit;   /* NULL: unlimited */
     struct subscription_pending *pending; /* NULL in state OPEN */
-    struct member *member;                /* NULL: not in a group */
+    struct member *member;                /* NULL: its load is not tracked */
     uint32_t number;
     uint32_t messages_max;
     uint32_t bytes_max;
@@ -107,6 +107,8 @@ void subscription_check_load(struct subscription *self);
 
 /* --- subscriptions.c --- */
 
+/* Give the subscription a `member`, unless it has one. */
+void subscription_track_load(struct subscription *self);
 /* Remove a subscription, and send the removal to routerds. */
 void subscription_remove(struct subscription *self);
 

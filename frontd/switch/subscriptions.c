@@ -1,7 +1,8 @@
 /* subscriptions: the table of all subscriptions: ids, opening and removing, answers to EsSubscribe,
  * and local members of groups. Owns the subscriptions and the pool of their queues. An id has 16
- * bits for this process (its instance and a random part), 24 for the generation and 24 for the
- * slot, so it is found without a search. A slot is retired when it has used all its generations. */
+ * bits for PACE_ID_BIT and this process (its instance and a random part), 24 for the generation and
+ * 24 for the slot, so it is found without a search. A slot is retired when it has used all its
+ * generations. */
 #include "frontd/switch/subscription.h"
 
 #include <inttypes.h>
@@ -18,6 +19,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/routes/exchange.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
 
@@ -49,8 +51,7 @@ struct subscriptions *subscriptions_new(struct frontd *frontd)
     self->pool = subscription_queue_pool_new(&frontd->settings->es_queued_total_bytes_max,
                                              request_dropped, self);
     uint64_t part = chance % ((1U << RANDOM_BITS) - 1) + 1; /* never 0, so that no id is 0 */
-    self->id_base = ((uint64_t) (instance & (PRESENCE_INSTANCES_MAX - 1)) << RANDOM_BITS | part)
-                    << 48;
+    self->id_base = ((uint64_t) instance << RANDOM_BITS | part) << 48 & ~PACE_ID_BIT;
     self->generation_base = (uint32_t) (chance >> 32);
     list_init(&self->pendings);
     wheel_timer_init(&self->pending_timer, pending_fire, self);
@@ -171,6 +172,21 @@ static void session_remove(struct session *session, struct subscription *self)
 
 /* --- groups --- */
 
+void subscription_track_load(struct subscription *self)
+{
+    if (self->member != NULL) {
+        return;
+    }
+    struct member *member = MEM_NEW(struct member);
+    member->subscription = self;
+    member->is_idle = true; /* other frontds assume that a new member is idle */
+    list_init(&member->load.of_changed);
+    list_init(&member->load.of_told);
+    member->load.told_credit = true;
+    list_init(&member->of_group);
+    self->member = member;
+}
+
 static void group_join(struct subscription *self)
 {
     struct subscriptions *table = self->session->frontd->subscriptions;
@@ -190,16 +206,9 @@ static void group_join(struct subscription *self)
         list_init(&group->members);
         (void) hash_put(table->groups, group->key, group); /* the key was not in the table */
     }
-    struct member *member = MEM_NEW(struct member);
-    member->group = group;
-    member->subscription = self;
-    member->is_idle = true; /* other frontds assume that a new member is idle */
-    list_init(&member->load.of_changed);
-    list_init(&member->load.of_told);
-    member->load.told_credit = true;
-    list_init(&member->of_group);
-    list_push_back(&group->members, &member->of_group);
-    self->member = member;
+    subscription_track_load(self);
+    self->member->group = group;
+    list_push_back(&group->members, &self->member->of_group);
 }
 
 static void tombstone_put(struct subscriptions *self, uint64_t id, struct member_group *group)
@@ -221,7 +230,7 @@ static void group_leave(struct subscription *self)
     struct member_group *group = member->group;
     switch_member_gone(self->session->frontd, self);
     list_remove(&member->of_group);
-    if (list_is_empty(&group->members)) {
+    if (group != NULL && list_is_empty(&group->members)) {
         for (size_t i = 0; table->tombstones != NULL && i < SUBSCRIPTION_TOMBSTONES; i++) {
             if (table->tombstones[i].group == group) {
                 table->tombstones[i] = (struct tombstone){0};
@@ -229,7 +238,7 @@ static void group_leave(struct subscription *self)
         }
         (void) hash_remove(table->groups, group->key);
         mem_free(group);
-    } else {
+    } else if (group != NULL) {
         tombstone_put(table, self->registration.id, group);
     }
     MEM_FREE(self->member);
@@ -338,7 +347,8 @@ void subscription_open(struct session *session, struct exchange *exchange,
     table->slots[slot].subscription = self;
     table->counts.count++;
     exchange->subscriptions++;
-    self->registration.id = slot_id(table, slot);
+    self->registration.id =
+        slot_id(table, slot) | (options->policy == SUBSCRIPTION_WAIT ? PACE_ID_BIT : 0);
     self->registration.exchange = exchange;
     self->registration.matchers = span_make(self->texts, options->matchers.size);
     self->registration.group = span_make(self->texts + options->matchers.size, options->group.size);

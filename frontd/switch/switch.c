@@ -7,6 +7,7 @@
 
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
+#include "frontd/switch/pace.h"
 #include "frontd/switch/private.h"
 
 bool switch_has_room(struct frontd *frontd, const struct route *route)
@@ -49,6 +50,7 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
         result->receivers += members->count;
         result->outputs++;
         result->is_forwarded = true;
+        pace_forwarded(run, members->ids, members->count);
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, members->frontd,
                                                  members->count);

@@ -2,7 +2,8 @@
  * one member of each group.
  *
  * A group's messages go to members with credit, local ones first. Of two random members, the one
- * with fewer queued bytes is chosen. Long runs are split evenly. Frontds tell each other the load
+ * with fewer queued bytes is chosen. Long runs are split evenly. A group with the policy WAIT
+ * shares its messages among all members that keep up, near or far. Frontds tell each other the load
  * of members that are not idle (EsLoad). @thread loop */
 #ifndef FRONTD_SWITCH_SWITCH_H
 #define FRONTD_SWITCH_SWITCH_H

@@ -68,6 +68,18 @@ uint64_t conn_set_outbound_bytes(const struct conn_set *self)
     return fake.outbound;
 }
 
+uint64_t conn_sent_ms(const struct conn *self)
+{
+    (void) self;
+    return 0;
+}
+
+void conn_allow_outbound(struct conn *self, uint64_t bytes)
+{
+    (void) self;
+    (void) bytes;
+}
+
 void conn_hold_end(struct conn *self, bool is_held)
 {
     (void) self;
