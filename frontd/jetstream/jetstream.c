@@ -278,6 +278,11 @@ enum jet_result jet_publish(struct jet *self, const struct jet_message *message)
     return JET_STORED;
 }
 
+bool jet_stores(struct jet *self, struct span subject)
+{
+    return jet_index_stream(self, subject).size != 0;
+}
+
 void jet_interest(struct jet *self, struct span subject)
 {
     size_t cursor = 0;

@@ -52,6 +52,8 @@ enum jet_result {
 };
 /* Call it for each PUB and HPUB. */
 enum jet_result jet_publish(struct jet *self, const struct jet_message *message);
+/* Would a stream take a message with this subject? */
+bool jet_stores(struct jet *self, struct span subject);
 /* Call it after a subscription was added or removed. */
 void jet_interest(struct jet *self, struct span subject);
 /* Send the records and acknowledgements that were collected. Call it in on_turn. */

@@ -181,13 +181,10 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 
 /* --- commands --- */
 
-/* A subscription must see the messages after it, and no earlier ones. PONG follows everything. */
+/* A subscription must not see earlier messages. PONG follows everything. */
 static bool must_wait(struct nats_client *self, const struct nats_command *command)
 {
-    if (command->op == NATS_PUB) {
-        return self->unconfirmed != 0;
-    }
-    if (command->op == NATS_PONG || command->op == NATS_EMPTY) {
+    if (command->op == NATS_PUB || command->op == NATS_PONG || command->op == NATS_EMPTY) {
         return false;
     }
     nats_flush(self);

@@ -38,7 +38,6 @@ struct nats_client {
     struct wheel_timer timer;
     uint32_t last_number; /* corrs and channels come from one sequence */
 
-    struct buf messages; /* the open EsPublish */
     struct batch *batch; /* NULL: none is open */
     struct list batches; /* sent, and not answered yet */
 
@@ -48,6 +47,7 @@ struct nats_client {
     struct list wild;  /* subscriptions with wildcards */
     struct list ended; /* subscriptions whose channel is still open */
     uint64_t unconfirmed;
+    uint64_t unconfirmed_inboxes;
 };
 
 /* --- client.c --- */

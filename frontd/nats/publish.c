@@ -20,8 +20,9 @@ struct batch {
     struct list of_client;
     uint32_t corr;
     uint32_t count;
-    /* Protobuf fields with the reply subjects. A field's number is 1 + the index of its message. */
-    struct buf replies;
+    struct buf messages;
+    bool has_requests;
+    uint8_t is_request[BATCH_MESSAGES_MAX]; /* it gets a 503 if it has no receivers */
     size_t subject_size;
     uint8_t subject[TOPIC_SIZE_MAX]; /* of the last message */
 };
@@ -29,7 +30,7 @@ struct batch {
 static void batch_free(struct batch *self)
 {
     list_remove(&self->of_client);
-    buf_release(&self->replies);
+    buf_release(&self->messages);
     mem_free(self);
 }
 
@@ -40,9 +41,8 @@ void nats_flush(struct nats_client *self)
         self->batch = NULL;
         batch->corr = nats_next_number(self);
         list_push_back(&self->batches, &batch->of_client);
-        gateway_send(&self->gateway, 0, batch->corr, BODY(ES_PUBLISH), buf_span(&self->messages),
+        gateway_send(&self->gateway, 0, batch->corr, BODY(ES_PUBLISH), buf_span(&batch->messages),
                      (struct span){0});
-        buf_release(&self->messages);
     }
 }
 
@@ -69,14 +69,29 @@ static const char *subject_problem(const struct nats_client *self, struct span s
     if (problem == NULL && key.size > es_limits_default().key_bytes_max) {
         return "more than 128 bytes after the ID of the inbox";
     }
+    if (problem == NULL && catalog_mode(self->nats->frontd->catalog)->level < 3 &&
+        !topic_is_plain(topic)) {
+        return "only letters, digits, '_' and '-' before level 3";
+    }
     if (problem == NULL && !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
         return "no role or rule allows it";
     }
     return problem;
 }
 
+static const char *reply_problem(const struct nats_client *self, struct span subject)
+{
+    struct span key;
+    if (topic_check(subject) != NULL) {
+        return "the reply subject is not valid";
+    }
+    return auth_allows_topic(self->gateway.session, ACCESS_PUB, topic_split_inbox(subject, &key))
+               ? NULL
+               : "no role or rule allows publishing to the reply subject";
+}
+
 static const char *add(struct nats_client *self, const struct nats_message *message,
-                       struct span headers)
+                       struct span headers, bool is_stored)
 {
     uint8_t address[1 + TOPIC_SIZE_MAX];
     struct span key;
@@ -86,38 +101,33 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
     if (problem != NULL) {
         return problem;
     }
-    if (message->reply.size != 0) {
-        if (topic_check(message->reply) != NULL) {
-            return "the reply subject is not valid";
-        }
-        struct span rest;
-        if (!auth_allows_topic(self->gateway.session, ACCESS_PUB,
-                               topic_split_inbox(message->reply, &rest))) {
-            return "no role or rule allows publishing to the reply subject";
-        }
+    if (message->reply.size != 0 && (problem = reply_problem(self, message->reply)) == NULL) {
         address[0] = TOPIC_REPLY_PREFIX;
         memcpy(address + 1, message->reply.data, message->reply.size);
         reply_to = span_make(address, 1 + message->reply.size);
+    } else if (problem != NULL && !is_stored) { /* a stream answers without that right */
+        return problem;
     }
     if (self->batch == NULL) {
         self->batch = MEM_NEW(struct batch);
         list_init(&self->batch->of_client);
     }
     struct batch *batch = self->batch;
+    if (reply_to.size != 0 && !is_stored && self->options.takes_no_responders) {
+        batch->has_requests = true;
+        batch->is_request[batch->count] = true;
+    }
     batch->count++;
     batch->subject_size = message->subject.size;
     memcpy(batch->subject, message->subject.data, message->subject.size);
-    if (reply_to.size != 0 && self->options.takes_no_responders) {
-        pb_append_bytes(&batch->replies, batch->count, message->reply);
-    }
-    es_append(&self->messages, topic, message->payload, key, headers, reply_to);
-    if (self->messages.size >= BATCH_BYTES || batch->count == BATCH_MESSAGES_MAX) {
+    es_append(&batch->messages, topic, message->payload, key, headers, reply_to);
+    if (batch->messages.size >= BATCH_BYTES || batch->count == BATCH_MESSAGES_MAX) {
         nats_flush(self);
     }
     return NULL;
 }
 
-static void publish(struct nats_client *self, const struct nats_message *message)
+static void publish(struct nats_client *self, const struct nats_message *message, bool is_stored)
 {
     struct buf *headers = &self->nats->headers;
     struct reply_to address;
@@ -126,7 +136,7 @@ static void publish(struct nats_client *self, const struct nats_message *message
     if (problem == NULL && reply_to_read(message->subject, &address) == 0) {
         reply(self, message, buf_span(headers));
     } else if (problem == NULL) {
-        problem = add(self, message, buf_span(headers));
+        problem = add(self, message, buf_span(headers), is_stored);
     }
     buf_reset(headers);
     if (problem != NULL) {
@@ -154,39 +164,48 @@ static void host_refuse(struct gateway_client *client, struct span subject, cons
 
 const struct jet_host nats_jet_host = {host_send, host_is_subscribed, nats_is_bound, host_refuse};
 
+/* A subscription must see the messages after it, and what they cause. But JetStream's answers need
+ * no route, and a confirmation takes seconds while a node hangs. */
+static bool must_wait(struct nats_client *self, struct span subject)
+{
+    return self->unconfirmed != 0 && !span_begins_with(subject, span_of("$JS.")) &&
+           (self->unconfirmed != self->unconfirmed_inboxes || !jet_stores(self->jet, subject));
+}
+
 bool nats_publish(struct nats_client *self, const struct nats_message *message)
 {
     struct jet_message same = {message->subject, message->reply, message->headers,
                                message->payload};
     struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
-    enum jet_result result = jet_publish(self->jet, &same);
+    enum jet_result result =
+        must_wait(self, message->subject) ? JET_AGAIN : jet_publish(self->jet, &same);
     *self->nats->received += result != JET_AGAIN;
-    if (result == JET_NONE) {
-        publish(self, message);
-    } else if (result == JET_STORED && auth_may(self->gateway.session, &wish)) {
-        struct nats_message copy = {message->subject, {0}, message->headers, message->payload};
-        publish(self, &copy); /* only the stream answers */
+    if (result == JET_NONE || (result == JET_STORED && auth_may(self->gateway.session, &wish))) {
+        publish(self, message, result == JET_STORED);
     }
     return result != JET_AGAIN;
 }
 
 /* --- answers --- */
 
-static void tell_no_responders(struct nats_client *self, const struct batch *batch,
-                               struct span matched)
+static void read_receipt(struct nats_client *self, const struct batch *batch, struct span matched)
 {
-    struct nats_message status = {.headers = span_of("NATS/1.0 503\r\n\r\n")};
-    struct span replies = buf_span(&batch->replies);
+    struct span rest = buf_span(&batch->messages);
     struct pb_field field;
-    uint32_t number = 0;
-    uint64_t receivers = 1;
-    while (pb_next(&replies, &field) == 1) {
-        while (number < field.number && pb_take_varint(&matched, &receivers)) {
-            number++;
-        }
-        if (receivers == 0) {
-            status.subject = field.bytes;
-            (void) nats_send_here(self, field.bytes, &status); /* it may listen elsewhere */
+    uint64_t receivers = 0;
+    if (matched.size == batch->count &&
+        (!batch->has_requests || memchr(matched.data, 0, matched.size) == NULL)) {
+        return;
+    }
+    for (uint32_t i = 0; pb_take_varint(&matched, &receivers) && pb_next(&rest, &field) == 1; i++) {
+        if (receivers == UINT32_MAX) {
+            nats_refuse(self, "Publish", pb_find_bytes(field.bytes, ES_MESSAGE__TOPIC),
+                        span_of("the message has too many receivers"));
+        } else if (receivers == 0 && batch->is_request[i]) {
+            struct span to = pb_find_bytes(field.bytes, ES_MESSAGE__REPLY_TO);
+            struct nats_message status = {.subject = span_make(to.data + 1, to.size - 1),
+                                          .headers = span_of("NATS/1.0 503\r\n\r\n")};
+            (void) nats_send_here(self, status.subject, &status); /* it may listen elsewhere */
         }
     }
 }
@@ -210,7 +229,7 @@ void nats_published(struct nats_client *self, const struct gateway_frame *frame)
                         buf_span(&reason));
             buf_release(&reason);
         } else {
-            tell_no_responders(self, batch, pb_find_bytes(frame->body, ES_PUBLISH_OK__MATCHED));
+            read_receipt(self, batch, pb_find_bytes(frame->body, ES_PUBLISH_OK__MATCHED));
         }
         batch_free(batch);
         return;
@@ -225,5 +244,4 @@ void nats_batches_free(struct nats_client *self)
     LIST_FOREACH (&self->batches, node) {
         batch_free(LIST_ENTRY(node, struct batch, of_client));
     }
-    buf_release(&self->messages);
 }

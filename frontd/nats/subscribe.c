@@ -68,6 +68,15 @@ static void end(struct nats_client *self, struct nats_subscription *one)
     jet_interest(self->jet, one->subject);
 }
 
+static void confirm(struct nats_client *self, struct nats_subscription *one)
+{
+    if (!one->is_confirmed) {
+        one->is_confirmed = true;
+        self->unconfirmed--;
+        self->unconfirmed_inboxes -= span_begins_with(one->subject, span_of(TOPIC_INBOX));
+    }
+}
+
 static void subscription_free(struct nats_subscription *self)
 {
     buf_release(&self->group);
@@ -89,7 +98,7 @@ void nats_subscriptions_sweep(struct nats_client *self)
                          buf_span(&one->unused));
             buf_release(&head);
         }
-        self->unconfirmed -= !one->is_confirmed;
+        confirm(self, one);
         (void) hash64_remove(self->by_channel, one->channel);
         subscription_free(one);
     }
@@ -158,6 +167,7 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         }
         index_add(self, one);
         self->unconfirmed++;
+        self->unconfirmed_inboxes += span_begins_with(subject, span_of(TOPIC_INBOX));
         send_subscribe(self, one, buf_span(&matcher));
         jet_interest(self->jet, subject);
     }
@@ -343,8 +353,7 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_frame *fr
     if (frame->type == BODY(ES_DELIVER)) {
         deliver(self, one, frame->body);
     } else if (frame->type == BODY(ES_SUBSCRIBE_OK)) {
-        one->is_confirmed = true;
-        self->unconfirmed--;
+        confirm(self, one);
     } else if (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL)) {
         const struct err_info *info = err_find((int) pb_find_varint(frame->body, ERROR__CODE));
         if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {

@@ -125,10 +125,14 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_wait(self, message);
         return 0;
     case ROUTES_BAD_TOPIC:
-        publish_bad(self, ERR_BAD_REQUEST, topic_check(message->topic));
+        publish_bad(self, ERR_BAD_REQUEST,
+                    topic_check(message->topic) != NULL
+                        ? topic_check(message->topic)
+                        : "only letters, digits, '_' and '-' before level 3");
         return 0;
     case ROUTES_FOUND:
-        if (route->error != 0) {
+        /* A NATS client did not choose its batch: the receipt says which message is refused. */
+        if (route->error != 0 && strcmp(self->session->outlet->protocol, "nats") != 0) {
             publish_bad(self, route->error, "the message has too many receivers");
             return 0;
         }
@@ -275,8 +279,8 @@ static bool routes_are_same(const struct route *a, const struct route *b)
     if (a == b) {
         return a->group_count == 0;
     }
-    if (a->group_count + b->group_count != 0 || a->plain_count != b->plain_count ||
-        a->plain_count > 1 || a->entities != b->entities) {
+    if (a->group_count + b->group_count != 0 || a->error != b->error ||
+        a->plain_count != b->plain_count || a->plain_count > 1 || a->entities != b->entities) {
         return false;
     }
     return a->plain_count == 0 ||
@@ -330,7 +334,11 @@ static uint64_t publish_pass(const struct publish *self, struct buf *matched)
             run.count += at->count;
         }
         if (matched != NULL) {
-            matched_add(matched, route->entities, run.count);
+            matched_add(matched, route->error != 0 ? UINT32_MAX : route->entities, run.count);
+        }
+        if (route->error != 0) {
+            self->exchange->counts.refused += run.count;
+            continue;
         }
         if (route->entities == 0) {
             self->exchange->counts.unmatched += run.count;

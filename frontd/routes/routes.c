@@ -17,6 +17,8 @@
 #include "common/bus/presence.h"
 #include "common/wire/es.h"
 
+#include "frontd/catalog/catalog.h"
+
 enum {
     SWEEP_MS = 250,
     SWEEP_TICKS = 60, /* the hand visits each entry once in this many ticks: every 15 s */
@@ -415,7 +417,10 @@ static bool routes_is_still_good(const struct routes *self, struct route_entry *
 static enum routes_result routes_miss(struct routes *self, struct exchange *exchange,
                                       struct span topic, uint64_t hash)
 {
-    if (topic_check(topic) != NULL) {
+    const struct catalog *catalog = self->frontd->catalog;
+    bool is_early = catalog_is_known(catalog) && catalog_mode(catalog)->level < 3;
+    /* an older routerd would end its session for a topic that is not plain */
+    if (topic_check(topic) != NULL || (is_early && !topic_is_plain(topic))) {
         return ROUTES_BAD_TOPIC;
     }
     if (self->is_trusted && !routes_is_full(self)) {

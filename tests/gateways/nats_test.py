@@ -287,17 +287,23 @@ def test_a_subscriber_that_does_not_read_is_closed_and_stops_nobody(node: Node) 
     assert len(stuck.file.read()) < 100 * 10 * 100_000
 
 
-def test_clients_learn_the_other_nodes_and_reach_their_subscribers(_: Node) -> None:
-    with Node("--nats-port", "0", "--cluster-port", "21000") as first:
-        early = Raw(first)
-        assert early.ask("SUB far.ä 1\r\n") == ""
-        token = first.adminctl("cluster", "token").split()[0]
-        with Node("--nats-port", "0", "--cluster-port", "21100", "--join", token) as second:
-            wait_for(lambda: second.address("nats") in early.line())
-            asker = Raw(second)
-            assert asker.ask("SUB _INBOX.f.* 1\r\n").count("-ERR") == 0
-            wait_for(lambda: "503" not in asker.ask("PUB far.ä _INBOX.f.1 0\r\n\r\n"))
-            wait_for(lambda: early.line() == "MSG far.ä 1 _INBOX.f.1 0\r\n")
+def test_subscribers_of_a_stored_subject_get_its_reply_subject(node: Node) -> None:
+    node.adminctl("stream", "ensure", "audit", "--set", "subjects=audited")
+    responder, client = Raw(node), Raw(node)
+    assert responder.ask("SUB audited 1\r\n") == ""
+    client.send("SUB _INBOX.a.* 1\r\nPUB audited _INBOX.a.1 0\r\n\r\n")
+    assert responder.line() == "MSG audited 1 _INBOX.a.1 0\r\n"
+    assert '"seq":1' in client.line() + client.line()
+
+
+def test_a_message_with_too_many_receivers_is_refused_alone(_: Node) -> None:
+    with Node("--nats-port", "0", env={"RAILGUN_ROUTERD_LIMITS_FANOUT": "2"}) as node:
+        client = Raw(node)
+        assert client.ask("SUB * 1\r\nSUB wide 2\r\nSUB wide 3\r\n") == ""
+        assert client.ask("PUB a 0\r\n\r\nPUB wide 0\r\n\r\nPUB b 0\r\n\r\n") == (
+            "MSG a 1 0\r\n\r\nMSG b 1 0\r\n\r\n-ERR 'Permissions Violation for Publish to "
+            '"wide": the message has too many receivers\'\r\n'
+        )
 
 
 def test_nats_js(node: Node) -> None:

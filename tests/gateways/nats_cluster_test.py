@@ -1,0 +1,116 @@
+"""NATS core in a cluster of three nodes. Needs the ports 22000 to 22299."""
+
+import json
+import signal
+import subprocess
+import threading
+from contextlib import ExitStack
+
+from gateway_node import HERE, PATIENCE, Node, main, wait_for
+from nats_test import Raw
+
+
+def count_messages(members: list[Raw], total: int) -> list[int]:
+    """Wait until the members have got so many messages together. Return the number of each."""
+    counts = [0] * len(members)
+
+    def is_complete() -> bool:
+        for i, member in enumerate(members):
+            counts[i] += member.ask().count("MSG")
+        return sum(counts) >= total
+
+    wait_for(is_complete)
+    assert sum(counts) == total
+    return counts
+
+
+def check_a_queue_group_spreads_over_all_nodes(nodes: list[Node]) -> None:
+    members = [Raw(node) for node in nodes]
+    assert [member.ask("SUB jobs workers 1\r\n") for member in members] == ["", "", ""]
+    assert Raw(nodes[0]).ask("PUB jobs 0\r\n\r\nPUB jobs r 0\r\n\r\n" * 300) == ""
+    assert min(count_messages(members, 600)) > 100
+    nodes[1].adminctl("es", "pub", "jobs", "x", "--count", "600")
+    assert min(count_messages(members, 600)) > 100
+
+
+def check_requests_cross_nodes(near: Node, far: Node) -> None:
+    client = Raw(near)
+    assert client.ask("SUB _INBOX.f.* 1\r\nSUB far.ä 2\r\n") == ""
+    with subprocess.Popen(far.command("req", "far.ä", "hi"), stdout=subprocess.PIPE) as asker:
+        client.send(f"PUB {client.line().split()[3]} 6\r\nanswer\r\n")
+        assert b"answer" in asker.communicate(timeout=PATIENCE)[0]
+    assert client.line() == "hi\r\n"
+    reply = far.command("reply", "native", "--text", "ho", "--count", "1")
+    with subprocess.Popen(reply, stderr=subprocess.PIPE) as responder:
+        assert responder.stderr and b"subscribed" in responder.stderr.readline()
+        client.send("PUB native _INBOX.f.1 0\r\n\r\n")
+        assert client.line() + client.line() == "MSG _INBOX.f.1 1 2\r\nho\r\n"
+        responder.communicate(timeout=PATIENCE)
+    assert "503" in client.ask("PUB nobody _INBOX.f.1 0\r\n\r\n")
+
+
+def check_a_new_stream_takes_messages_on_another_node(near: Node, far: Node) -> None:
+    creator, client = Raw(near), Raw(far)
+    config = json.dumps({"name": "new", "subjects": ["new"]})
+    request = "PUB new _INBOX.s.1 0\r\n\r\n"
+    assert "503" in client.ask("SUB _INBOX.s.* 1\r\n" + request)
+    creator.send(f"SUB r 1\r\nPUB $JS.API.STREAM.CREATE.new r {len(config)}\r\n{config}\r\n")
+    assert "error" not in creator.line() + creator.line()
+    client.send(request)
+    assert '"seq":1' in client.line() + client.line()
+
+
+def check_a_far_subscriber_slows_down_a_burst(near: Node, far: Node) -> None:
+    subscriber = Raw(far)
+    assert subscriber.ask("SUB burst 1\r\n") == ""
+    payload = "x" * 100_000
+    left = 2000 * len(f"MSG burst 1 100000\r\n{payload}\r\n")
+    publisher = threading.Thread(
+        target=near.adminctl, args=("es", "pub", "burst", payload, "--count", "2000")
+    )
+    publisher.start()
+    publisher.join(2)  # unless it is slowed down, it has sent too much by then
+    while left > 0:
+        piece = subscriber.socket.recv(1 << 20)
+        assert piece
+        left -= len(piece)
+    publisher.join()
+    assert (left, subscriber.ask()) == (0, "")
+
+
+def check_a_client_moves_on(nodes: list[Node]) -> None:
+    """It knows only the third node, which stops while the gateway of the second one hangs."""
+    command = ["node", str(HERE / "nats_moving.mjs"), nodes[2].address("nats")]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
+        try:
+            assert client.stdout and client.stdout.readline() == "ready\n"
+            nodes[1].kill("frontd-15", signal.SIGSTOP)
+            nodes[2].adminctl("down")
+            assert client.stdout.readline() == "ldm\n"
+            assert client.stdout.readline().strip() == nodes[0].address("nats")
+            assert "hi" in nodes[0].adminctl("req", "echo", "hi", "--timeout", "60s")
+        finally:
+            client.kill()
+            nodes[1].kill("frontd-15", signal.SIGCONT)
+
+
+def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
+    early = Raw(first)
+    token = first.adminctl("cluster", "token").split()[0]
+    with ExitStack() as stack:
+        nodes = [first]
+        for port in "22100", "22200":
+            options = ("--nats-port", "0", "--cluster-port", port, "--join", token)
+            nodes.append(stack.enter_context(Node(*options)))
+        wait_for(lambda: nodes[2].address("nats") in early.line())
+        wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in nodes))
+        first.adminctl("cluster", "status", "--wait")
+        check_requests_cross_nodes(nodes[1], nodes[2])
+        check_a_queue_group_spreads_over_all_nodes(nodes)
+        check_a_new_stream_takes_messages_on_another_node(first, nodes[1])
+        check_a_far_subscriber_slows_down_a_burst(first, nodes[1])
+        check_a_client_moves_on(nodes)
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0", "--cluster-port", "22000")
