@@ -21,6 +21,8 @@
 
 #include "common/base/span.h"
 
+enum { HOT_EPOCH_SHIFT = 49 }; /* in the `number` of a publish with `after` */
+
 struct hot_publish {
     struct span stream;
     struct span batch;  /* RecordBatch; empty when absent */

@@ -36,9 +36,10 @@ static const char *publish_problem(const struct settings *settings,
     if (publish->fence.size > FENCE_BYTES_MAX) {
         return "fence is too long";
     }
+    uint64_t number = publish->number % (UINT64_C(1) << HOT_EPOCH_SHIFT);
     if (publish->has_after &&
-        (publish->producer == 0 || publish->number == 0 || publish->number == publish->after ||
-         (publish->number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
+        (publish->producer == 0 || number == 0 || number == publish->after ||
+         (number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
         return "after: needs an atomic publish with a producer and another number, below 2^32";
     }
     if (publish->batch.size > settings->batch_bytes_max) {

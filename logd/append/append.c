@@ -166,16 +166,18 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
 }
 
 /* The publish does not follow the newest one of its producer. */
-static enum publish_step publish_refuse_gap(struct append *self, struct publish *publish)
+static enum publish_step publish_refuse_gap(struct append *self, struct publish *publish, int error)
 {
     if (!stream_is_open(publish->stream)) {
         return PUBLISH_NO_ROOM; /* its producers are not known yet */
     }
     publish_refuse(self, publish,
                    &(struct answer_error){
-                       .error = ERR_WRONG_OFFSET,
+                       .error = error,
                        .next_offset = publish->stream->next_offset,
-                       .detail = "after: that is not the producer's newest stored publish"});
+                       .detail = error == ERR_FENCED
+                                     ? "the producer has a higher epoch"
+                                     : "after: that is not the producer's newest stored publish"});
     return PUBLISH_GONE;
 }
 
@@ -192,9 +194,11 @@ static bool publish_is_known(struct append *self, struct publish *publish,
     if (stream->origins == NULL) {
         stream->origins = origins_new();
     }
-    if (publish->chained.is_set &&
-        !origins_unwrap(stream->origins, &publish->chained, &publish->origin)) {
-        *ret_step = publish_refuse_gap(self, publish);
+    int error = publish->chained.is_set ? origins_unwrap(stream->origins, &publish->chained,
+                                                         publish->count, &publish->origin)
+                                        : 0;
+    if (error != 0) {
+        *ret_step = publish_refuse_gap(self, publish, error);
         return true;
     }
     switch (origins_find(stream->origins, &publish->origin, &stored)) {
@@ -486,7 +490,8 @@ static bool publish_is_sent_again(const struct publish_meta *meta, const struct 
     struct origins_stored stored;
     struct origin origin = meta->origin;
     if (origin.producer == 0 || stream->origins == NULL ||
-        (meta->chained.is_set && !origins_unwrap(stream->origins, &meta->chained, &origin))) {
+        (meta->chained.is_set &&
+         origins_unwrap(stream->origins, &meta->chained, 0, &origin) != 0)) {
         return false;
     }
     enum origins_state state = origins_find(stream->origins, &origin, &stored);

@@ -54,10 +54,11 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
     if (result.origin.number == 0) {
         result.origin.producer = 0; /* without a number there is no origin */
     }
-    result.chained.number = (uint32_t) result.origin.number;
+    result.chained.number = result.origin.number;
+    uint32_t low = (uint32_t) result.origin.number;
     result.chained.oldest = (uint32_t) result.origin.oldest;
-    if (result.chained.is_set && (result.origin.producer == 0 || result.chained.number == 0 ||
-                                  result.chained.number == result.chained.after)) {
+    if (result.chained.is_set &&
+        (result.origin.producer == 0 || low == 0 || low == result.chained.after)) {
         return ERR_PROTOCOL;
     }
     if (more == 0) {

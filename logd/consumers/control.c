@@ -112,22 +112,28 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
 }
 
 static int control_set_floor(struct groups *self, struct hosted *hosted,
-                             const struct control *control)
+                             const struct control *control, bool *ret_changed)
 {
     bool has_floor = control->to.at == START_OFFSET;
+    struct group_numbers numbers;
     if (hosted->is_expiring) {
         return ERR_OVERLOADED;
     }
+    group_numbers(hosted->group, &numbers);
+    *ret_changed = numbers.floor + 1 >= control->range.first && numbers.floor < control->range.last;
     int error = group_member_count(hosted->group) != 0 ? ERR_FENCED
-                : has_floor                            ? control_seek(self, hosted, control)
+                : has_floor && *ret_changed            ? control_seek(self, hosted, control)
                                                        : 0;
-    if (error != 0) {
+    if (error != 0 || !*ret_changed) {
         return error;
     }
     struct buf note = {0};
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
+        group_numbers(hosted->group, &numbers);
+        pb_append_varint(&note, GROUP_NOTE__SETTLED,
+                         numbers.floor - group_replicated(hosted->group)->gap_records);
     }
     group_set_note(hosted->group, buf_span(&note));
     buf_release(&note);
@@ -171,7 +177,7 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         error = control_seek(self, hosted, control);
         break;
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
-        error = control_set_floor(self, hosted, control);
+        error = control_set_floor(self, hosted, control, ret_changed);
         break;
     case RAILGUN__GROUP_CONTROL__OP__RELEASE:
         if (control->member != 0 && !control->has_range &&

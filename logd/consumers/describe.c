@@ -126,7 +126,8 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
     }
 }
 
-static void info_append_note(struct buf *meta, struct span note)
+/* `settled`: the floor minus gap_records. The removal of records does not change that. */
+static void info_append_note(struct buf *meta, struct span note, uint64_t settled)
 {
     struct pb_field field;
     while (pb_next(&note, &field) == 1) {
@@ -134,6 +135,8 @@ static void info_append_note(struct buf *meta, struct span note)
             pb_append_bytes(meta, GROUP_INFO__NOTE, field.bytes);
         } else if (field.number == GROUP_NOTE__FLOOR) {
             pb_append_varint(meta, GROUP_INFO__NOTE_FLOOR, field.value);
+        } else if (field.number == GROUP_NOTE__SETTLED) {
+            pb_append_varint(meta, GROUP_INFO__NOTE_HOLDS, field.value == settled);
         }
     }
 }
@@ -184,7 +187,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
-    info_append_note(meta, buf_span(&state->note));
+    info_append_note(meta, buf_span(&state->note), numbers.floor - state->gap_records);
     push_report_append_info(&hosted->push, hosted->group, meta);
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -179,29 +180,35 @@ static uint64_t unwrap_below(uint32_t low, uint64_t limit)
     return back <= limit ? limit - back : 0;
 }
 
-bool origins_unwrap(const struct origins *self, const struct origins_chained *chained,
-                    struct origin *origin)
+int origins_unwrap(const struct origins *self, const struct origins_chained *chained,
+                   uint32_t count, struct origin *origin)
 {
     const struct producer *producer = hash64_get(self->producers, origin->producer);
     uint64_t newest =
         max_u64(proposed_number(self, origin->producer), producer != NULL ? producer->newest : 0);
+    uint64_t epoch = chained->number >> HOT_EPOCH_SHIFT;
+    uint32_t low = (uint32_t) chained->number;
     origin->oldest = 0;
-    if (newest == 0) {
-        origin->number = chained->number;
-        return chained->number == chained->oldest;
+    if (epoch < newest >> HOT_EPOCH_SHIFT) {
+        return ERR_FENCED;
+    }
+    if (newest == 0 || epoch > newest >> HOT_EPOCH_SHIFT) {
+        origin->number = origin->oldest = chained->number;
+        return low == chained->oldest ? 0 : ERR_WRONG_OFFSET;
     }
     if (chained->after != (uint32_t) newest) {
-        struct origins_stored stored;
-        origin->number = unwrap_below(chained->number, newest);
-        return origin->number != 0 && origins_find(self, origin, &stored) != ORIGINS_PAST;
+        struct origins_stored stored = {.count = count};
+        origin->number = unwrap_below(low, newest);
+        bool is_known = origin->number != 0 && origins_find(self, origin, &stored) != ORIGINS_PAST;
+        return is_known && (count == 0 || count == stored.count) ? 0 : ERR_WRONG_OFFSET;
     }
-    origin->number = newest + (uint32_t) (chained->number - chained->after);
+    origin->number = newest + (uint32_t) (low - chained->after);
     if (producer != NULL && producer->count >= CHAINED_KEPT) {
         origin->oldest =
             min_u64(producer->stored[producer->first + producer->count - CHAINED_KEPT].number,
                     unwrap_below(chained->oldest, origin->number));
     }
-    return true;
+    return origin->number >> HOT_EPOCH_SHIFT == epoch ? 0 : ERR_WRONG_OFFSET; /* too many wraps */
 }
 
 void origins_propose(struct origins *self, const struct origin *origin)

@@ -38,15 +38,16 @@ enum origins_state origins_find(const struct origins *self, const struct origin 
 /* A publish with `after` (client.proto), as its producer has numbered it. */
 struct origins_chained {
     bool is_set;
-    uint32_t number;
+    uint64_t number; /* with the epoch */
     uint32_t after;
     uint32_t oldest;
 };
 /* Such numbers may wrap. Set the number and `oldest` of `origin` to ones that rise, which have the
- * same lower 32 bits. Returns false if the publish neither follows the producer's newest one, nor
- * can be a repeat. */
-bool origins_unwrap(const struct origins *self, const struct origins_chained *chained,
-                    struct origin *origin);
+ * same epoch and lower 32 bits. Returns 0; ERR_FENCED if the producer has a higher epoch; or
+ * ERR_WRONG_OFFSET if the publish neither follows the producer's newest one, nor can be a repeat.
+ * `count` is the number of its records; 0: it is not known. */
+int origins_unwrap(const struct origins *self, const struct origins_chained *chained,
+                   uint32_t count, struct origin *origin);
 
 /* Only the leader calls these: when it proposes a publish, and when it begins to lead. */
 void origins_propose(struct origins *self, const struct origin *origin);
