@@ -18,7 +18,7 @@
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/stream/to_logd.h"
 
-enum { TURN_MS = 2000 };
+enum { TURN_MS = 2000, ELECTION_MS = 2000 };
 
 static int64_t own_id(const struct frontd *frontd)
 {
@@ -64,21 +64,26 @@ static bool is_live(const struct frontd *frontd, uint32_t node)
     return number >= 0 && neighbours_is_up(frontd->neighbours, (unsigned) number);
 }
 
-/* Does this node miss more logds than it reaches? Gateways do not count: it may be the only one. */
-static bool is_cut_off(const struct frontd *frontd)
+bool kafka_is_in_cluster(const struct frontd *frontd)
 {
-    const struct upstream *logd = NULL;
-    int balance = 0;
-    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
-        if (upstream_link(logd) != NULL) {
-            balance++;
-        } else if (!upstream_rests(logd) &&
-                   (upstream_node(logd) == 0 ||
-                    !peers_is_removed(frontd->peers, upstream_node(logd)))) {
-            balance--;
-        }
+    return frontd->peers->node_count > 1;
+}
+
+bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream)
+{
+    const struct frontd *frontd = call->frontd;
+    struct hash64 *missed = call->kafka->missed;
+    uintptr_t now_ms = loop_now_ms(frontd->loop);
+    if (!kafka_is_in_cluster(frontd) || to_logd_reaches(frontd->logd, stream)) {
+        (void) hash64_remove(missed, stream->log_group); /* returns a number */
+        return false;
     }
-    return balance < 0;
+    reach_stream(to_logd_reach(frontd->logd), stream); /* a large cluster connects on demand */
+    uintptr_t since_ms = (uintptr_t) hash64_get(missed, stream->log_group);
+    if (since_ms == 0) {
+        (void) hash64_put(missed, stream->log_group, (void *) now_ms); /* the key is new */
+    }
+    return since_ms != 0 && now_ms >= since_ms + ELECTION_MS;
 }
 
 static int compare_brokers(const void *a, const void *b)
@@ -102,7 +107,7 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
      * use a loopback address. */
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
     bool is_local = limits_address_is_loopback(&call->session->address);
-    bool lists_all = is_cut_off(frontd);
+    bool lists_all = to_logd_is_cut_off(frontd->logd);
     while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
         uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
         char address[CLUSTER_CLIENT_SIZE];
@@ -151,6 +156,9 @@ int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream 
                                            : next_out_of_reach(call->frontd, brokers, count);
     if (other != NULL) {
         return other->id;
+    }
+    if (kafka_misses_leader(call, stream)) {
+        return -1;
     }
     size_t at;
     SEARCH_SORTED(at, count, brokers[at].id < node);

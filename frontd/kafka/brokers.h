@@ -16,8 +16,13 @@ struct kafka_broker {
  * with the call. A node that is cut off from most others also lists the brokers that are out of its
  * reach: clients should turn to those. */
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
+bool kafka_is_in_cluster(const struct frontd *frontd);
+/* Has this node of a cluster missed the stream's leader for longer than an election takes? The time
+ * counts from the first call that finds none. */
+bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream);
 /* The broker that clients should use for a stream: the node that leads it, if that is one of these;
- * else this one, or one out of reach if the leader is. Every broker serves every stream. */
+ * else this one, or one out of reach if the leader is. Every broker serves every stream. -1: it
+ * has no leader. */
 int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
                      const struct kafka_broker *brokers, size_t count);
 /* The cluster's ID as text; freed with the call. */

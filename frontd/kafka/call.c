@@ -8,9 +8,12 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/brokers.h"
 #include "frontd/rgp/frames.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
+
+enum { LOOK_MS = 250 };
 
 /* A frame for the session, until it has its answer. */
 struct ask {
@@ -21,6 +24,7 @@ struct ask {
     void *ud;
     uint64_t corr;
     uint32_t type;
+    struct uuid stream;    /* whose leader it needs; else zero */
     struct payload *frame; /* NULL once the session has it */
 };
 
@@ -33,15 +37,15 @@ static void wake(struct kafka_client *client)
 
 /* --- frames --- */
 
-void kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
-                       struct span body, kafka_answer_fn *answer, void *ud)
+struct ask *kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
+                              struct span body, kafka_answer_fn *answer, void *ud)
 {
     uint8_t head[FRAME_HEAD_SIZE_MAX];
     size_t size = frame_put_head(head, 0, ++client->corr, type, body.size) - FRAME_PREFIX_SIZE;
     struct payload *frame = payload_new(size + body.size);
     if (frame == NULL) {
         conn_abort(client->session->conn);
-        return;
+        return NULL;
     }
     memcpy(payload_data(frame), head + FRAME_PREFIX_SIZE, size);
     if (body.size != 0) {
@@ -62,13 +66,27 @@ void kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint
     (void) hash64_put(client->asks, ask->corr, ask); /* the number is new */
     client->kept_bytes += payload_size(frame);
     wake(client);
+    return ask;
 }
 
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
     struct open_call *self = open_call_of(call);
-    kafka_queue_frame(self->client, self, type, body, answer, ud);
+    struct ask *ask = kafka_queue_frame(self->client, self, type, body, answer, ud);
+    static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM, "");
+    if (ask == NULL || !kafka_is_in_cluster(call->frontd) ||
+        (type != BODY(PUBLISH) && type != BODY(READ) && type != BODY(GROUP_CONTROL))) {
+        return;
+    }
+    const struct catalog_stream *stream = catalog_find_stream(
+        call->frontd->catalog, call->session->namespace_, pb_find_bytes(body, READ__STREAM));
+    if (stream != NULL) {
+        ask->stream = stream->id;
+    }
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(call->frontd->loop, &self->timer, LOOK_MS);
+    }
 }
 
 static void drop_frame(struct kafka_client *client, struct ask *ask)
@@ -108,6 +126,37 @@ static void deliver(struct kafka_client *client, uint64_t corr, const struct kaf
     wake(client);
 }
 
+/* Answer the frame if its stream has no leader. Returns whether it has done so. */
+static bool gives_up(struct kafka_client *client, const struct ask *ask)
+{
+    const struct catalog_stream *stream =
+        uuid_is_nil(&ask->stream)
+            ? NULL
+            : catalog_find_stream_id(client->kafka->frontd->catalog, uuid_span(&ask->stream));
+    bool is_missed = stream != NULL && kafka_misses_leader(&ask->call->call, stream);
+    if (is_missed) {
+        deliver(client, ask->corr,
+                &(struct kafka_answer){.error = ERR_NO_QUORUM,
+                                       .detail = span_of("the partition has no leader")});
+    }
+    return is_missed;
+}
+
+static void look_for_leaders(struct wheel_timer *timer, void *ud)
+{
+    struct open_call *self = ud;
+    LIST_FOREACH (&self->asks, node) {
+        struct ask *ask = LIST_ENTRY(node, struct ask, of_call);
+        /* A publish that is under way keeps its time: a retry might store it twice. */
+        if (ask->frame == NULL && ask->type != BODY(PUBLISH)) {
+            (void) gives_up(self->client, ask);
+        }
+    }
+    if (!list_is_empty(&self->asks)) {
+        loop_timer_start(self->call.frontd->loop, timer, LOOK_MS);
+    }
+}
+
 bool kafka_pass_frame(struct kafka_client *client)
 {
     struct session *session = client->session;
@@ -117,6 +166,9 @@ bool kafka_pass_frame(struct kafka_client *client)
         deliver(client, corr,
                 &(struct kafka_answer){.error = ERR_DENIED,
                                        .detail = span_of("log in with SASL PLAIN and a token")});
+        return true;
+    }
+    if (gives_up(client, ask)) {
         return true;
     }
     if (ask->type == BODY(PUBLISH) && session->publish_bytes != 0 &&
@@ -191,6 +243,7 @@ struct open_call *kafka_call_new(struct kafka_client *client)
     KAFKA_READ(&self->call.in, SKIP(I32));
     KAFKA_WRITE(&self->call.out, PUT(I32, 0)); /* room for the length */
     list_init(&self->asks);
+    wheel_timer_init(&self->timer, look_for_leaders, self);
     list_push_back(&client->calls, &self->of_client);
     client->call_count++;
     client->kept_bytes += self->request.size;
@@ -214,6 +267,7 @@ void kafka_call_free(struct open_call *self)
         memcpy(&memory, self->memory.data + at, sizeof(memory));
         mem_free(memory);
     }
+    wheel_cancel(loop_wheel(self->call.frontd->loop), &self->timer);
     list_remove(&self->of_client);
     client->call_count--;
     client->kept_bytes -= self->request.size + self->call.kept_bytes;
@@ -236,6 +290,7 @@ void kafka_call_end(struct kafka_call *call, enum reply reply)
         self->reply = call->in.is_bad ? REPLY_CLOSE : reply;
         KAFKA_WRITE(&call->out, PUT_TAGS());
         kafka_put_number(call->out.bytes.data, 4, (int64_t) call->out.bytes.size - 4);
+        kafka_call_count(call, call->out.bytes.size);
         wake(self->client);
     }
 }

@@ -45,8 +45,8 @@ struct kafka_call {
     struct span client_id; /* like all spans of `in`, valid until the call ends */
     struct kafka_in in;
     struct kafka_out out;
-    void *state;         /* for the handler */
-    uint64_t kept_bytes; /* memory that is freed with the call, without the request and the reply */
+    void *state;               /* for the handler */
+    uint64_t kept_bytes;       /* memory that is freed with the call, without the request */
     bool is_catalog_confirmed; /* see kafka_confirm_catalog */
     /* If set, it is called once before the call is freed: after the reply, or without a reply if
      * the connection has closed. Whoever keeps a pointer to the call forgets it here. */
@@ -64,7 +64,8 @@ typedef void kafka_answer_fn(struct kafka_call *call, void *ud, const struct kaf
 
 /* Send a frame of client.proto as this connection's user. `type` is its number in Frame.body, and
  * `body` is copied. Frames are passed on in order. `answer` is called once, and never from inside
- * this function; it is not called after kafka_reply, or after the connection has closed. */
+ * this function; it is not called after kafka_reply, or after the connection has closed. A Publish,
+ * Read or GroupControl fails early if its stream has no leader: others wait behind it. */
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud);
 /* Call `next` once, as soon as all frames of this call have their answers, also if there were none.

@@ -7,8 +7,8 @@
 #include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
-#include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/kafka/brokers.h"
 
 /* request->ud is the call, or NULL if that has ended. request->number is the leader's revision, or
  * 0 if it is not known. */
@@ -38,7 +38,7 @@ static void confirm_answered(struct request *request, enum bus_outcome outcome,
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     struct frontd *frontd = call->frontd;
-    call->is_catalog_confirmed = frontd->peers->node_count <= 1;
+    call->is_catalog_confirmed = !kafka_is_in_cluster(frontd);
     kafka_then(call, next);
     if (!call->is_catalog_confirmed && open_call_of(call)->client->login == LOGIN_ASKED &&
         upstream_link(to_raftd_upstream(frontd->raftd)) != NULL &&

@@ -20,6 +20,7 @@ enum {
     PAGE_RECORDS_MAX = 65536,
     PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
     MANY_PARTITIONS = 8,
+    ROUND_READS = 256, /* then the reply may be full */
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed */
     /* instead of a time in ListOffsets: */
@@ -33,6 +34,7 @@ struct fetch {
     struct buf records; /* of all partitions */
     uint64_t bytes_max;
     uint64_t until_ms;
+    bool is_full;
     struct wheel_timer timer;
 };
 
@@ -92,13 +94,15 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->error = kafka_error_of(answer->error);
     partition->first_offset = offset_in(answer, READ_OK__FIRST_OFFSET);
     partition->end_offset = offset_in(answer, READ_OK__END_OFFSET);
-    if (at != 0 && at + answer->batch.size > self->bytes_max) {
+    if (self->is_full || (at != 0 && at + answer->batch.size > self->bytes_max)) {
+        self->is_full = true;
         return; /* the next Fetch gets them */
     }
     *call->kafka->fetched +=
         (uint64_t) kafka_records_write(answer->body, answer->batch, &self->records);
     partition->records_at = at;
     partition->records.size = self->records.size - at;
+    kafka_call_count(call, partition->records.size);
 }
 
 static void write_page(struct kafka_call *call, struct kafka_partition *partition)
@@ -176,13 +180,12 @@ static void skip_if_idle(struct kafka_call *call, struct kafka_partition *partit
 }
 
 /* Read the partitions that may have records. */
-static void fetch_again(struct wheel_timer *timer, void *ud)
+static void fetch_read(struct kafka_call *call)
 {
-    struct kafka_call *call = ud;
     struct fetch *self = call->state;
     struct kafka_partition *all = self->partitions.all;
     size_t unread = 0;
-    (void) timer;
+    size_t reads = 0;
     for (size_t i = 0; i < self->partitions.count; i++) {
         if (!all[i].is_read && self->partitions.count >= MANY_PARTITIONS) {
             skip_if_idle(call, &all[i]);
@@ -190,14 +193,23 @@ static void fetch_again(struct wheel_timer *timer, void *ud)
         unread += !all[i].is_read;
     }
     uint64_t share = max_u64(self->bytes_max / max_u64(unread, 1), PAGE_BYTES_MIN);
-    for (size_t i = 0; i < self->partitions.count; i++) {
+    for (size_t i = 0; i < self->partitions.count && reads < ROUND_READS; i++) {
         if (!all[i].is_read && kafka_partition_begin(&self->partitions, call, &all[i]) != NULL) {
-            all[i].is_read = true;
-            ask_read(call, &all[i], AT(OFFSET), (uint64_t) all[i].offset + 1,
+            /* for a full reply, the last 0 records: only the offsets */
+            ask_read(call, &all[i], self->is_full ? AT(LAST_N) : AT(OFFSET),
+                     self->is_full ? 0 : (uint64_t) all[i].offset + 1,
                      min_u64((uint64_t) all[i].bytes_max, share), on_page);
+            reads++;
         }
+        all[i].is_read = true;
     }
-    kafka_then(call, fetch_decide);
+    kafka_then(call, reads == ROUND_READS ? fetch_read : fetch_decide);
+}
+
+static void fetch_again(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    fetch_read(ud);
 }
 
 static void read_position(struct kafka_call *call, struct kafka_partition *partition)
@@ -242,7 +254,7 @@ void kafka_fetch(struct kafka_call *call)
     if (call->in.is_bad) {
         kafka_reply(call);
     } else {
-        fetch_again(&self->timer, call);
+        fetch_read(call);
     }
 }
 

@@ -120,6 +120,7 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
         self->parts[1] = *more;
     }
     self->tails = hash64_new();
+    self->missed = hash64_new();
     wheel_timer_init(&self->timer, tick, self);
     self->requests = metrics_counter(metrics, "railgun_kafka_requests_total");
     self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total");
@@ -134,6 +135,7 @@ void *kafka_free(struct kafka *self)
     void *state = self->parts[1].state;
     wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
     kafka_tails_destroy(&self->tails);
+    hash64_destroy(&self->missed);
     buf_release(&self->scratch);
     buf_release(&self->plain);
     mem_free(self);

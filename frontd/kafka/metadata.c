@@ -74,11 +74,12 @@ static void write_topic(struct kafka_call *call, const struct wanted *wanted)
         const struct catalog_stream *stream = NULL;
         bool exists = kafka_find_partition(call, name, i, &stream) == KAFKA_OK;
         int64_t leader =
-            kafka_leader(call, exists ? stream : first, self->brokers, self->broker_count);
-        KAFKA_WRITE(&call->out, PUT(I16, exists ? KAFKA_OK : KAFKA_LEADER_NOT_AVAILABLE),
-                    PUT(I32, i), PUT(I32, exists ? leader : -1), PUT(I32, -1, .since = 7),
-                    PUT(ARRAY, 1), PUT(I32, leader), PUT(ARRAY, 1), PUT(I32, leader),
-                    PUT(ARRAY, 0, .since = 5), PUT_TAGS());
+            exists ? kafka_leader(call, stream, self->brokers, self->broker_count) : -1;
+        int64_t replica = leader >= 0 ? leader : self->brokers[0].id;
+        KAFKA_WRITE(&call->out, PUT(I16, leader >= 0 ? KAFKA_OK : KAFKA_LEADER_NOT_AVAILABLE),
+                    PUT(I32, i), PUT(I32, leader), PUT(I32, -1, .since = 7), PUT(ARRAY, 1),
+                    PUT(I32, replica), PUT(ARRAY, 1), PUT(I32, replica), PUT(ARRAY, 0, .since = 5),
+                    PUT_TAGS());
     }
     int64_t rights = self->wants_topic_rights == 0 ? INT32_MIN
                      : count != 0                  ? topic_rights(call, name)

@@ -19,6 +19,7 @@ struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
     struct hash64 *tails;     /* by log group: see tails.h */
+    struct hash64 *missed;    /* by log group: since when, as a number; see kafka_misses_leader */
     struct buf scratch;       /* for the body of a frame */
     struct buf plain;         /* for records after decompression */
     struct wheel_timer timer; /* runs while there are connections */
@@ -73,6 +74,7 @@ struct open_call {
     struct request *confirming;         /* see confirm.c; `next` waits for it */
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
+    struct wheel_timer timer; /* runs while frames wait for leaders */
     enum reply reply;
     bool is_produce;
     bool lets_next_begin; /* a Produce that has sent all its frames */
@@ -92,9 +94,9 @@ void kafka_call_free(struct open_call *self);
 void kafka_call_count(struct kafka_call *call, size_t bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
 void kafka_call_end(struct kafka_call *call, enum reply reply);
-/* Queue a frame. Without a call, nobody gets the answer. */
-void kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
-                       struct span body, kafka_answer_fn *answer, void *ud);
+/* Queue a frame. Without a call, nobody gets the answer. Returns NULL if memory is short. */
+struct ask *kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
+                              struct span body, kafka_answer_fn *answer, void *ud);
 /* Pass the first unsent frame to the session. Returns false if it must wait. */
 bool kafka_pass_frame(struct kafka_client *client);
 void kafka_drop_frames(struct kafka_client *client);

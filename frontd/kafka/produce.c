@@ -8,10 +8,12 @@
 #include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
+#include "frontd/session/quotas.h"
 
 enum {
     /* After so many bytes of records, a request goes on only when they are stored. So compression
@@ -42,13 +44,6 @@ void kafka_init_producer_id(struct kafka_call *call)
     kafka_reply(call);
 }
 
-/* The same on all nodes and in all releases. IDs are random, so they need no more mixing. */
-static uint64_t producer_of(const struct kafka_batch *batch)
-{
-    return ((uint64_t) batch->producer + (uint64_t) batch->epoch * UINT64_C(0x9e3779b97f4a7c15)) |
-           UINT64_C(1) << 63;
-}
-
 /* The number of a publish, from the sequence that follows it. Sequences wrap to 0, which is no
  * number. */
 static uint64_t number_of(int64_t next_sequence)
@@ -56,14 +51,15 @@ static uint64_t number_of(int64_t next_sequence)
     return ((uint64_t) (next_sequence - 1) & INT32_MAX) + 1;
 }
 
-/* Note an idempotent batch as open. Returns whether it is the oldest one: a stream that does not
- * know the producer takes no other. */
+/* Note an idempotent batch as open. Returns whether it is surely the oldest one: a stream that
+ * does not know the producer takes no other. */
 static bool open_batch(struct kafka_call *call, struct kafka_partition *partition,
                        const struct kafka_batch *batch)
 {
     struct produce *self = call->state;
     struct kafka_client *client = open_call_of(call)->client;
-    uint64_t key = hash_bytes(partition->topic, producer_of(batch)) + (uint64_t) partition->index;
+    uint64_t key = hash_bytes(partition->topic, (uint64_t) batch->producer) +
+                   (uint64_t) partition->index + ((uint64_t) batch->epoch << 32);
     partition->sequences = (struct kafka_sequences){
         .key = key | UINT64_C(1) << 63,
         .first = (uint32_t) batch->sequence,
@@ -80,8 +76,8 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
 {
     uint64_t after = number_of(batch->sequence);
     uint64_t number = number_of(batch->sequence + batch->count);
-    pb_append_fixed64(body, PUBLISH__PRODUCER, producer_of(batch));
-    pb_append_varint(body, PUBLISH__NUMBER, number);
+    pb_append_fixed64(body, PUBLISH__PRODUCER, (uint64_t) batch->producer | UINT64_C(1) << 63);
+    pb_append_varint(body, PUBLISH__NUMBER, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number);
     pb_append_varint(body, PUBLISH__OLDEST, is_oldest ? number : after);
     pb_append_varint(body, PUBLISH__AFTER, after);
 }
@@ -93,7 +89,9 @@ static void on_published(struct kafka_call *call, void *ud, const struct kafka_a
     struct kafka_partition *partition = ud;
     partition->problem = kafka_keep(call, answer->detail);
     partition->error = answer->error == ERR_WRONG_OFFSET ? KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER
-                                                         : kafka_error_of(answer->error);
+                       : answer->error == ERR_FENCED && partition->sequences.key != 0
+                           ? KAFKA_INVALID_PRODUCER_EPOCH
+                           : kafka_error_of(answer->error);
     if (answer->error == 0) {
         partition->offset = (int64_t) pb_find_varint(answer->body, PUBLISH_OK__BASE_OFFSET) - 1;
         *call->kafka->produced += pb_find_varint(answer->body, PUBLISH_OK__COUNT);
@@ -124,7 +122,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     size_t begin = pb_begin(body, PUBLISH__BATCH);
     enum kafka_error error =
         kafka_records_read(partition->records, size_max, &kafka->plain, body, &batch);
-    bool is_idempotent = batch.producer >= 0 && batch.sequence >= 0 && batch.count > 0;
+    bool is_idempotent = (batch.producer | batch.epoch | batch.sequence) >= 0 && batch.count > 0;
     bool is_oldest = is_idempotent && open_batch(call, partition, &batch);
     if (error != KAFKA_OK) {
         partition->error = error;
@@ -160,7 +158,7 @@ static void produce_reply(struct kafka_call *call)
     }
     *call->kafka->refused += failed;
     kafka_partitions_write(&self->partitions, call, write_partition);
-    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1));
+    KAFKA_WRITE(&call->out, PUT(I32, (int64_t) quotas_wait_ms(call->session), .since = 1));
     /* A client that wants no reply learns of a failure as in Kafka: the connection closes. */
     kafka_call_end(call, self->acks != 0 ? REPLY_READY : failed == 0 ? REPLY_NONE : REPLY_CLOSE);
 }

@@ -5,6 +5,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
+#include "frontd/kafka/brokers.h"
+
 enum {
     PRODUCERS_MAX = 65536,
     /* A batch that has not come again for so long was stored through another broker, or given up.
@@ -43,7 +45,7 @@ static void forget_expired(struct kafka_client *client, uint64_t now_ms)
     }
 }
 
-int kafka_producers_open(struct kafka_client *client, const struct kafka_sequences *batch)
+int kafka_producers_open(struct kafka_client *client, struct kafka_sequences *batch)
 {
     uint64_t now_ms = loop_now_ms(client->kafka->frontd->loop);
     struct producer *producer = hash64_get(client->producers, batch->key);
@@ -59,6 +61,8 @@ int kafka_producers_open(struct kafka_client *client, const struct kafka_sequenc
         client->kept_bytes += sizeof(*producer);
     }
     if (producer->until_ms <= now_ms) {
+        /* Java sends new batches to a new leader at once, but repeats only its oldest one. */
+        batch->may_overtake = batch->first != 0 && kafka_is_in_cluster(client->kafka->frontd);
         producer->open = *batch;
     }
     if (is_after(batch->end, producer->open.end)) {
@@ -69,7 +73,7 @@ int kafka_producers_open(struct kafka_client *client, const struct kafka_sequenc
     }
     producer->open.first = batch->first;
     producer->until_ms = now_ms + OPEN_MS_MAX;
-    return 1;
+    return !batch->may_overtake;
 }
 
 static bool is_retried(enum kafka_error error)
@@ -93,6 +97,9 @@ enum kafka_error kafka_producers_end(struct kafka_client *client,
         producer->until_ms = loop_now_ms(client->kafka->frontd->loop) + OPEN_MS_MAX;
         producer->has_gap = false;
     } else if (!is_after(batch->first, producer->open.first)) {
+        if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && batch->may_overtake) {
+            return KAFKA_NOT_ENOUGH_REPLICAS;
+        }
         producer->has_gap = !is_retried(error);
     } else if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && !producer->has_gap) {
         /* The missing batch comes again. Told of a gap, librdkafka would send all its open batches

@@ -13,14 +13,20 @@
 #include "frontd/kafka_admin/private.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/stream/to_logd.h"
 
-enum { TICK_MS = 100 };
+enum {
+    TICK_MS = 100,
+    PAUSE_MS = 1500, /* after so long, other brokers may take this one for dead */
+};
 
 struct kafka_admin {
     struct kafka_part part;
+    struct frontd *frontd;
     struct loop *loop;
     struct hash *namespaces;
     struct wheel_timer timer;
+    bool was_cut_off;
 };
 
 struct namespace_groups {
@@ -42,8 +48,14 @@ static void tick(struct wheel_timer *timer, void *ud)
 {
     struct kafka_admin *self = ud;
     size_t cursor = 0;
+    /* The groups may have had another coordinator meanwhile: their members must join again. */
+    bool is_cut_off = to_logd_is_cut_off(self->frontd->logd);
+    bool was_away =
+        (is_cut_off && !self->was_cut_off) ||
+        (kafka_is_in_cluster(self->frontd) && loop_now_ms(self->loop) > timer->due_ms + PAUSE_MS);
+    self->was_cut_off = is_cut_off;
     for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
-        if (!coordinator_tick(each->coordinator, loop_now_ms(self->loop))) {
+        if (was_away || !coordinator_tick(each->coordinator, loop_now_ms(self->loop))) {
             namespace_remove(self, each);
         }
     }
@@ -169,6 +181,7 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
 {
     struct kafka_admin *self = MEM_NEW(struct kafka_admin);
     self->part = (struct kafka_part){APIS, sizeof(APIS) / sizeof(APIS[0]), self};
+    self->frontd = frontd;
     self->loop = frontd->loop;
     self->namespaces = hash_new();
     wheel_timer_init(&self->timer, tick, self);

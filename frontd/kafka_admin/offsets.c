@@ -16,6 +16,11 @@ enum { METADATA_SIZE_MAX = 4096 };
 
 /* --- OffsetCommit --- */
 
+struct commit {
+    struct partitions list;
+    struct group_caller who;
+};
+
 static void commit_read(struct kafka_in *in, struct partition *partition)
 {
     KAFKA_READ(in, GET(I64, &partition->number), SKIP(I32, .since = 6),
@@ -30,8 +35,9 @@ static void commit_write(struct kafka_out *out, const struct partition *partitio
     KAFKA_WRITE(out, PUT(I16, partition->error));
 }
 
+/* The floor is only set if it is at most `floor_max` now. */
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
-                       kafka_answer_fn *answer)
+                       uint64_t floor_max, kafka_answer_fn *answer)
 {
     struct buf body = {0};
     pb_append_bytes(&body, GROUP_CONTROL__STREAM, partition->stream);
@@ -39,6 +45,10 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
     if (partition->number >= 0) {
         pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
+        size_t range = pb_begin(&body, GROUP_CONTROL__RANGE);
+        pb_append_varint(&body, OFFSET_RANGE__FIRST, 1);
+        pb_append_varint(&body, OFFSET_RANGE__LAST, floor_max + 1);
+        pb_end(&body, range);
     }
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
     kafka_ask(call, RAILGUN__FRAME__BODY_GROUP_CONTROL, buf_span(&body), answer, partition);
@@ -49,7 +59,33 @@ static void commit_done(struct kafka_call *call, void *ud, const struct kafka_an
 {
     struct partition *partition = ud;
     (void) call;
+    bool is_late = answer->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED);
+    partition->error =
+        is_late ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : groups_error_of(answer->error);
+}
+
+static int commit_check(struct kafka_call *call, struct span *ret_native)
+{
+    const struct commit *self = call->state;
+    int error = groups_check(call, self->who.group, ret_native);
+    return error != 0 ? error
+                      : coordinator_check_commit(admin_coordinator(call), &self->who,
+                                                 loop_now_ms(call->frontd->loop));
+}
+
+/* The first attempt cannot lower the floor: while it was under way, the partition may have got
+ * another owner. If the caller is still a member, it means to go back. */
+static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
     partition->error = groups_error_of(answer->error);
+    if (partition->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
+        partition->error = commit_check(call, &partition->group);
+        if (partition->error == 0) {
+            commit_ask(call, partition, partition->note,
+                       pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR), commit_done);
+        }
+    }
 }
 
 /* kafkajs commits -1 for "latest" and -2 for "earliest". The floor stays, and the note has the
@@ -62,42 +98,38 @@ static void commit_negative(struct kafka_call *call, void *ud, const struct kafk
         struct buf note = {0};
         buf_printf(&note, "%d %" PRIu64, partition->number == -2 ? -2 : -1,
                    pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR));
-        commit_ask(call, partition, buf_span(&note), commit_done);
+        commit_ask(call, partition, buf_span(&note), 0, commit_done);
         buf_release(&note);
     }
 }
 
 static void commit_reply(struct kafka_call *call)
 {
+    const struct commit *self = call->state;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
-    partitions_write(&call->out, call->state, commit_write);
+    partitions_write(&call->out, &self->list, commit_write);
     kafka_reply(call);
 }
 
 void admin_offset_commit(struct kafka_call *call)
 {
-    struct partitions *list = KAFKA_NEW(call, 1, struct partitions);
-    struct group_caller who = {0};
+    struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
+    struct group_caller *who = &self->who;
     struct span native = {0};
-    KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group), GET(I32, &who.generation),
-               GET_BYTES(STRING, &who.member), GET_BYTES(NULLABLE, &who.instance, .since = 7),
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation),
+               GET_BYTES(STRING, &who->member), GET_BYTES(NULLABLE, &who->instance, .since = 7),
                SKIP(I64, .before = 5));
-    (void) partitions_read(call, list, commit_read);
-    int error = groups_check(call, who.group, &native);
-    if (error == 0) {
-        error = coordinator_check_commit(admin_coordinator(call), &who,
-                                         loop_now_ms(call->frontd->loop));
-    }
-    for (struct partition *each = list->first; each != NULL; each = each->next) {
+    (void) partitions_read(call, &self->list, commit_read);
+    int error = commit_check(call, &native);
+    for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;
         if (each->error == 0 && each->number >= 0) {
-            commit_ask(call, each, each->note, commit_done);
+            commit_ask(call, each, each->note, (uint64_t) each->number, commit_tried);
         } else if (each->error == 0) {
-            commit_ask(call, each, span_of(""), commit_negative);
+            commit_ask(call, each, span_of(""), 0, commit_negative);
         }
     }
-    call->state = list;
     kafka_then(call, commit_reply);
 }
 
@@ -125,6 +157,7 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_ans
     uint64_t floor = 0;
     uint64_t noted = UINT64_MAX;
     uint64_t next = 0; /* stays 0 if the group has never been used */
+    bool holds = false;
     if (answer->error == ERR_NOT_FOUND) {
         partition->error = is_in_catalog(call, partition) ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
         return;
@@ -136,7 +169,9 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_ans
     }
     (void) PB_READ(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP),
                    PB_TO(GROUP_INFO__FLOOR, &floor), PB_TO(GROUP_INFO__NOTE, &note),
-                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NEXT_OFFSET, &next));
+                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NEXT_OFFSET, &next),
+                   PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
+    floor = holds ? noted : floor; /* if records are lost, the client learns it from its Fetch */
     partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
     if (noted == floor) {
         partition->note = kafka_keep(call, note);

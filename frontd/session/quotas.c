@@ -213,6 +213,14 @@ int quotas_check_publish(struct session *session, const struct frame_view *view)
     return ERR_AGAIN;
 }
 
+uint64_t quotas_wait_ms(const struct session *session)
+{
+    uint64_t free_ns = session_limit(session) != 0 ? now_ns(session->quota) + SECOND_NS : 0;
+    return free_ns != 0 && session->quota->paid_until_ns > free_ns
+               ? (session->quota->paid_until_ns - free_ns) / 1000000
+               : 0;
+}
+
 void quotas_published(struct session *session, size_t bytes)
 {
     struct quota *quota = session->quota;

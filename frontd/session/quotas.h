@@ -30,6 +30,8 @@ void quotas_catalog_changed(struct quotas *self);
 /* May the session publish this frame now? Returns 0 if so; ERR_AGAIN if the frame must wait; or 1
  * if it was refused and answered, because it has waited as long as the request timeout allows. */
 int quotas_check_publish(struct session *session, const struct frame_view *view);
+/* How long would a frame wait that the session publishes now? */
+uint64_t quotas_wait_ms(const struct session *session);
 /* Count the bytes of a frame that the session has published. */
 void quotas_published(struct session *session, size_t bytes);
 

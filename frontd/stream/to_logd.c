@@ -13,6 +13,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/leaders.h"
@@ -191,6 +192,23 @@ bool to_logd_reaches_all(const struct to_logd *self)
         }
     }
     return true;
+}
+
+bool to_logd_is_cut_off(const struct to_logd *self)
+{
+    const struct frontd *frontd = self->frontd;
+    int balance = 0;
+    for (size_t i = 0; i < self->count; i++) {
+        const struct upstream *logd = self->all[i];
+        uint64_t node = upstream_node(logd) != 0 ? upstream_node(logd) : frontd->node;
+        int weight = node == frontd->peers->nodes[0] ? 3 : 2;
+        if (upstream_link(logd) != NULL) {
+            balance += weight;
+        } else if (!upstream_rests(logd) && is_member(self, logd)) {
+            balance -= weight;
+        }
+    }
+    return balance < 0 && frontd->peers->node_count > 1;
 }
 
 /* On a node that is alone, all streams wait for the same logd: they need no shares. */

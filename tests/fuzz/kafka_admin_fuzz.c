@@ -14,6 +14,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
+#include "frontd/stream/to_logd.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -87,6 +88,16 @@ const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_co
     (void) call;
     *ret_count = 1;
     return &self;
+}
+
+bool kafka_is_in_cluster(const struct frontd *frontd)
+{
+    return frontd == NULL;
+}
+
+bool to_logd_is_cut_off(const struct to_logd *self)
+{
+    return self != NULL;
 }
 
 struct span kafka_cluster_id(struct kafka_call *call)
