@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
-        kills partitions planted store caches fuzz fuzz-bins docs compat lint
+        kills partitions kafka-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -157,6 +157,11 @@ partitions: ## let links, daemons, disks and clocks of three nodes fail while pr
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
 	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
 	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
+kafka-storms: ## let three nodes fail under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults, from seed FIRST (1) on
+	@$(BUILD_NOW) all
+	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
+	    echo "seed $$seed"; KAFKA_SEED=$$seed KAFKA_FAULTS=$(or $(FAULTS),30) \
+	        /usr/bin/python3 -B tests/gateways/kafka_storm_test.py $(B) || exit 1; done
 LISTS ?= logd history cluster keyed
 planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS))

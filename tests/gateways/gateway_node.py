@@ -19,6 +19,7 @@ import tempfile
 import time
 import traceback
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -63,13 +64,13 @@ class Node:
         self.program = build_dir() / "bin/adminctl"
         self.options = options or ("--nats-port", "0", "--kafka-port", "0")
         self.env = {"RAILGUN_FRONTD_TIMEOUTS_DRAIN_GRACE": "100ms", **(env or {})}
+        self.prefix: list[str] = []  # of each command for it
         for daemon in "FRONTD", "ROUTERD", "LOGD", "RAFTD", "TIERD", "PUSHD":
             self.env.setdefault(f"RAILGUN_{daemon}_HTTP_PORT", "0")
 
     def __enter__(self) -> "Node":
         try:
-            up = ("up", "--dir", str(self.dir), "--detach", "--port", "0", *self.options)
-            run(self.program, *up, env=self.env)
+            self.up()
         except BaseException:
             self.__exit__()
             raise
@@ -80,6 +81,18 @@ class Node:
         logs = "".join(file.read_text(errors="replace") for file in self.dir.glob("log/*.log"))
         self.folder.cleanup()
         assert "Sanitizer" not in logs and "runtime error" not in logs, logs[-8000:]
+
+    def up(self) -> None:
+        """Start the node, also again."""
+        up = ("up", "--dir", str(self.dir), "--detach", "--port", "0", *self.options)
+        run(*self.prefix, self.program, *up, env=self.env)
+
+    def signal_all(self, how: int) -> None:
+        """Send a signal to all processes of the node."""
+        first = (self.dir / "lock").read_text().strip()
+        for pid in first, *Path(f"/proc/{first}/task/{first}/children").read_text().split():
+            with suppress(ProcessLookupError):
+                os.kill(int(pid), how)
 
     def address(self, protocol: str) -> str:
         """Return host:port for "nats" or "kafka"."""
@@ -96,7 +109,7 @@ class Node:
 
     def command(self, *words: str) -> list[str]:
         """Return a command line of adminctl for this node."""
-        return [str(self.program), "--dir", str(self.dir), *words]
+        return [*self.prefix, str(self.program), "--dir", str(self.dir), *words]
 
     def adminctl(self, *words: str, stdin: str = "") -> str:
         """Run adminctl, which must succeed. Return its output."""

@@ -1,112 +1,152 @@
-"""Kafka clients in a cluster of three nodes. Needs the ports 9092 to 9094 and 7500 to 7799."""
+"""Kafka's requests in a cluster with faults. Needs the ports 9092 to 9094 and 7500 to 7799."""
 
-import json
 import signal
 import subprocess
-import threading
+import time
 from contextlib import ExitStack
 from typing import Any
 
-from gateway_node import PATIENCE, Node, main, run, wait_for
-from kafka.protocol import commit  # type: ignore[import]
-from kafka_wire_test import Client
+from gateway_node import Node, wait_for
+from kafka.protocol import commit, group, metadata  # type: ignore[import]
+from kafka_wire_test import Client, batch
+
+NAMES = "abcdefghijklmnopqrst"
 
 
-def metadata(node: Node) -> Any:
-    return json.loads(run("kcat", "-b", node.address("kafka"), "-L", "-J"))
+def describe(node: Node) -> Any:
+    return Client(node).send(metadata.MetadataRequest[1](None)).receive()
 
 
-def has_all(node: Node, nodes: list[Node]) -> bool:
-    """Does the node name exactly these as brokers?"""
+def has_brokers(node: Node, count: int) -> bool:
     try:
-        brokers = [broker["name"] for broker in metadata(node)["brokers"]]
-        return brokers == [each.address("kafka") for each in nodes]
-    except (AssertionError, FileNotFoundError):  # a gateway is starting
+        return len(describe(node).brokers) == count
+    except OSError:  # the gateway is starting
         return False
 
 
-def leaders_of(node: Node) -> dict[str, int]:
-    return {each["topic"]: each["partitions"][0]["leader"] for each in metadata(node)["topics"]}
+def leader(node: Node, topic: str) -> int:
+    return int(next(each[3][0][2] for each in describe(node).topics if each[1] == topic))
 
 
-def topic_led_elsewhere(node: Node) -> tuple[str, int]:
-    """Create topics until another node leads one. Return its name and that node's number."""
-    for name in (f"orders{i}" for i in range(10)):
-        node.adminctl("stream", "ensure", name)
-        node.adminctl("read", name)  # waits for the leader
-        leaders = leaders_of(node)
-        if leaders.get(name, 1) != 1:
-            return name, leaders[name]
-    raise AssertionError("the first node leads all topics")
+def groups_of(node: Node) -> list[str]:
+    """Return the groups that the node coordinates, by its own word."""
+    client = Client(node)
+    errors = [client.send(group.HeartbeatRequest[0](g, 1, "m")).receive().error_code for g in NAMES]
+    return [name for name, error in zip(NAMES, errors) if error != 16]
 
 
-def stored(node: Node, topic: str) -> int:
-    return int(json.loads(node.adminctl("stream", "info", topic, "-o", "json"))["records"])
+def check_only_one_half_has_coordinators(first: Node, second: Node) -> None:
+    for silent, other, groups in (first, second, []), (second, first, list(NAMES)):
+        silent.signal_all(signal.SIGSTOP)
+        try:
+            wait_for(lambda: groups_of(other) == groups)
+        finally:
+            silent.signal_all(signal.SIGCONT)
+        wait_for(lambda: groups_of(first) and groups_of(second))
 
 
-def check_a_node_without_the_others(first: Node, second: Node, topic: str) -> None:
-    """The third node is down already."""
+def check_no_batch_overtakes_through_another_broker(first: Node, second: Node) -> None:
+    def send(client: Client, sequence: int, producer: int, epoch: int = 0) -> tuple[int, int]:
+        return client.produce("t", batch(b"x", producer=producer, epoch=epoch, sequence=sequence))
 
-    def offset_error(group: str) -> int:
-        client = Client(first).send(commit.OffsetFetchRequest[2](group, [(topic, [0])]))
-        return int(client.receive().error_code)
+    one, other = Client(first), Client(second)
+    for epoch in 0, 1:
+        assert send(other, 1, 1, epoch) == (19, -1)
+        assert send(one, 0, 1, epoch) == (0, 2 * epoch)
+        assert send(other, 1, 1, epoch) == (0, 2 * epoch + 1)
+    assert [send(one, 70, 2) for _ in range(2)] == [(19, -1), (0, 4)]  # as if it was forgotten
+    assert [send(one, 72, 2) for _ in range(2)] == [(19, -1), (45, -1)]
 
-    wait_for(lambda: {offset_error(name) for name in "abcdefghijkl"} == {0, 16})
-    group = next(name for name in "abcdefghijkl" if offset_error(name) == 0)
-    first.kill("raftd", signal.SIGSTOP)
-    try:  # "no position" needs the word of the catalogue's leader
-        assert offset_error(group) == 14
+
+def check_a_delayed_commit_does_not_go_back(second: Node, *others: Node) -> None:
+    name, client = groups_of(second)[0], Client(second)
+    joined = client.send(group.JoinGroupRequest[0](name, 600_000, "", "c", [("p", b"")])).receive()
+    client.send(group.SyncGroupRequest[0](name, 1, joined.member_id, [])).receive()
+    assert client.commit(name, "t", 1, joined.member_id).error() == 0
+    second.kill("frontd-15", signal.SIGSTOP)
+    try:
+        client.commit(name, "t", 2, joined.member_id)
+        wait_for(lambda: any(Client(each).commit(name, "t", 4).error() == 0 for each in others))
     finally:
-        first.kill("raftd", signal.SIGCONT)
-    second.adminctl("down")
+        second.kill("frontd-15", signal.SIGCONT)
+    while (error := client.error()) == 14:
+        client.commit(name, "t", 2, joined.member_id)
+    assert error in (16, 25), error
+    wait_for(lambda: client.position(name, "t") == (4, "note", 0))
+
+
+def check_a_move_is_never_out_of_range(first: Node) -> None:
+    first.adminctl("stream", "ensure", "single", "--replicas", "1")
+    first.adminctl("pub", "single", stdin="x\n" * 3)
+    client = Client(first)
+    for target in 2, 3:
+        command = first.command("stream", "move", "single", "--to", str(target))
+        with subprocess.Popen(command) as move:
+            while move.poll() is None or leader(first, "single") != target:
+                (found,) = client.ask_records(0, single=2).records()
+                assert found in [(0, 3, [b"x"]), (6, -1, []), (7, -1, [])], found
+                time.sleep(0.01)  # the rate of the load
+        assert move.returncode == 0
+
+
+def check_a_partition_without_a_leader_holds_up_nothing(first: Node, third: Node) -> None:
+    """Requests time out after five minutes here, so only one that ends early gets its reply."""
+    third.signal_all(signal.SIGSTOP)
+    name = groups_of(first)[0]
+    reader, member = Client(first).ask_records(0, single=0), Client(first).commit(name, "single", 1)
+    assert reader.records() == [(6, -1, [])] and member.error() == 14
+    assert leader(first, "single") == -1 and reader.produce("single", batch(b"x")) == (6, -1)
+    wanted = [(6, -1, []), (0, 5, [b"x"])]
+    wait_for(lambda: reader.ask_records(0, single=0, t=4).records() == wanted)
+
+
+def check_a_node_without_the_others(first: Node, second: Node) -> None:
+    """The third node is silent already."""
+    name = groups_of(first)[-1]
+    second.signal_all(signal.SIGSTOP)
     # it cannot know that they are down, so it sends its clients to them
-    wait_for(lambda: len(metadata(first)["brokers"]) == 3)
-    wait_for(lambda: leaders_of(first)[topic] != 1)
-    reply = Client(first).send(commit.GroupCoordinatorRequest[0](group)).receive()
+    wait_for(lambda: has_brokers(first, 3) and leader(first, "t") in (2, 3))
+    reply = Client(first).send(commit.GroupCoordinatorRequest[0](name)).receive()
     assert reply.error_code == 0 and reply.coordinator_id != 1
-    assert offset_error(group) == 16
+    assert groups_of(first) == []
 
 
-def test_an_idempotent_producer_loses_and_repeats_nothing_when_its_broker_dies(first: Node) -> None:
-    def feed() -> None:
-        assert producer.stdin is not None
-        with producer.stdin as pipe:
-            while not enough.is_set():
-                lines.append(f"{len(lines):0200}\n")
-                pipe.write(lines[-1])
+def check_no_position_needs_the_leader_of_the_catalogue(node: Node) -> None:
+    name = groups_of(node)[-1]
+    node.kill("raftd", signal.SIGSTOP)
+    try:
+        assert Client(node).position(name, "single") == (-1, "", 14)
+    finally:
+        node.kill("raftd", signal.SIGCONT)
 
-    enough = threading.Event()
-    token = first.adminctl("cluster", "token").strip()
+
+def main() -> None:
+    def start(number: int, timeout: str, *joining: str) -> Node:
+        ports = "--kafka-port", str(9091 + number), "--cluster-port", str(7400 + 100 * number)
+        node = Node(*ports, *joining, env={"RAILGUN_FRONTD_TIMEOUTS_REQUEST": timeout})
+        nodes.append(stack.enter_context(node))
+        stack.callback(node.signal_all, signal.SIGCONT)
+        wait_for(lambda: all(has_brokers(each, number) for each in nodes))
+        return node
+
+    nodes: list[Node] = []
     with ExitStack() as stack:
-        nodes = [first]
-        for i in 1, 2:
-            joining = ("--cluster-port", str(7500 + 100 * i), "--join", token)
-            nodes.append(stack.enter_context(Node("--kafka-port", str(9092 + i), *joining)))
-        wait_for(lambda: all(has_all(node, nodes) for node in nodes))
+        first = start(1, "5m")
+        token = first.adminctl("cluster", "token").strip()
+        second = start(2, "9s", "--join", token)
+        check_only_one_half_has_coordinators(first, second)
+        third = start(3, "2s", "--join", token)
         first.adminctl("cluster", "status", "--wait")
-        topic, leader = topic_led_elsewhere(first)
-        kcat = ["kcat", "-b", first.address("kafka"), "-t", topic]
-        settings = "enable.idempotence=true batch.num.messages=5 queue.buffering.max.messages=100"
-        command = [*kcat, "-P", "-E", *(f"-X{each}" for each in settings.split())]
-        producer = subprocess.Popen(command, stdin=subprocess.PIPE, text=True)
-        stack.callback(producer.kill)
-        lines: list[str] = []
-        feeder = threading.Thread(target=feed, daemon=True)
-        feeder.start()
-        for daemon in "frontd-15", "logd", None:
-            goal = stored(first, topic) + 100
-            wait_for(lambda: stored(first, topic) > goal)
-            if daemon is not None:
-                nodes[leader - 1].kill(daemon)
-                wait_for(lambda: all(has_all(node, nodes) for node in nodes))
-        enough.set()
-        feeder.join(PATIENCE)
-        assert producer.wait(PATIENCE) == 0
-        nodes.pop().adminctl("down")
-        wait_for(lambda: has_all(first, nodes))
-        assert run(*kcat, "-C", "-e") == "".join(lines)
-        check_a_node_without_the_others(first, nodes[1], topic)
+        first.adminctl("stream", "ensure", "t")
+        second.adminctl("read", "t")  # waits for the leader
+        check_no_batch_overtakes_through_another_broker(first, second)
+        check_a_delayed_commit_does_not_go_back(second, first, third)
+        check_a_move_is_never_out_of_range(first)
+        check_no_position_needs_the_leader_of_the_catalogue(third)
+        check_a_partition_without_a_leader_holds_up_nothing(first, third)
+        check_a_node_without_the_others(first, second)
+    print("1 passed, 0 failed")
 
 
 if __name__ == "__main__":
-    main(globals(), "--kafka-port", "9092", "--cluster-port", "7500")
+    main()

@@ -10,10 +10,11 @@ import time
 from typing import Any
 
 import zstandard
-from gateway_node import PATIENCE, Node, main, wait_for
+from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka import codec  # type: ignore[import]
 from kafka.protocol import admin, commit, fetch  # type: ignore[import]
 from kafka.protocol import metadata, produce
+from kafka.protocol.offset import OffsetRequest  # type: ignore[import]
 from kafka.record import default_records, legacy_records  # type: ignore[import]
 from kafka.record import memory_records, util
 
@@ -50,6 +51,28 @@ class Client:
         self.send(produce.ProduceRequest[7](None, acks, 1000, [(topic, [(0, records)])]))
         _, error, offset, *_ = self.receive().topics[0][1][0]
         return error, offset
+
+    def commit(self, group: str, topic: str, offset: int, member: str = "") -> "Client":
+        topics = [(topic, [(0, offset, "note")])]
+        generation = 1 if member else -1
+        return self.send(commit.OffsetCommitRequest[2](group, generation, member, -1, topics))
+
+    def error(self) -> int:
+        """Return the outcome of a commit."""
+        return int(self.receive().topics[0][1][0][1])
+
+    def position(self, group: str, topic: str) -> Any:
+        """Return the committed offset, its metadata, and the error."""
+        self.send(commit.OffsetFetchRequest[1](group, [(topic, [0])]))
+        return self.receive().topics[0][1][0][1:]
+
+    def log_in(self, printed: str) -> "Client":
+        """Use the token in this output of adminctl."""
+        token = re.findall(r"rgt1[^@]*", printed)[0]
+        self.send(admin.SaslHandShakeRequest[1]("PLAIN"))
+        self.send(admin.SaslAuthenticateRequest[0](f"\0any\0{token}".encode()))
+        assert [self.receive().error_code for _ in range(2)] == [0, 0]
+        return self
 
     def ask_records(self, wait_ms: int, **offsets: int) -> "Client":
         topics = [(topic, [(0, offset, 1 << 20)]) for topic, offset in offsets.items()]
@@ -90,13 +113,38 @@ def test_a_repeated_batch_is_stored_once_and_only_a_gap_is_out_of_order(node: No
     wait_for(lambda: send(0, b"a", b"b")[0] not in (6, 7))
     assert [send(2 * i, b"a", b"b") for i in range(5)] == [(0, 2 * i) for i in range(5)]
     assert send(10, b"c") == (0, 10)
+    assert send(9, b"same end", b"other length") == (45, -1)
     assert send(0, b"raised epoch", epoch=1) == (0, 11)
+    node.kill("logd")
+    wait_for(lambda: send(0, b"raised epoch", epoch=1) == (0, 11))
+    assert send(11, b"delayed, of the old epoch") == send(10, b"c") == (47, -1)
     for _ in "first", "repeat":  # a producer that the stream does not know, or has forgotten
         assert send(WRAP - 2, b"d", b"e", producer=6) == (0, 12)
         assert send(0, b"wrapped", producer=6) == (0, 14)
         assert send(WRAP - 1, b"f", b"g", producer=7) == (0, 15)
         assert send(1, b"wrapped", producer=7) == (0, 17)
-    assert Client(node).ask_records(0, once=18).records() == [(0, 18, [])]
+    assert send(0, b"after a wrap", producer=7, epoch=32767) == (0, 18)
+    assert send(2, b"old", producer=7) == (47, -1)
+    assert Client(node).ask_records(0, once=19).records() == [(0, 19, [])]
+
+
+def test_a_producer_goes_on_after_an_hour_of_silence(_: Node) -> None:
+    later = "unshare --map-root-user --time --fork --monotonic 4000 --boottime 4000".split()
+    if subprocess.run([*later, "true"], check=False).returncode != 0:
+        print("skipped an_hour_of_silence: no time namespaces")
+        return
+    with Node("--kafka-port", "0") as node:
+        node.adminctl("stream", "ensure", "t")
+        for producer in 1, 2:
+            assert Client(node).produce("t", batch(b"x", producer=producer, sequence=0))[0] == 0
+        node.adminctl("down")
+        node.prefix = later
+        node.up()
+        client = Client(node)
+        for sequence in 0, 1:  # each makes the stream forget one producer
+            assert client.produce("t", batch(b"x", producer=3, sequence=sequence))[0] == 0
+        assert client.produce("t", batch(b"x", producer=1, sequence=1)) == (0, 4)
+        assert client.produce("t", batch(b"x", producer=2, sequence=9)) == (0, 5)  # it is forgotten
 
 
 def test_no_batch_overtakes_a_first_one_that_failed(node: Node) -> None:
@@ -127,17 +175,70 @@ def test_a_gateway_that_stood_still_drops_the_batches_that_waited(_: Node) -> No
 
 
 def test_a_native_group_that_has_acknowledged_nothing_is_at_offset_0(node: Node) -> None:
-    def position(group: str) -> Any:
-        client = Client(node).send(commit.OffsetFetchRequest[1](group, [("backlog", [0])]))
-        return client.receive().topics[0][1][0][1:]
-
     node.adminctl("stream", "ensure", "backlog")
     with subprocess.Popen(node.command("consume", "backlog", "-g", "native")) as consumer:
         try:
-            wait_for(lambda: position("native") == (0, "", 0))
+            wait_for(lambda: Client(node).position("native", "backlog") == (0, "", 0))
         finally:
             consumer.kill()
-    assert position("unknown") == (-1, "", 0)
+    assert Client(node).position("unknown", "backlog") == (-1, "", 0)
+
+
+def test_a_group_may_go_back_and_learns_of_records_that_it_has_lost(node: Node) -> None:
+    node.adminctl("stream", "ensure", "lost")
+    node.adminctl("pub", "lost", stdin="x\n" * 9)
+    client = Client(node)
+    assert [client.commit("g", "lost", offset).error() for offset in (7, 2)] == [0, 0]
+    node.adminctl("stream", "purge", "lost", "--keep", "5", "--yes", "lost")
+    assert client.position("g", "lost") == (2, "note", 0)
+    assert client.ask_records(0, lost=2).records() == [(1, -1, [])]
+    assert client.commit("g", "lost", 1).error() == 0
+    assert client.position("g", "lost") == (1, "note", 0)
+    node.adminctl("consume", "lost", "-g", "g", "-n", "1", "--prefetch", "1")
+    node.adminctl("stream", "purge", "lost", "--keep", "4", "--yes", "lost")
+    assert client.position("g", "lost") == (5, "", 0)
+
+
+def test_a_failure_gives_no_false_offset_and_no_final_error(_: Node) -> None:
+    env = {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "1s"}
+    with Node("--kafka-port", "0", env=env) as node:
+        node.adminctl("stream", "ensure", "t")
+        node.adminctl("pub", "t", "x")
+        wait_for(lambda: Client(node).commit("g", "t", 1).error() == 0)
+        clients = [Client(node) for _ in range(3)]
+        node.kill("logd", signal.SIGSTOP)
+        try:
+            clients[0].ask_records(0, t=1)
+            clients[1].send(OffsetRequest[1](-1, [("t", [(0, -1), (0, -2)])]))
+            clients[2].send(commit.OffsetFetchRequest[2]("g", [("t", [0])]))
+            assert Client(node).produce("t", batch(b"y")) in [(6, -1), (7, -1)]
+            assert clients[0].records() in ([(6, -1, [])], [(7, -1, [])])
+            assert set(clients[1].receive().topics[0][1]) <= {(0, 6, -1, -1), (0, 7, -1, -1)}
+            assert clients[2].receive().error_code == 14
+        finally:
+            node.kill("logd", signal.SIGCONT)
+
+
+def test_a_producer_above_its_quota_is_told_how_long_to_wait(node: Node) -> None:
+    node.adminctl("-N", "slow", "stream", "ensure", "t")
+    node.adminctl("quota", "set", "slow", "--publish-rate", "1K")
+    client = Client(node).log_in(node.adminctl("-N", "slow", "user", "add", "u", "--role", "write"))
+    client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, batch(bytes(200_000)))])]))
+    assert 0 < client.receive().throttle_time_ms < 200_000
+
+
+def test_consoles_get_the_sizes_and_idle_connections_have_keepalive(node: Node) -> None:
+    node.adminctl("stream", "ensure", "sized")
+    node.adminctl("pub", "sized", "x" * 1000)
+    client = Client(node)
+    client.send_bytes(35, 1, b"\xff" * 4)  # DescribeLogDirs, of all topics
+    reply = client.receive_bytes()
+    assert reply.startswith(struct.pack(">iih", 0, 1, 0))  # one folder, without an error
+    count, index, size = struct.unpack_from(">iiq", reply.partition(b"\5sized")[2])
+    assert (count, index) == (1, 0) and size >= 1000
+    there, here = client.socket.getpeername()[1], client.socket.getsockname()[1]
+    ends = f"( sport = :{there} and dport = :{here} )"
+    wait_for(lambda: "timer:(keepalive" in run("ss", "-tno", ends))
 
 
 def test_repeated_partitions_cannot_multiply_the_work(node: Node) -> None:
@@ -204,11 +305,15 @@ def test_idle_partitions_share_one_waiting_read_and_keep_their_rights(node: Node
         assert Client(node).produce(name, batch(b"v")) == (0, offsets[name])
         offsets[name] += 1
         assert client.records() == [(0, end, [b"v"] * (n == name)) for n, end in offsets.items()]
-    token = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", "writer", "--role", "write"))[0]
-    client = Client(node).send(admin.SaslHandShakeRequest[1]("PLAIN"))
-    client.send(admin.SaslAuthenticateRequest[0](f"\0any\0{token}".encode()))
-    assert [client.receive().error_code for _ in range(2)] == [0, 0]
-    assert client.ask_records(0, **offsets).records() == [(29, -1, [])] * 200
+    # more than one round of reads: a full reply still has all ends
+    offsets |= {f"many{i}": 0 for i in range(200, 460)}
+    client.send(metadata.MetadataRequest[1](list(offsets))).receive()
+    for name in "many200", "many201", "many459":
+        assert Client(node).produce(name, batch(bytes(600_000))) == (0, 0)
+    found = client.ask_records(0, **offsets).records()
+    assert sum(len(each[2]) for each in found) == 1 and found[459] == (0, 1, [])
+    client = Client(node).log_in(node.adminctl("user", "add", "writer", "--role", "write"))
+    assert client.ask_records(0, **offsets).records() == [(29, -1, [])] * 460
 
 
 def test_flexible_versions_name_topics_by_their_ids(node: Node) -> None:

@@ -1,0 +1,98 @@
+"""gateway_cluster: three nodes that can be killed, hang, and lose their links.
+
+    if enter_network():
+        with ExitStack() as stack:
+            cluster = Cluster(stack, "--nats")
+            with cluster.cut(0, 1, 2): ...
+"""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from gateway_node import Node, run
+
+
+def enter_network() -> bool:
+    """Start this program again in a network of its own. Return False if that is not allowed."""
+    unshare = ["unshare", "--map-root-user", "--net"]
+    if "GATEWAY_NETWORK" in os.environ:
+        return True
+    if subprocess.run([*unshare, "true"], check=False).returncode == 0:
+        os.environ["GATEWAY_NETWORK"] = "own"
+        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
+    print(f"skipped {Path(sys.argv[0]).stem}: no network namespaces")
+    return False
+
+
+class Cluster:
+    """Three nodes, each with a network of its own. Node i has the address 10.9.0.(i + 1)."""
+
+    def __init__(self, stack: ExitStack, *options: str) -> None:
+        self.nodes: list[Node] = []
+        bridge = "ip link add br0 type bridge; ip addr add 10.9.0.9/24 dev br0; ip link set br0 up"
+        run("sh", "-ec", f"ip link set lo up; {bridge}")
+        joining: list[str] = []
+        for number in 1, 2, 3:
+            env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true"}
+            env["RAILGUN_FRONTD_TIMEOUTS_REQUEST"] = "2s"
+            env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] = f"10.9.0.{number}"
+            node = Node(*options, "--listen", "0.0.0.0", *joining, env=env)
+            node.prefix = self.make_network(stack, number)
+            self.nodes.append(stack.enter_context(node))
+            joining = joining or ["--join", node.adminctl("cluster", "token").strip()]
+        self.wait_until_healthy()
+
+    @staticmethod
+    def make_network(stack: ExitStack, number: int) -> list[str]:
+        """Return the words that run a command in the new network."""
+        command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
+        holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert stack.enter_context(holder).stdout and holder.stdout and holder.stdout.read(1)
+        prefix = ["nsenter", f"--net=/proc/{holder.pid}/ns/net"]
+        link = f"ip link add v{number} type veth peer name eth0 netns {holder.pid}"
+        run("sh", "-ec", f"{link}; ip link set v{number} master br0 up")
+        address = f"ip addr add 10.9.0.{number}/24 dev eth0"
+        run(*prefix, "sh", "-ec", f"ip link set lo up; {address}; ip link set eth0 up")
+        return prefix
+
+    def wait_until_healthy(self) -> None:
+        self.nodes[0].adminctl("cluster", "status", "--wait")
+
+    @contextmanager
+    def kill(self, victim: int) -> Iterator[None]:
+        self.nodes[victim].signal_all(signal.SIGKILL)
+        yield
+        self.nodes[victim].up()
+
+    @contextmanager
+    def hang(self, victim: int, daemon: str = "") -> Iterator[None]:
+        def send(how: int) -> None:
+            if daemon:
+                node.kill(daemon, how)
+            else:
+                node.signal_all(how)
+
+        node = self.nodes[victim]
+        send(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            send(signal.SIGCONT)
+
+    @contextmanager
+    def cut(self, victim: int, *others: int) -> Iterator[None]:
+        """Lose all packets between a node and these others. Clients still reach it."""
+        pairs = [pair for i in others for pair in ((i, victim), (victim, i))]
+        for one, other in pairs:
+            wrong = f"ip neigh replace 10.9.0.{other + 1} lladdr 02:00:00:00:00:00 dev eth0"
+            run(*self.nodes[one].prefix, *wrong.split())
+        try:
+            yield
+        finally:
+            for one, other in pairs:
+                run(*self.nodes[one].prefix, *f"ip neigh del 10.9.0.{other + 1} dev eth0".split())
