@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "tests/fuzz/lib/strict.h"
 
@@ -51,6 +52,7 @@ static void records_compare(struct span batch, const Railgun__RecordBatch *their
         INVARIANT(is_same(record.id, expected->has_id, expected->id));
         INVARIANT(is_same(record.key, expected->has_key, expected->key));
         INVARIANT(record.not_before_us == expected->not_before_us);
+        INVARIANT(record.event_ms == expected->event_ms && record.is_null == expected->is_null);
         headers_compare(&record, expected);
         counted.records++;
         counted.with_id += expected->has_id ? 1 : 0;
@@ -182,10 +184,28 @@ static void walk_unchecked(struct span batch, uint32_t skip, uint32_t records_ma
     (void) batch_slice(batch, skip, records_max, bytes_max, &slice, &taken);
 }
 
-static bool has_empty_id(const Railgun__RecordBatch *batch)
+/* In old data, unknown fields may have the numbers of event_ms and is_null, and any wire type.
+ * protobuf-c refuses them, or takes them for a bool. */
+static bool has_old_fields(struct span batch)
+{
+    struct batch_record record;
+    struct pb_field field;
+    while (batch_next(&batch, &record) == 1) {
+        while (pb_next(&record.raw, &field) == 1) {
+            if ((field.number == RECORD__EVENT_MS || field.number == RECORD__IS_NULL) &&
+                field.type != PB_VARINT) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool has_bad_record(const Railgun__RecordBatch *batch)
 {
     for (size_t i = 0; i < batch->n_records; i++) {
-        if (batch->records[i]->has_id && batch->records[i]->id.len == 0) {
+        const Railgun__Record *each = batch->records[i];
+        if ((each->has_id && each->id.len == 0) || (each->is_null && each->payload.len != 0)) {
             return true;
         }
     }
@@ -210,16 +230,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     Railgun__RecordBatch *theirs = railgun__record_batch__unpack(NULL, batch.size, batch.data);
 
     walk_unchecked(batch, data[1] % 4, data[2], data[3]);
-    if (result == 0) {
+    if (result == 0 && !has_old_fields(batch)) {
         INVARIANT(theirs != NULL && theirs->base.n_unknown_fields == 0);
         INVARIANT(
             !strict_reason(batch.data, batch.size, &railgun__record_batch__descriptor, NULL, 8));
         records_compare(batch, theirs, &summary);
+    }
+    if (result == 0) {
         limits_compare(batch, summary.records, &limits);
         slices_join(batch, summary.records, data[1], data[2] * 4U);
         build_compare(batch);
     } else if (result == ERR_BAD_REQUEST) {
-        INVARIANT(theirs == NULL || has_empty_id(theirs));
+        INVARIANT(theirs == NULL || has_bad_record(theirs) || has_old_fields(batch));
         INVARIANT(at_fault != UINT32_MAX);
     } else {
         INVARIANT(result == ERR_PROTOCOL && at_fault != UINT32_MAX);

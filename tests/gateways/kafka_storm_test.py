@@ -216,6 +216,9 @@ def storm(cluster: Cluster, load: Load) -> None:
         with faults[name](victim):
             load.wait_for_progress()
             print(f"all goes on after {time.monotonic() - start:.1f} s", flush=True)
+            until = start + dice.uniform(0, 12 if "KAFKA_FAULTS" in os.environ else 0)
+            while time.monotonic() < until:
+                load.wait_for_progress()
         cluster.wait_until_healthy()
     load.wait_for_progress()
     load.check(cluster.nodes[0])

@@ -1,6 +1,7 @@
 """Kafka's protocol byte by byte: what real clients send only by bad luck, or never."""
 
 import gzip
+import os
 import re
 import signal
 import socket
@@ -217,6 +218,34 @@ def test_a_failure_gives_no_false_offset_and_no_final_error(_: Node) -> None:
             assert clients[2].receive().error_code == 14
         finally:
             node.kill("logd", signal.SIGCONT)
+
+
+def test_records_in_the_object_store_are_never_out_of_range(_: Node) -> None:
+    def first() -> Any:
+        (found,) = Client(node).ask_records(0, t=0).records()
+        assert found[0] in (0, 6, 7), found
+        return found[2][:1]
+
+    small = "JOURNAL_FILE_SIZE=2M JOURNAL_RESERVE=2M JOURNAL_RELEASE_INTERVAL=50ms HISTORY_LOCAL=1"
+    small += " HISTORY_JOURNAL=1M DB_SAVE_INTERVAL=50ms LIMITS_BATCH_SIZE=512K LIMITS_RECORD_SIZE=64K"
+    env = dict(f"RAILGUN_LOGD_{each}".split("=") for each in small.split())
+    with Node("--kafka-port", "0", env=env | {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
+        node.adminctl("stream", "ensure", "t")
+        node.adminctl("pub", "t", stdin="first\n" + os.urandom(5_000_000).hex("\n", 20_000))
+        on_disk = "sh", "-c", f"cat {node.dir}/data/logd/chunks/* | wc -c"
+        wait_for(lambda: int(run(*on_disk)) > 2_000_000)
+        (node.dir / "store").mkdir()
+        node.adminctl("store", "set", f"dir:{node.dir}/store")
+        node.adminctl("store", "ship", "--wait")
+        wait_for(lambda: int(run(*on_disk)) < 1_000_000)
+        node.kill("tierd", signal.SIGSTOP)
+        try:
+            node.kill("logd")  # so that it has nothing in memory
+            node.adminctl("stream", "info", "t")
+            assert first() == []
+        finally:
+            node.kill("tierd", signal.SIGCONT)
+        wait_for(lambda: first() == [b"first"])
 
 
 def test_a_producer_above_its_quota_is_told_how_long_to_wait(node: Node) -> None:
