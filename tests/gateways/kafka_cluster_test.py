@@ -60,17 +60,16 @@ def check_no_batch_overtakes_through_another_broker(first: Node, second: Node) -
 
 def check_a_delayed_commit_does_not_go_back(second: Node, *others: Node) -> None:
     name, client = groups_of(second)[0], Client(second)
-    joined = client.send(group.JoinGroupRequest[0](name, 600_000, "", "c", [("p", b"")])).receive()
-    client.send(group.SyncGroupRequest[0](name, 1, joined.member_id, [])).receive()
-    assert client.commit(name, "t", 1, joined.member_id).error() == 0
+    member = client.join(name)
+    assert client.commit(name, "t", 1, member).error() == 0
     second.kill("frontd-15", signal.SIGSTOP)
     try:
-        client.commit(name, "t", 2, joined.member_id)
+        client.commit(name, "t", 2, member)
         wait_for(lambda: any(Client(each).commit(name, "t", 4).error() == 0 for each in others))
     finally:
         second.kill("frontd-15", signal.SIGCONT)
     while (error := client.error()) == 14:
-        client.commit(name, "t", 2, joined.member_id)
+        client.commit(name, "t", 2, member)
     assert error in (16, 25), error
     wait_for(lambda: client.position(name, "t") == (4, "note", 0))
 

@@ -15,6 +15,8 @@ from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka import codec  # type: ignore[import]
 from kafka.protocol import admin, commit, fetch  # type: ignore[import]
 from kafka.protocol import metadata, produce
+from kafka.protocol.group import JoinGroupRequest, LeaveGroupRequest  # type: ignore[import]
+from kafka.protocol.group import SyncGroupRequest
 from kafka.protocol.offset import OffsetRequest  # type: ignore[import]
 from kafka.record import default_records, legacy_records  # type: ignore[import]
 from kafka.record import memory_records, util
@@ -52,6 +54,12 @@ class Client:
         self.send(produce.ProduceRequest[7](None, acks, 1000, [(topic, [(0, records)])]))
         _, error, offset, *_ = self.receive().topics[0][1][0]
         return error, offset
+
+    def join(self, group: str) -> str:
+        """Become the only member. Return its ID."""
+        joined = self.send(JoinGroupRequest[0](group, 600_000, "", "c", [("p", b"")])).receive()
+        self.send(SyncGroupRequest[0](group, 1, joined.member_id, [])).receive()
+        return str(joined.member_id)
 
     def commit(self, group: str, topic: str, offset: int, member: str = "") -> "Client":
         topics = [(topic, [(0, offset, "note")])]
@@ -200,6 +208,25 @@ def test_a_group_may_go_back_and_learns_of_records_that_it_has_lost(node: Node) 
     assert client.position("g", "lost") == (5, "", 0)
 
 
+def test_a_commit_does_not_go_back_if_its_member_has_left_meanwhile(node: Node) -> None:
+    node.adminctl("stream", "ensure", "left")
+    node.adminctl("pub", "left", stdin="x\n" * 9)
+    client, newer, older = Client(node), Client(node), Client(node)
+    member = client.join("g")
+    assert [each.commit("g", "left", 1, member).error() for each in (newer, older)] == [0, 0]
+    node.kill("logd", signal.SIGSTOP)
+    try:
+        for each, offset in (newer, 9), (older, 5):
+            each.commit("g", "left", offset, member)
+            for _ in range(2):  # by then, the gateway has read the commit
+                client.send(admin.ApiVersionRequest[0]()).receive()
+        assert client.send(LeaveGroupRequest[0]("g", member)).receive().error_code == 0
+    finally:
+        node.kill("logd", signal.SIGCONT)
+    assert (newer.error(), older.error()) == (0, 25)
+    assert client.position("g", "left") == (9, "note", 0)
+
+
 def test_a_failure_gives_no_false_offset_and_no_final_error(_: Node) -> None:
     env = {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "1s"}
     with Node("--kafka-port", "0", env=env) as node:
@@ -227,7 +254,8 @@ def test_records_in_the_object_store_are_never_out_of_range(_: Node) -> None:
         return found[2][:1]
 
     small = "JOURNAL_FILE_SIZE=2M JOURNAL_RESERVE=2M JOURNAL_RELEASE_INTERVAL=50ms HISTORY_LOCAL=1"
-    small += " HISTORY_JOURNAL=1M DB_SAVE_INTERVAL=50ms LIMITS_BATCH_SIZE=512K LIMITS_RECORD_SIZE=64K"
+    small += " HISTORY_JOURNAL=1M DB_SAVE_INTERVAL=50ms"
+    small += " LIMITS_BATCH_SIZE=512K LIMITS_RECORD_SIZE=64K"
     env = dict(f"RAILGUN_LOGD_{each}".split("=") for each in small.split())
     with Node("--kafka-port", "0", env=env | {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
         node.adminctl("stream", "ensure", "t")
