@@ -52,7 +52,7 @@ class Producer:
     def __init__(self, name: str, is_hasty: bool = False) -> None:
         self.name, self.is_hasty = name, is_hasty
         self.sent = 0
-        self.acknowledged: dict[bytes, tuple[int, int]] = {}
+        self.acknowledged: dict[bytes, tuple[int, Any]] = {}
         self.failures: list[Any] = []
         own = {"enable.idempotence": True, "batch.num.messages": 2, "linger.ms": 0}
         timeouts = {"message.timeout.ms": 3000 if is_hasty else 0, "request.timeout.ms": 3000}
@@ -158,7 +158,7 @@ class Load:
         for each in self.producers:
             for value, (partition, offset) in each.acknowledged.items():
                 # librdkafka knows no offset if the success of a later batch was the answer
-                is_there = offset < 0 or log.get((partition, offset)) == value
+                is_there = offset is None or log.get((partition, offset)) == value
                 assert is_there, f"{value!r} is not at {partition}, {offset}"
             assert each.acknowledged.keys() <= set(log.values()), f"{each.name}: records are lost"
             if not each.is_hasty:  # as in Kafka, a raised epoch may repeat what was in flight

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "logd/ids/origins.h"
 #include "tests/lib/test.h"
@@ -221,4 +222,33 @@ TEST_WITH(trio, a_wrong_offset_is_not_answered_before_the_record_there_is_commit
     node_wait(&trio->nodes[leader].node, &second);
     ck_assert_int_eq(second.status, ERR_NOT_LEADER);
     ck_assert(!first.done);
+}
+
+/* Returns the error. Without one, the publish is stored. */
+static int chain(struct origins *self, uint64_t epoch, uint32_t after, uint32_t number)
+{
+    struct origins_chained chained = {true, epoch << HOT_EPOCH_SHIFT | number, after, number};
+    struct origin origin = {.producer = 1};
+    int error = origins_unwrap(self, &chained, 1, &origin);
+    if (error == 0) {
+        apply(self, 1, origin.number, origin.oldest, 1);
+    }
+    return error;
+}
+
+TEST(wraps_never_raise_the_epoch_and_a_saved_epoch_fences)
+{
+    struct origins *origins CLOSED_BY(origins_destroy) = origins_new();
+    struct origins *loaded CLOSED_BY(origins_destroy) = origins_new();
+    struct buf saved CLOSED_BY(buf_release) = {0};
+    uint32_t number = UINT32_MAX;
+    while (chain(origins, 5, number, number - 1) == 0) {
+        number--;
+    }
+    ck_assert_uint_eq(UINT32_MAX - number, 1 + 131071);
+    ck_assert_int_eq(chain(origins, 6, 0, 1), 0);
+    origins_write(origins, 1, &saved);
+    ck_assert_int_eq(origins_read(loaded, pb_find_bytes(buf_span(&saved), 1)), 0);
+    ck_assert_int_eq(chain(loaded, 5, 1, 2), ERR_FENCED);
+    ck_assert_int_eq(chain(loaded, 6, 1, 2), 0);
 }
