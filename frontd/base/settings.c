@@ -49,6 +49,9 @@ static const struct conf_key keys[] = {
      "whose connection string has a pin still get the cluster's. Read again when it changes."},
     {"tls.key", CONF_STRING, AT(tls_key), "", 0, 4096, false,
      "File with the key of tls.certificate, without a password. Both are PEM or DER."},
+    {"tls.names", CONF_STRING, AT(tls_names), "", 0, 2048, false,
+     "Up to 8 further names or addresses for the cluster's certificate, separated by commas, such "
+     "as that of a load balancer. NATS and Kafka clients check them."},
     {"tls.lifetime", CONF_DURATION, AT(tls_life_ms), "30 days", 1000, UINT64_C(31536000000), false,
      "How long the certificates that the cluster makes are valid. Each is renewed after a third "
      "of this time."},

@@ -24,6 +24,7 @@ struct settings {
     bool insecure_listen;
     char *tls_certificate; /* a file; "": none */
     char *tls_key;
+    char *tls_names;
     uint64_t tls_life_ms;
     char *listen_local; /* the role of local clients without a token, or "none" */
     char *http_origins; /* separated by commas or spaces */

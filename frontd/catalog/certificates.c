@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/tls/company.h"
@@ -223,6 +224,9 @@ void certificates_renew(struct certificates *self)
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(names[i]));
+    }
+    for (struct span rest = span_of(frontd->settings->tls_names); rest.size != 0;) {
+        pb_append_bytes(&meta, CATALOG_SIGN__NAMES, str_trim(str_take(&rest, ',')));
     }
     pb_append_varint(&meta, CATALOG_SIGN__LIFE_MS, frontd->settings->tls_life_ms);
     struct request *request = request_take(frontd->requests);

@@ -22,7 +22,7 @@ enum {
     /* most authorities in all; retired ones are kept, so that no other node can bring them back */
     ALL_MAX = 1024,
     FILE_MAX = 1 << 20,
-    NAMES_MAX = 8,
+    NAMES_MAX = 17, /* 8 of frontd, 8 of its tls.names, and one of raftd */
     NAME_SIZE = 254,
 };
 
