@@ -113,6 +113,19 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
     }
 }
 
+/* A cluster never raises its level by itself. */
+static void gateway_check_level(const struct frontd *self)
+{
+    static const char problem[] = "Kafka and JetStream need level 3. When all nodes have this "
+                                  "version: adminctl cluster upgrade";
+    bool lacks_level =
+        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_NEWEST && self->peers->node_count > 1;
+    daemon_warn(self->context, lacks_level ? problem : "");
+    if (lacks_level && self->has_new_nodes) {
+        log_warn("the cluster has level 2", "problem=\"%s\" action=\"they are refused\"", problem);
+    }
+}
+
 static void frontd_catalog_changed(struct frontd *self)
 {
     if (!catalog_is_known(self->catalog)) {
@@ -126,6 +139,9 @@ static void frontd_catalog_changed(struct frontd *self)
         daemon_ready(self->context);
     }
     bus_require_level(self->bus, catalog_mode(self->catalog)->level);
+    if (self->ports != NULL) {
+        gateway_check_level(self);
+    }
     away_set(self->away, AWAY_ON_HOLD,
              catalog_mode(self->catalog)->is_on_hold
                  ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"

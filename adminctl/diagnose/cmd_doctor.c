@@ -39,23 +39,28 @@ static bool is_left_out(const struct place *place, const char *daemon)
            access(path, F_OK) != 0;
 }
 
-static void check_stopped(struct doctor *doctor, const struct place *place)
+static void add_stopped(struct doctor *doctor, const struct place *place, const char *daemon,
+                        unsigned instance)
 {
     const struct child_place logs = {.dir = place->dir, .to_files = place->dir[0] != '\0'};
+    struct child child;
+    char why[CHILD_ERROR_SIZE];
+    child_init(&child, daemon, instance);
+    child_last_error(&child, &logs, why);
+    doctor_add(doctor, "daemon",
+               logs.to_files ? "read its log; it is started again every few seconds"
+                             : "systemctl status 'railgun-*', journalctl -u 'railgun-*'",
+               "%s is down%s%s", instance == 0 ? daemon : child.name,
+               why[0] != '\0' ? "; its last error: " : "", why);
+    child_release(&child);
+}
+
+static void check_stopped(struct doctor *doctor, const struct place *place)
+{
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
-        struct child child;
-        char why[CHILD_ERROR_SIZE];
-        if (place->is_running[i] || is_left_out(place, node_daemons[i])) {
-            continue;
+        if (!place->is_running[i] && !is_left_out(place, node_daemons[i])) {
+            add_stopped(doctor, place, node_daemons[i], 0);
         }
-        child_init(&child, node_daemons[i], 0);
-        child_last_error(&child, &logs, why);
-        doctor_add(doctor, "daemon",
-                   logs.to_files ? "read its log; it is started again every few seconds"
-                                 : "systemctl status 'railgun-*', journalctl -u 'railgun-*'",
-                   "%s is down%s%s", node_daemons[i], why[0] != '\0' ? "; its last error: " : "",
-                   why);
-        child_release(&child);
     }
 }
 
@@ -186,7 +191,9 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         const Railgun__DaemonInfo *daemon = answer->node->daemons[i];
         const char *name = daemon->daemon != NULL ? daemon->daemon : "";
         const char *state = daemon->state != NULL ? daemon->state : "unknown";
-        if (strcmp(state, "down") == 0 && is_running(place, name)) {
+        if (strcmp(state, "down") == 0 && strcmp(name, "frontd-15") == 0 && daemon->pid == 0) {
+            add_stopped(doctor, place, "frontd", SCALE_GATEWAY);
+        } else if (strcmp(state, "down") == 0 && is_running(place, name)) {
             add_hung(doctor, place, name);
         } else if (strcmp(state, "waiting") == 0) {
             doctor_add(doctor, "daemon", "start what it waits for, or correct cluster.seeds",

@@ -24,11 +24,13 @@
 #include "common/store/lock.h"
 #include "common/wire/cluster.h"
 #include "common/wire/invitation.h"
+#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/node/certificate.h"
 #include "adminctl/base/ctl.h"
+#include "adminctl/base/health.h"
 #include "adminctl/node/join.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
@@ -232,6 +234,25 @@ static void tell_gateway(const char *dir, struct output *out)
     }
 }
 
+/* Say what the gateway lacks with the data of version 0.1.0. */
+static void tell_level(struct ctl *ctl, const char *dir)
+{
+    Railgun__ClusterOk *answer = NULL;
+    ctl->is_quiet = true;
+    bool is_old = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level &&
+                  answer->level < CLUSTER_LEVEL_NEWEST;
+    ctl->is_quiet = false;
+    if (is_old && answer->n_nodes > 1) {
+        ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
+                 "nodes have this version, run: adminctl --dir '%s' cluster upgrade",
+                 dir);
+    } else if (is_old) {
+        ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
+                 "it; afterwards you cannot go back to version 0.1.0");
+    }
+    SCAN_FREE(&answer);
+}
+
 /* In the parent of a detached supervisor: wait for the line that it writes. */
 static int wait_ready(struct ctl *ctl, const struct supervisor_options *options, int fd,
                       uint64_t timeout_ms, bool joins)
@@ -278,6 +299,9 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     int result = tell_clients(ctl, dir);
     if (result != 0) {
         return result;
+    }
+    if (scale_has_gateway(&options->scale)) {
+        tell_level(ctl, dir);
     }
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);

@@ -31,6 +31,10 @@ uint64_t presence_mask(const struct presence *self); /* one bit for each live in
  * on_change. */
 void presence_look(struct presence *self);
 
+/* Is this frontd a gateway that runs, or that has ended without being stopped? It removes the files
+ * with its addresses only when it stops in order. */
+bool presence_is_gateway(const char *run_dir, const char *name);
+
 /* "frontd-3" -> 3 for kind "frontd"; -1: another name. */
 int presence_instance(const char *kind, const char *name);
 

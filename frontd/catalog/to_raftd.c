@@ -10,6 +10,7 @@
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -21,6 +22,7 @@ enum {
     WATCH_AGAIN_MS = 1000,
     WATCH_SOON_MS = 50,
     WHEN_MS_MAX = 5000, /* longest wait for a revision */
+    LEVEL_AGAIN_MS = 1000,
 };
 
 struct to_raftd {
@@ -37,7 +39,10 @@ struct to_raftd {
     uint64_t refresh_asked;
     uint64_t refresh_wanted;
     uint64_t refresh_done;
-    struct list waiting; /* held requests, linked by of_queue */
+    bool is_level_asked;     /* the request to raise the level is open */
+    int level_error;         /* why the last one has not raised it */
+    uint64_t level_again_ms; /* no new one before this time */
+    struct list waiting;     /* held requests, linked by of_queue */
     struct wheel_timer waiting_timer;
 };
 
@@ -211,6 +216,57 @@ bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
     }
     *mark = 0;
     return true;
+}
+
+/* --- the level of a node that is alone --- */
+
+static void level_end(struct request *request)
+{
+    struct to_raftd *self = request->frontd->raftd;
+    if (self != NULL) { /* else it is shutting down */
+        self->is_level_asked = false;
+        self->level_again_ms = loop_now_ms(self->frontd->loop) + LEVEL_AGAIN_MS;
+        self->events.on_change(self->frontd);
+    }
+}
+
+static void level_answered(struct request *request, enum bus_outcome outcome,
+                           const struct bus_message *reply)
+{
+    struct to_raftd *self = request->frontd->raftd;
+    int error = outcome == BUS_OK ? reply->status : ERR_NO_QUORUM;
+    if (self == NULL) {
+        return;
+    }
+    self->level_error = error == 0 || error == ERR_UNSUPPORTED ? ERR_UNSUPPORTED : ERR_NO_QUORUM;
+    request->resume = level_end;
+    to_raftd_when(self, request, error == 0 ? pb_find_varint(reply->meta, ENSURE_OK__REVISION) : 0);
+}
+
+int to_raftd_raise_level(struct to_raftd *self)
+{
+    if (loop_now_ms(self->frontd->loop) < self->level_again_ms) {
+        return self->level_error;
+    }
+    if (self->is_level_asked || !to_raftd_has_room(self)) {
+        return ERR_AGAIN;
+    }
+    struct request *request = request_take(self->frontd->requests);
+    struct buf meta = {0}; /* an Ensure that changes nothing */
+    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, span_of("default"));
+    size_t ensure = pb_begin(&meta, CATALOG_ENSURE__ENSURE);
+    pb_append_varint(&meta, ENSURE__KIND, RAILGUN__KIND__KIND_EXCHANGE);
+    pb_append_bytes(&meta, ENSURE__NAME, span_of("level"));
+    pb_append_varint(&meta, ENSURE__VERSION, 1);
+    pb_append_varint(&meta, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CHECK);
+    pb_end(&meta, ensure);
+    pb_append_varint(&meta, CATALOG_ENSURE__FOR_TRANSACTIONS, 1);
+    self->is_level_asked = true;
+    request->frontd = self->frontd;
+    request->done = level_answered;
+    to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
+    buf_release(&meta);
+    return ERR_AGAIN;
 }
 
 /* --- the watch --- */

@@ -40,6 +40,10 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
  * let the frame wait: its handler is called again when the catalogue is up to date. */
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
 
+/* Let the raftd of a node that is alone raise its level. Returns ERR_AGAIN: let the frame wait, its
+ * handler is called again; or ERR_UNSUPPORTED or ERR_NO_QUORUM if that has just failed. */
+int to_raftd_raise_level(struct to_raftd *self);
+
 /* Handle bus events about the link to raftd. */
 void to_raftd_on_up(struct to_raftd *self);
 void to_raftd_on_down(struct to_raftd *self);

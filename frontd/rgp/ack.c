@@ -171,11 +171,12 @@ int handle_pull(struct session *self, const struct frame_view *view, struct payl
         return session_refuse(self, view, ERR_BAD_REQUEST,
                               "a Pull needs a free corr, and the last one must be answered");
     }
-    if (session_has_level(self, view, "Pull")) {
+    int result = session_need_level(self, view, "Pull");
+    if (result == 0) {
         credit_grant(&channel->credit, credit.messages,
                      credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes));
         channel_touch(channel);
         pull_begin(channel, view->corr, (uint32_t) pb_find_varint(view->body, PULL__WAIT_MS));
     }
-    return 0;
+    return result == ERR_AGAIN ? ERR_AGAIN : 0;
 }

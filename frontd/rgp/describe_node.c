@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/bus/dir.h"
 #include "common/bus/nodes.h"
+#include "common/bus/presence.h"
 #include "common/daemon/status.h"
 #include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
@@ -220,6 +221,23 @@ static void ask_optional(struct gathering *gathering, const struct frontd *front
     }
 }
 
+/* Ask the other frontds of this node. Of those that do not run, report only the gateway. */
+static void ask_neighbours(struct gathering *gathering, struct frontd *frontd)
+{
+    static const char gateway[] = "frontd-15";
+    bool has_gateway = strcmp(frontd->name, gateway) == 0;
+    int instance = 0;
+    for (unsigned cursor = 0; (instance = neighbours_next(frontd->neighbours, &cursor)) >= 0;) {
+        if (!numbers_is_remote(&frontd->frontds, (unsigned) instance)) {
+            ask_neighbour(gathering, (unsigned) instance);
+            has_gateway = has_gateway || instance == presence_instance("frontd", gateway);
+        }
+    }
+    if (!has_gateway && presence_is_gateway(frontd->settings->daemon.run_dir, gateway)) {
+        add_down(gathering, gateway);
+    }
+}
+
 /* --- daemons of other nodes: `number` is the node --- */
 
 static void append_remote(struct buf *parts, uint64_t node, const char *name, struct span status)
@@ -280,8 +298,6 @@ int describe_node(struct session *self, const struct frame_view *view, bool is_c
 {
     struct frontd *frontd = self->frontd;
     struct gathering *gathering = NULL;
-    unsigned cursor = 0;
-    int instance = 0;
     if (is_cluster && !reach_all(to_logd_reach(frontd->logd))) {
         return ERR_AGAIN;
     }
@@ -295,12 +311,7 @@ int describe_node(struct session *self, const struct frame_view *view, bool is_c
     ask_routerds(gathering);
     ask_optional(gathering, frontd, "tierd-0");
     ask_optional(gathering, frontd, "pushd-0");
-    while ((instance = neighbours_next(frontd->neighbours, &cursor)) >= 0) {
-        if (numbers_is_remote(&frontd->frontds, (unsigned) instance)) {
-            continue;
-        }
-        ask_neighbour(gathering, (unsigned) instance);
-    }
+    ask_neighbours(gathering, frontd);
     if (is_cluster) {
         gathering->asker->number = RAILGUN__KIND__KIND_CLUSTER;
         ask_other_nodes(gathering);

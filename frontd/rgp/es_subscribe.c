@@ -122,11 +122,6 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
             (void) snprintf(problem->text, sizeof(problem->text), "matcher %zu: %s", i, reason);
             return false;
         }
-        if (!topic_is_plain(matcher) && catalog_is_known(self->frontd->catalog) &&
-            catalog_mode(self->frontd->catalog)->level < 3) { /* older routerds would refuse it */
-            return problem_set(problem, ERR_UNSUPPORTED,
-                               "matcher: only letters, digits, '_' and '-' before level 3");
-        }
         if (!auth_allows_topic(self, ACCESS_SUB, matcher)) {
             return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
         }
@@ -223,7 +218,13 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
         result = session_refuse(self, view, problem.error, problem.text);
         goto out;
     }
-    result = subscribe_exchange(self, view, subscribe, &exchange);
+    for (size_t i = 0; result == 0 && i < subscribe->n_matchers; i++) {
+        if (!topic_is_plain(span_of(subscribe->matchers[i])) &&
+            catalog_is_known(self->frontd->catalog)) { /* older routerds would refuse it */
+            result = session_need_level(self, view, "a matcher with such characters");
+        }
+    }
+    result = result == 0 ? subscribe_exchange(self, view, subscribe, &exchange) : result;
     if (result != 0) {
         result = result == ERR_AGAIN ? ERR_AGAIN : 0;
         goto out;

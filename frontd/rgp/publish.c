@@ -50,11 +50,11 @@ static const char *publish_problem(const struct settings *settings,
 }
 
 /* An earlier release would ignore `after`, and lose event_ms and is_null when it copies records. */
-static bool publish_has_level(struct session *self, const struct frame_view *view,
+static int publish_need_level(struct session *self, const struct frame_view *view,
                               const struct hot_publish *publish)
 {
     if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
-        return true;
+        return 0;
     }
     struct span rest = publish->batch;
     struct batch_record record = {0};
@@ -62,7 +62,7 @@ static bool publish_has_level(struct session *self, const struct frame_view *vie
     while (!is_new && batch_next(&rest, &record) == 1) {
         is_new = record.has_event_ms || record.is_null;
     }
-    return !is_new || session_has_level(self, view, "a publish with event_ms, is_null or after");
+    return is_new ? session_need_level(self, view, "a publish with event_ms, is_null or after") : 0;
 }
 
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -86,9 +86,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);
-    if (result == 0 && !publish_has_level(self, view, &publish)) {
-        return 0;
-    }
+    result = result == 0 ? publish_need_level(self, view, &publish) : result;
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.is_again);
     }

@@ -132,9 +132,7 @@ static int floor_set(struct session *self, const struct frame_view *view,
     int result =
         session_find_stream(self, view, span_of(control->stream != NULL ? control->stream : ""),
                             (struct span){0}, ERR_NOT_FOUND, &stream);
-    if (result == 0 && !session_has_level(self, view, "setting a floor")) {
-        return 0;
-    }
+    result = result == 0 ? session_need_level(self, view, "setting a floor") : result;
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }

@@ -98,40 +98,9 @@ static int find_channel(struct session *self, const struct frame_view *view,
     return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
 }
 
-static void level_answered(struct request *request, enum bus_outcome outcome,
-                           const struct bus_message *reply)
-{
-    (void) request;
-    (void) outcome;
-    (void) reply;
-}
-
 static bool lacks_level(const struct frontd *frontd)
 {
     return catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_NEWEST;
-}
-
-/* Let the raftd of a lone node raise its level, with an Ensure that changes nothing. The answer is
- * not needed: logd waits for the level, and refuses the transaction if it does not come. */
-static void ask_for_level(const struct session *self, const struct txn *txn)
-{
-    struct request *request = request_take(self->frontd->requests);
-    struct buf meta = {0};
-    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, self->namespace_);
-    size_t ensure = pb_begin(&meta, CATALOG_ENSURE__ENSURE);
-    pb_append_varint(&meta, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&meta, ENSURE__NAME, txn->stream);
-    pb_append_bytes(&meta, ENSURE__GROUP, txn->group);
-    pb_append_varint(&meta, ENSURE__VERSION, 1);
-    pb_append_varint(&meta, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CHECK);
-    pb_append_bytes(&meta, ENSURE__GROUP_SPEC, span_of(""));
-    pb_end(&meta, ensure);
-    pb_append_varint(&meta, CATALOG_ENSURE__FOR_TRANSACTIONS, 1);
-    request->frontd = self->frontd;
-    request->done = level_answered;
-    to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
-                 buf_span(&meta));
-    buf_release(&meta);
 }
 
 /* Find the stream of leased messages, and append their group. */
@@ -154,7 +123,7 @@ static int find_source(struct session *self, const struct frame_view *view, cons
         if (self->frontd->peers->node_count > 1) {
             return refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
         }
-        result = to_raftd_has_room(self->frontd->raftd) ? 0 : ERR_AGAIN;
+        result = session_need_level(self, view, "a transaction");
     }
     if (result == 0) {
         pb_append_varint(meta, LOG_TXN__GROUP_ID, group->group_id);
@@ -188,9 +157,6 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
     struct bus_outgoing out = {.meta = buf_span(meta), .body = {owner, view->body}};
     loop_expect_pause(frontd->loop);
     if (channel == NULL) {
-        if (lacks_level(frontd)) {
-            ask_for_level(self, txn);
-        }
         out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED;
         to_logd_send(frontd->logd, request, source, &out, 0);
         return 0;

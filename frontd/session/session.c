@@ -318,16 +318,22 @@ int session_find_group(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-bool session_has_level(struct session *self, const struct frame_view *view, const char *feature)
+int session_need_level(struct session *self, const struct frame_view *view, const char *feature)
 {
-    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
-        return true;
+    struct frontd *frontd = self->frontd;
+    if (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
+        return 0;
+    }
+    int error =
+        frontd->peers->node_count > 1 ? ERR_UNSUPPORTED : to_raftd_raise_level(frontd->raftd);
+    if (error == ERR_AGAIN) {
+        return error;
     }
     struct buf detail = {0};
     buf_printf(&detail,
                "%s needs level 3. When all nodes have this version, run `adminctl cluster upgrade`",
                feature);
-    (void) session_refuse(self, view, ERR_UNSUPPORTED, buf_text(&detail)); /* returns 0 */
+    (void) session_refuse(self, view, error, buf_text(&detail)); /* returns 0 */
     buf_release(&detail);
-    return false;
+    return 1;
 }

@@ -140,9 +140,9 @@ void session_corr_close(struct session *self, uint64_t corr);
 /* Remove a finished request from the session. */
 void session_request_end(struct session *self, struct request *request);
 
-/* Returns true if the cluster has level 3. Otherwise the frame is refused, because `feature` needs
- * it. Call it only when the catalogue is known. */
-bool session_has_level(struct session *self, const struct frame_view *view, const char *feature);
+/* `feature` needs level 3, to which a node that is alone goes now. Returns 0; ERR_AGAIN meanwhile;
+ * or 1 if the frame was refused. Call it only when the catalogue is known. */
+int session_need_level(struct session *self, const struct frame_view *view, const char *feature);
 
 /* --- names --- */
 

@@ -169,9 +169,15 @@ static bool may_use_level(struct session *session, const struct frame_view *view
 {
     const struct frontd *frontd = session->frontd;
     const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
-    return (frontd->peers->node_count <= 1 &&
-            (raftd == NULL || bus_link_level(raftd) == CLUSTER_LEVEL_NEWEST)) ||
-           session_has_level(session, view, feature);
+    if (frontd->peers->node_count > 1) {
+        return session_need_level(session, view, feature) == 0;
+    }
+    if (raftd != NULL && bus_link_level(raftd) < CLUSTER_LEVEL_NEWEST) {
+        (void) session_refuse(session, view, ERR_UNSUPPORTED, /* returns 0 */
+                              "this needs level 3, but raftd has an older version: restart it");
+        return false;
+    }
+    return true;
 }
 
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,

@@ -381,6 +381,28 @@ static void check_pushes(struct decision *self)
     }
 }
 
+/* Of the frontds that are ready, only a gateway has a detail: it lacks the level. That is no reason
+ * while an upgrade is under way, whose steps wait until the cluster is healthy. */
+static void check_level(struct decision *self)
+{
+    struct daemon_report daemon;
+    bool is_needed = false;
+    for (size_t i = 0; i < self->reports->count; i++) {
+        struct span rest = buf_span(&self->reports->nodes[i].message);
+        if (rest.size == 0) {
+            return;
+        }
+        while (report_next_daemon(&rest, &daemon)) {
+            is_needed = is_needed || (span_is(daemon.name, "frontd-15") &&
+                                      span_is(daemon.state, "ready") && daemon.detail.size != 0);
+        }
+    }
+    if (is_needed) {
+        reasons_add(self->reasons, about(REASON_OLD_LEVEL, 0),
+                    "the cluster has level 2, so it refuses Kafka's producers and JetStream");
+    }
+}
+
 /* --- streams --- */
 
 static void add_replica(struct decision *self, const struct catalog_stream *stream, uint32_t node)
@@ -573,6 +595,9 @@ static void check_all(struct decision *self)
         }
     }
     check_pushes(self);
+    if (catalog_level(self->input->catalog) == CLUSTER_LEVEL_OLDEST) {
+        check_level(self);
+    }
     for (size_t at = 0; (stream = catalog_next_stream(self->input->catalog, &at)) != NULL;) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);

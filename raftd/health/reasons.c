@@ -90,6 +90,8 @@ static const struct {
     [REASON_REPLICA_BEHIND] = {"replica_behind", true,
                                "wait, and stop no other node meanwhile; adminctl stream info shows "
                                "the progress"},
+    [REASON_OLD_LEVEL] = {"old_level", false,
+                          "adminctl cluster upgrade; afterwards you cannot go back to 0.1.0"},
 };
 
 struct item {

@@ -118,7 +118,8 @@ static void ask_daemon(struct collection *self, const char *daemon, struct span 
 }
 
 /* Ask the daemons that a node may have or not. Further instances that do not run may have been
- * removed for good. A tierd or pushd counts if it has run since the machine started. */
+ * removed for good. A tierd or pushd counts if it has run since the machine started, and a gateway
+ * until it is stopped. */
 static void ask_optional(struct collection *self, struct span ask, bool needs_tierd)
 {
     struct fs_list files = fs_list_open(AT_FDCWD, self->dir.path);
@@ -134,7 +135,8 @@ static void ask_optional(struct collection *self, struct span ask, bool needs_ti
         bool is_further =
             presence_instance("frontd", name) > 0 || presence_instance("routerd", name) > 0;
         if (strcmp(name, "pushd-0") == 0 ||
-            (is_further && bus_dir_is_locked(&self->dir, name, false))) {
+            (is_further && (bus_dir_is_locked(&self->dir, name, false) ||
+                            presence_is_gateway(self->dir.path, name)))) {
             ask_daemon(self, name, ask);
         }
     }

@@ -247,7 +247,7 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
                 RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
             error = level_need(self, "the retention interest", problem);
         }
-        error = error == 0 && for_transactions ? level_need(self, "a transaction", problem) : error;
+        error = error == 0 && for_transactions ? level_need(self, "this request", problem) : error;
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
         }
