@@ -59,6 +59,10 @@ static int describe_group(struct writing *self, const char *name)
     group->position = answer->group->floor;
     group->epoch = answer->group->epoch;
     group->paused = answer->group->paused != 0;
+    group->has_note = answer->group->has_note;
+    group->has_note_floor = answer->group->has_note_floor;
+    group->note_floor = answer->group->note_floor;
+    buf_append(&group->note, span_make(answer->group->note.data, answer->group->note.len));
     group->spec = answer->group->spec;
     answer->group->spec = NULL;
     SCAN_FREE(&answer);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/scan.h"
@@ -14,11 +15,17 @@
 #include "common/base/json_reader.h"
 #include "common/show/fields.h"
 
+void backup_group_release(struct backup_group *self)
+{
+    mem_free(self->name);
+    buf_release(&self->note);
+    SCAN_FREE(&self->spec);
+}
+
 void backup_release(struct backup *self)
 {
     for (size_t i = 0; i < self->group_count; i++) {
-        mem_free(self->groups[i].name);
-        SCAN_FREE(&self->groups[i].spec);
+        backup_group_release(&self->groups[i]);
     }
     mem_free(self->groups);
     mem_free(self->name);
@@ -40,6 +47,17 @@ static void put_spec(struct output *out, const ProtobufCMessage *spec)
     output_object(out, "spec");
     setting_show(out, spec);
     output_end(out);
+}
+
+static void put_note(struct output *out, const struct backup_group *group)
+{
+    struct buf text = {0};
+    json_base64(&text, buf_span(&group->note));
+    output_text(out, "note_base64", buf_span(&text));
+    if (group->has_note_floor) {
+        output_number(out, "note_floor", group->note_floor);
+    }
+    buf_release(&text);
 }
 
 void backup_write(const struct backup *self, struct buf *json)
@@ -65,6 +83,9 @@ void backup_write(const struct backup *self, struct buf *json)
         }
         if (group->epoch != 0) {
             output_number(out, "epoch", group->epoch);
+        }
+        if (group->has_note) {
+            put_note(out, group);
         }
         output_boolean(out, "paused", group->paused);
         put_spec(out, &group->spec->base);
@@ -144,6 +165,13 @@ static void take_group(struct reading *self, struct backup_group *group)
             group->position = take_number(parser);
         } else if (is(field, "epoch")) {
             group->epoch = take_number(parser);
+        } else if (is(field, "note_base64") && !group->has_note) {
+            struct text note = parser_base64(parser);
+            group->has_note = true;
+            buf_append(&group->note, span_make(note.data, note.size));
+        } else if (is(field, "note_floor")) {
+            group->has_note_floor = true;
+            group->note_floor = take_number(parser);
         } else if (is(field, "paused")) {
             char *value = take_value(parser);
             group->paused = strcmp(value, "true") == 0;

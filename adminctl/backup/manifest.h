@@ -25,8 +25,14 @@ struct backup_group {
     uint64_t epoch;    /* of an exclusive group; 0: not known */
     uint64_t id;       /* in the lost cluster; 0: not known */
     bool paused;
+    bool has_note; /* its floor was set: see GroupInfo */
+    bool has_note_floor;
+    uint64_t note_floor;
+    struct buf note;
     Railgun__GroupSpec *spec;
 };
+
+void backup_group_release(struct backup_group *self);
 
 /* Zeroed is empty. Owns everything. */
 struct backup {

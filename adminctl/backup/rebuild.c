@@ -140,6 +140,35 @@ int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
                           "stream '%s' is restored, but cannot be used", stream);
 }
 
+/* Returns 0 or an rg_err. A note about an earlier position is left out. */
+static int put_note(struct ctl *ctl, const char *stream, const struct backup_group *group)
+{
+    if (!group->has_note || (group->has_note_floor && group->note_floor != group->position)) {
+        return 0;
+    }
+    struct buf request = {0};
+    uint32_t field = 0;
+    void *answer = NULL;
+    size_t size = 0;
+    pb_append_bytes(&request, GROUP_CONTROL__STREAM, span_of(stream));
+    pb_append_bytes(&request, GROUP_CONTROL__GROUP, span_of(group->name));
+    pb_append_varint(&request, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
+    pb_append_bytes(&request, GROUP_CONTROL__NOTE, buf_span(&group->note));
+    if (group->has_note_floor) {
+        pb_append_varint(&request, GROUP_CONTROL__FLOOR, group->note_floor);
+    }
+    int error = rg_raw_request(ctl->client, FRAME__GROUP_CONTROL, request.data, request.size,
+                               &field, &answer, &size);
+    rg_free(answer);
+    buf_release(&request);
+    if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE) {
+        ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
+                 stream, rg_last_error(ctl->client));
+        return 0;
+    }
+    return error;
+}
+
 int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group)
 {
     return rebuild_group_from(ctl, stream, group, NULL);
@@ -171,6 +200,7 @@ int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_
     int error = group->has_position
                     ? rg_group_seek(client, stream, group->name, start, RG_GAP_FIRST, NULL)
                     : 0;
+    error = error == 0 ? put_note(ctl, stream, group) : error;
     if (error == 0 && group->paused) {
         error = rg_group_pause(client, stream, group->name, NULL);
     }

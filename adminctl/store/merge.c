@@ -58,8 +58,7 @@ static void merge_groups(struct lost_stream *stream, const struct lost_entry *en
             (void) hash_remove(listed, span_of(group.name)); /* it may not be there */
             backup->groups[kept++] = group;
         } else {
-            mem_free(group.name);
-            SCAN_FREE(&group.spec);
+            backup_group_release(&group);
         }
     }
     backup->group_count = kept;

@@ -153,6 +153,19 @@ static int read_stream(struct span state, struct lost_stream *stream)
     return 0;
 }
 
+static void read_note(struct span note, struct backup_group *group)
+{
+    struct pb_field field;
+    group->has_note = note.size != 0;
+    buf_append(&group->note, pb_find_bytes(note, GROUP_NOTE__TEXT));
+    while (pb_next(&note, &field) == 1) {
+        if (field.number == GROUP_NOTE__FLOOR) {
+            group->has_note_floor = true;
+            group->note_floor = field.value;
+        }
+    }
+}
+
 /* The group continues after its position. Messages that were about to become dead letters are
  * delivered again. */
 static int read_group(struct span state, struct lost_stream *stream)
@@ -169,6 +182,7 @@ static int read_group(struct span state, struct lost_stream *stream)
         pb_find_varint(state, GROUP_STATE__GROUP_ID);
     group->position = pb_find_varint(state, GROUP_STATE__FLOOR);
     group->paused = pb_find_varint(state, GROUP_STATE__PAUSED) != 0;
+    read_note(pb_find_bytes(state, GROUP_STATE__NOTE), group);
     int error =
         SCAN_UNPACK(pb_find_bytes(state, GROUP_STATE__SPEC), railgun__group_spec, &group->spec);
     while (pb_next(&state, &field) == 1) {
