@@ -425,15 +425,21 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 /* The consumer may call rg_commit. Its acknowledgements are never cumulative, not even in strict
  * order. RG_ERR_BAD_REQUEST: auto_ack, or an in-memory group. */
 #define RG_CONSUME_TRANSACTIONAL 1U
+/* Nothing is delivered ahead: the consumer gets messages only by rg_consumer_pull. */
+#define RG_CONSUME_ON_DEMAND 2U
 /* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. With
- * options->strict, an existing group must have this filter. NULL: any filter. `flags`: 0 or
- * RG_CONSUME_TRANSACTIONAL. RG_ERR_UNSUPPORTED: both need level 3 (docs/operate/upgrade.md). */
+ * options->strict, an existing group must have this filter. NULL: any filter. `flags`: 0, or those
+ * above with `|`. RG_ERR_UNSUPPORTED: all these need level 3 (docs/operate/upgrade.md). */
 int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
                     struct rg_consumer **ret_consumer);
 /* Pull the next message. */
 int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
                      struct rg_record *ret_record);
+/* With RG_CONSUME_ON_DEMAND: ask for `count` messages, and return when they have come, or after
+ * wait_ms (0: what is there now). Then take them with rg_consumer_next and timeout 0. They have at
+ * most prefetch_bytes. After the call, further messages go to other members. */
+int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait_ms);
 /* Acknowledge offsets first..last. rg_ack sends in the background, after at most a millisecond.
  * rg_ack_sync sends everything and returns when it is durable; then they never come again. Errors:
  *   RG_ERR_NOT_DELIVERED    you gave them back, or this connection and leader have not sent them
@@ -524,6 +530,10 @@ struct rg_es_message {
     const struct rg_header *headers;
     size_t header_count;
 };
+
+/* Put this among the `headers` of a message that you publish. Its subscribers can then answer it
+ * like a request: each rg_reply is published to this topic. The text must last for the call. */
+struct rg_header rg_with_reply_topic(const char *topic);
 
 /* Publish in the background. The first message after a pause is sent at once; later ones are sent
  * together, at 64 KiB or after a tenth of a millisecond. While the send buffer (send_buffer_bytes)
@@ -726,7 +736,12 @@ enum rg_ensure_mode {
 };
 
 enum rg_dedup_mode { RG_DEDUP_UNSET, RG_DEDUP_OFF, RG_DEDUP_OPTIONAL, RG_DEDUP_REQUIRED };
-enum rg_retention { RG_RETENTION_UNSET, RG_RETENTION_LIMITS, RG_RETENTION_ACKED };
+enum rg_retention {
+    RG_RETENTION_UNSET,
+    RG_RETENTION_LIMITS,
+    RG_RETENTION_ACKED,
+    RG_RETENTION_INTEREST
+};
 
 struct rg_stream_spec {
     uint64_t version; /* 0 means 1 */
@@ -752,6 +767,23 @@ enum rg_ensure_result { RG_CREATED = 1, RG_UNCHANGED, RG_UPDATED, RG_STALE_VERSI
  * RG_ERR_IMMUTABLE: a field cannot change. RG_ERR_DIFFERS: records would be lost. */
 int rg_stream_ensure(struct rg_client *client, const char *stream,
                      const struct rg_stream_spec *spec, enum rg_ensure_result *ret_result);
+
+/* More fields of a stream's specification. They need level 3. */
+struct rg_stream_texts {
+    const char *subjects; /* it stores what NATS clients publish there: "orders.# audit.*" */
+    const char *labels;   /* lines of the form name=value, for programs */
+};
+int rg_stream_ensure_with(struct rg_client *client, const char *stream,
+                          const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                          enum rg_ensure_result *ret_result);
+/* Get the texts of a group, or with NULL those of the stream. None of them is NULL. */
+struct rg_texts {
+    char *subjects, *labels;
+    char *note; /* of the last rg_group_set_floor */
+};
+int rg_texts_get(struct rg_client *client, const char *stream, const char *group,
+                 struct rg_texts *ret_texts);
+void rg_texts_free(struct rg_texts *texts);
 
 enum rg_dlq_error { RG_DLQ_UNSET, RG_DLQ_BLOCK, RG_DLQ_PARK };
 
@@ -780,6 +812,7 @@ struct rg_group_keys {
      * for one word, `#` for any number. Other records count as acknowledged. "": no filter */
     const char *filter;
     uint64_t max_waiting; /* keyed groups: unfinished messages that the server keeps in memory */
+    const char *labels;   /* as in rg_stream_texts */
 };
 int rg_group_ensure_with(struct rg_client *client, const char *stream, const char *group,
                          const struct rg_group_spec *spec, const struct rg_group_keys *keys,

@@ -26,6 +26,7 @@ struct pub {
     const char *exchange;
     struct rg_es_message message; /* the message without its payload */
     bool receipt;
+    bool has_reply_topic;
     uint64_t published;
     uint64_t line;      /* last line read from standard input; 0: none */
     const char *detail; /* why standard input cannot be read */
@@ -50,11 +51,11 @@ static int publish(struct pub *self, struct rg_bytes payload)
 {
     uint32_t matched = 0;
     self->message.payload = payload;
-    /* Wait for the result of the first message if the exchange may not exist, and for one that is
-     * expected to be denied. */
+    /* Wait for the result of the first message if the exchange may not exist or the reply topic may
+     * be denied, and for one that is expected to be denied. */
     bool is_due = self->published == 0 ||
                   timesource_monotonic_ms(timesource_system()) >= self->asked_ms + ASK_EVERY_MS;
-    bool is_check = (self->exchange != NULL && self->published == 0) ||
+    bool is_check = ((self->exchange != NULL || self->has_reply_topic) && self->published == 0) ||
                     (!self->receipt && is_due && is_denied(self));
     int result =
         self->receipt || is_check
@@ -106,21 +107,58 @@ static int pub_show(struct pub *self, uint64_t us)
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
+static int pub_run(struct pub *self, const struct options_result *args, uint64_t count,
+                   uint64_t rate)
+{
+    struct ctl *ctl = self->ctl;
+    const char *topic = self->message.topic;
+    message_catch_stop();
+    pace_start(&self->pace, "published", args->count == 2 ? count : 0, rate);
+    int error = 0;
+    if (args->count == 2) {
+        struct rg_bytes payload = {args->arguments[1], strlen(args->arguments[1])};
+        for (uint64_t i = 0; i < count && error == 0 && !message_is_stopped(); i++) {
+            error = publish(self, payload);
+        }
+    } else {
+        error = publish_lines(self);
+    }
+    int flushed = rg_es_flush(ctl->client, (uint32_t) ctl->timeout_ms);
+    self->line = error < 0 ? self->line : 0;
+    error = error < 0 ? error : flushed;
+    if (error == 0 && !self->receipt && self->published > 1 && topic[0] != '\0' &&
+        is_denied(self)) {
+        error = ERR_DENIED;
+        self->detail = "the permission has ended meanwhile";
+    }
+    int result = pub_show(self, pace_stop(&self->pace));
+    const char *detail = self->detail != NULL ? self->detail : rg_last_error(ctl->client);
+    if (error < 0 && self->line != 0) {
+        return ctl_fail(ctl, error, detail,
+                        "standard input, line %" PRIu64 ": not published to '%s'", self->line,
+                        topic);
+    }
+    return error < 0 ? ctl_fail(ctl, error, detail, "not every message is published to '%s'", topic)
+                     : result;
+}
+
 static int es_pub(struct ctl *ctl, int argc, char **argv)
 {
     const char *exchange = NULL;
     const char *key = NULL;
+    const char *reply_topic = NULL;
     uint64_t count = 1;
     uint64_t rate = 0;
     bool receipt = false;
     struct option_texts texts = {0};
-    struct rg_header headers[MESSAGE_HEADERS_MAX];
+    struct rg_header headers[MESSAGE_HEADERS_MAX + 1];
     const struct option_spec specs[] = {
         {"exchange", 'x', OPTION_TEXT, &exchange, "NAME",
          "exchange (default: the namespace's own)"},
         {"header", 'H', OPTION_TEXTS, &texts, "NAME=VALUE",
          "header of the message; may be given several times"},
         {"key", 'k', OPTION_TEXT, &key, "KEY", "key, for groups with --sticky"},
+        {"reply-topic", 0, OPTION_TEXT, &reply_topic, "TOPIC", "replies are published there"},
         {"count", 'n', OPTION_NUMBER, &count, "N", "publish PAYLOAD N times (default 1)"},
         {"rate", 'r', OPTION_NUMBER, &rate, "N", "at most N messages a second"},
         {"receipt", 0, OPTION_FLAG, &receipt, NULL,
@@ -142,42 +180,16 @@ static int es_pub(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
+    headers[texts.count] = rg_with_reply_topic(reply_topic);
     struct pub self = {.ctl = ctl,
                        .exchange = exchange,
                        .message = {.topic = args.arguments[0],
                                    .key = message_bytes(key),
                                    .headers = headers,
-                                   .header_count = texts.count},
+                                   .header_count = texts.count + (reply_topic != NULL)},
+                       .has_reply_topic = reply_topic != NULL,
                        .receipt = receipt};
-    message_catch_stop();
-    pace_start(&self.pace, "published", args.count == 2 ? count : 0, rate);
-    int error = 0;
-    if (args.count == 2) {
-        struct rg_bytes payload = {args.arguments[1], strlen(args.arguments[1])};
-        for (uint64_t i = 0; i < count && error == 0 && !message_is_stopped(); i++) {
-            error = publish(&self, payload);
-        }
-    } else {
-        error = publish_lines(&self);
-    }
-    int flushed = rg_es_flush(ctl->client, (uint32_t) ctl->timeout_ms);
-    self.line = error < 0 ? self.line : 0;
-    error = error < 0 ? error : flushed;
-    if (error == 0 && !receipt && self.published > 1 && self.message.topic[0] != '\0' &&
-        is_denied(&self)) {
-        error = ERR_DENIED;
-        self.detail = "the permission has ended meanwhile";
-    }
-    result = pub_show(&self, pace_stop(&self.pace));
-    const char *detail = self.detail != NULL ? self.detail : rg_last_error(ctl->client);
-    if (error < 0 && self.line != 0) {
-        return ctl_fail(ctl, error, detail,
-                        "standard input, line %" PRIu64 ": not published to '%s'", self.line,
-                        args.arguments[0]);
-    }
-    return error < 0 ? ctl_fail(ctl, error, detail, "not every message is published to '%s'",
-                                args.arguments[0])
-                     : result;
+    return pub_run(&self, &args, count, rate);
 }
 
 /* --- sub --- */

@@ -60,6 +60,13 @@ static int ensure(struct rg_client *client, const Railgun__Ensure *request,
 int rg_stream_ensure(struct rg_client *client, const char *stream,
                      const struct rg_stream_spec *spec, enum rg_ensure_result *ret_result)
 {
+    return rg_stream_ensure_with(client, stream, spec, NULL, ret_result);
+}
+
+int rg_stream_ensure_with(struct rg_client *client, const char *stream,
+                          const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                          enum rg_ensure_result *ret_result)
+{
     int result = admin_check(client, "rg_stream_ensure", stream != NULL);
     if (result < 0) {
         return result;
@@ -73,6 +80,11 @@ int rg_stream_ensure(struct rg_client *client, const char *stream,
     if (spec != NULL) {
         specs_fill_ensure(&request, spec->version, spec->mode, spec->allow_data_loss);
         specs_fill_stream(&stream_spec, &dedup, spec);
+        request.stream = &stream_spec;
+    }
+    if (texts != NULL) {
+        stream_spec.subjects = text_of(texts->subjects);
+        stream_spec.labels = text_of(texts->labels);
         request.stream = &stream_spec;
     }
     return ensure(client, &request, ret_result);
@@ -150,6 +162,42 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
     }
     SCAN_FREE(&ok);
     return result;
+}
+
+int rg_texts_get(struct rg_client *client, const char *stream, const char *group,
+                 struct rg_texts *ret_texts)
+{
+    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
+    Railgun__DescribeOk *ok = NULL;
+    request.has_kind = true;
+    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
+    request.name = text_of(stream);
+    request.group = text_of(group);
+    int result = admin_check(client, "rg_texts_get", stream != NULL && ret_texts != NULL);
+    result = result == 0 ? ADMIN_ASK(client, DESCRIBE, &request, true, &ok) : result;
+    if (result != 0) {
+        return result;
+    }
+    const Railgun__GroupInfo *info = group != NULL ? ok->group : NULL;
+    const Railgun__StreamSpec *spec = group == NULL && ok->stream != NULL ? ok->stream->spec : NULL;
+    ret_texts->subjects = text_copy(spec != NULL ? spec->subjects : NULL);
+    ret_texts->labels = text_copy(spec != NULL                         ? spec->labels
+                                  : info != NULL && info->spec != NULL ? info->spec->labels
+                                                                       : NULL);
+    ret_texts->note = info != NULL && info->note.len != 0
+                          ? mem_text(info->note.data, info->note.len)
+                          : text_copy(NULL);
+    SCAN_FREE(&ok);
+    return 0;
+}
+
+void rg_texts_free(struct rg_texts *texts)
+{
+    if (texts != NULL) {
+        MEM_FREE(texts->subjects);
+        MEM_FREE(texts->labels);
+        MEM_FREE(texts->note);
+    }
 }
 
 static int admin_delete(struct rg_client *client, Railgun__Kind kind, const char *name,

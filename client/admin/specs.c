@@ -52,7 +52,9 @@ void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
     /* Our enums have a value for "unset". The protocol leaves out the field instead. */
     to->has_retention = spec->retention != RG_RETENTION_UNSET;
     to->retention = spec->retention == RG_RETENTION_ACKED ? RAILGUN__STREAM_SPEC__RETENTION__ACKED
-                                                          : RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
+                    : spec->retention == RG_RETENTION_INTEREST
+                        ? RAILGUN__STREAM_SPEC__RETENTION__INTEREST
+                        : RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
     dedup->has_mode = spec->dedup != RG_DEDUP_UNSET;
     dedup->mode = dedup->has_mode ? (Railgun__DedupSpec__Mode) (spec->dedup - RG_DEDUP_OFF)
                                   : RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
@@ -107,5 +109,6 @@ void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
 void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys)
 {
     to->filter = text_of(keys->filter);
+    to->labels = text_of(keys->labels);
     fill_small(&to->max_waiting, &to->has_max_waiting, keys->max_waiting);
 }

@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/topic.h"
 #include "common/wire/batch.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "client/base/client.h"
@@ -14,6 +16,7 @@
  * their addresses count. They are not text, so a copy is refused. */
 static const uint8_t EVENT_MS_NAME[] = {0xff, 1};
 static const uint8_t NULL_NAME[] = {0xff, 2};
+static const uint8_t REPLY_TOPIC_NAME[] = {0xff, 3};
 enum { EXTRAS_MAX = 2 };
 
 struct rg_header rg_with_event_ms(const uint64_t *event_ms)
@@ -25,6 +28,12 @@ struct rg_header rg_with_event_ms(const uint64_t *event_ms)
 struct rg_header rg_with_null(void)
 {
     return (struct rg_header){.name = {NULL_NAME, sizeof(NULL_NAME)}};
+}
+
+struct rg_header rg_with_reply_topic(const char *topic)
+{
+    return (struct rg_header){{REPLY_TOPIC_NAME, sizeof(REPLY_TOPIC_NAME)},
+                              {topic, topic != NULL ? strlen(topic) : 0}};
 }
 
 bool bytes_are_null(const struct rg_bytes *bytes)
@@ -42,7 +51,7 @@ bool headers_have_null(const struct rg_header *headers, size_t count)
     return has;
 }
 
-int headers_encode(struct buf *out, const struct rg_header *headers, size_t count)
+static int headers_encode(struct buf *out, const struct rg_header *headers, size_t count)
 {
     buf_reset(out);
     if (count > HEADERS_MAX) {
@@ -63,6 +72,37 @@ int headers_encode(struct buf *out, const struct rg_header *headers, size_t coun
     if (out->size > HEADER_BYTES_MAX) {
         return error_note(ERR_TOO_LARGE, "the headers are larger than 16 KiB");
     }
+    return 0;
+}
+
+int headers_encode_message(struct buf *out, const struct rg_es_message *message)
+{
+    struct rg_header plain[HEADERS_MAX + 1];
+    const struct rg_header *reply = NULL;
+    size_t count = 0;
+    if (message->header_count > HEADERS_MAX + 1) {
+        return error_note(ERR_TOO_LARGE, "more than 32 headers");
+    }
+    for (size_t i = 0; i < message->header_count; i++) {
+        if (message->headers[i].name.data == REPLY_TOPIC_NAME) {
+            reply = &message->headers[i];
+        } else {
+            plain[count++] = message->headers[i];
+        }
+    }
+    int result = headers_encode(out, plain, count);
+    if (result != 0 || reply == NULL) {
+        return result;
+    }
+    struct span topic = span_make(reply->value.data, reply->value.size);
+    const char *problem = topic.size != 0 ? topic_check(topic) : "empty";
+    if (problem != NULL) {
+        return error_note(ERR_BAD_REQUEST, "the reply topic: %s", problem);
+    }
+    size_t field = pb_begin(out, ES_MESSAGE__REPLY_TO);
+    buf_append_byte(out, '>');
+    buf_append(out, topic);
+    pb_end(out, field);
     return 0;
 }
 

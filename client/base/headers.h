@@ -13,8 +13,8 @@ bool bytes_are_null(const struct rg_bytes *bytes);
 bool headers_have_null(const struct rg_header *headers, size_t count);
 
 /* Encode into `out`, replacing its content. Returns 0, or ERR_TOO_LARGE or ERR_BAD_REQUEST, noted
- * for rg_last_error. */
-int headers_encode(struct buf *out, const struct rg_header *headers, size_t count);
+ * for rg_last_error. The message may have rg_with_reply_topic among its headers. */
+int headers_encode_message(struct buf *out, const struct rg_es_message *message);
 /* The same for a record, which may have rg_with_event_ms and rg_with_null among them. */
 int headers_encode_record(struct buf *out, const struct rg_message *message);
 

@@ -288,13 +288,14 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         consume.has_strict = consume.strict = self->options.strict;
     }
     credit.has_messages = true;
-    credit.messages = self->options.prefetch_messages;
+    self->granted_messages =
+        (self->flags & RG_CONSUME_ON_DEMAND) != 0 ? 0 : self->options.prefetch_messages;
+    credit.messages = self->granted_messages;
     credit.has_bytes = true;
     credit.bytes = self->options.prefetch_bytes;
-    consume.credit = &credit;
+    consume.credit = credit.messages != 0 ? &credit : NULL;
 
     scan_pack(out, &consume.base);
-    self->granted_messages = self->options.prefetch_messages;
 }
 
 static const struct channel_kind consumer_kind = {
@@ -398,7 +399,7 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
     if (stream == NULL || ret_consumer == NULL) {
         return error_note(ERR_USAGE, "rg_consume: an argument is NULL");
     }
-    if ((flags & ~RG_CONSUME_TRANSACTIONAL) != 0) {
+    if ((flags & ~(RG_CONSUME_TRANSACTIONAL | RG_CONSUME_ON_DEMAND)) != 0) {
         return error_note(ERR_USAGE, "rg_consume_with: unknown flags");
     }
     if (options != NULL && options->auto_ack && options->on_message == NULL) {

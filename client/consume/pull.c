@@ -21,6 +21,7 @@ static void consumer_give_credit(struct rg_consumer *self)
         return;
     }
     if (self->channel.state == CHANNEL_UP && client->conn.fd != -1 &&
+        (self->flags & RG_CONSUME_ON_DEMAND) == 0 &&
         self->walk_generation == atomic_load(&self->generation)) {
         uint8_t *at =
             pb_put_varint(pb_put_tag(bytes, CREDIT__MESSAGES, PB_VARINT), self->taken_messages);
@@ -189,6 +190,55 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
             return result;
         }
     }
+}
+
+/* Lock held; the consumer is attached. If that ends meanwhile, nothing has come. */
+static int consumer_ask(struct rg_consumer *self, uint32_t count, uint64_t until_us)
+{
+    struct call call = {.channel = self->channel.number, .field = RAILGUN__FRAME__BODY_PULL};
+    unsigned generation = atomic_load(&self->generation);
+    uint64_t now_us = client_now_us();
+    pb_append_varint(&call.body, PULL__MESSAGES, count);
+    pb_append_varint(&call.body, PULL__BYTES, self->options.prefetch_bytes);
+    pb_append_varint(&call.body, PULL__WAIT_MS,
+                     until_us > now_us ? (until_us - now_us + 999) / 1000 : 0);
+    acks_send(self); /* they may make room for the next messages */
+    self->granted_messages += count;
+    int result = call_wait(self->client, &call, client_request_deadline(self->client, until_us));
+    if (generation != atomic_load(&self->generation)) {
+        result = 0;
+    } else if (result == 0) {
+        self->granted_messages = 0;
+    } else {
+        result = call.ret_field == RAILGUN__FRAME__BODY_ERROR
+                     ? error_note_body(result, call.ret_body.bytes)
+                     : error_note(result, "%s", rg_error_text(result));
+    }
+    call_release(&call);
+    return result;
+}
+
+int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait_ms)
+{
+    if (consumer == NULL || count == 0 || (consumer->flags & RG_CONSUME_ON_DEMAND) == 0) {
+        return error_note(ERR_USAGE, "rg_consumer_pull: needs a count and a consumer on demand");
+    }
+    struct rg_client *client = consumer->client;
+    int result = client_check_blocking(client, "rg_consumer_pull");
+    if (result < 0) {
+        return result;
+    }
+    uint64_t until_us = client_now_us() + (uint64_t) wait_ms * 1000;
+    client_lock(client);
+    while (result == 0 &&
+           (consumer->channel.state != CHANNEL_UP || atomic_load(&consumer->is_draining))) {
+        result = channel_wait(&consumer->channel, until_us);
+    }
+    if (result == 0) {
+        result = consumer_ask(consumer, count, until_us);
+    }
+    client_unlock(client);
+    return result == ERR_AGAIN ? 0 : result;
 }
 
 void consumer_wake(struct rg_consumer *self)

@@ -72,7 +72,7 @@ int ephemeral_check(const struct server_limits *limits, const struct rg_es_messa
     }
     int result = check_size(limits, payload.size); /* so that the sum below cannot overflow */
     if (result == 0 && message->header_count != 0) {
-        result = headers_encode(scratch, message->headers, message->header_count);
+        result = headers_encode_message(scratch, message);
     }
     if (result < 0) {
         return result;
@@ -219,7 +219,7 @@ static struct span batch_headers(struct buf *scratch, const struct rg_es_message
         return none;
     }
     /* cannot fail: the headers were checked before */
-    (void) headers_encode(scratch, message->headers, message->header_count);
+    (void) headers_encode_message(scratch, message);
     return buf_span(scratch);
 }
 

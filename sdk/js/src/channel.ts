@@ -13,6 +13,8 @@ export abstract class Channel<T> extends Source<T> {
   protected number = 0;
   /** @internal */
   protected wasAttached = false;
+  /** @internal It grants credit as messages leave its queue. */
+  protected grantsCredit = true;
   #attaching: Link | undefined;
   #failures = 0;
   #isPausing = false;
@@ -132,7 +134,7 @@ export abstract class Channel<T> extends Source<T> {
     this.#usedBytes += bytes;
     const { link, prefetch } = this;
     if (this.#usedMessages * 2 < prefetch.messages && this.#usedBytes * 2 < prefetch.bytes) return;
-    if (!link || this.end) return;
+    if (!link || this.end || !this.grantsCredit) return;
     const credit = { messages: this.#usedMessages, bytes: this.#usedBytes };
     link.send({ channel: this.number, credit });
     this.#usedMessages = this.#usedBytes = 0;

@@ -12,7 +12,7 @@ import { type Abortable, type ConnectOptions, Session } from "./session.js";
 import { type Opening, type RunOptions, opening } from "./source.js";
 import { type EnsureOptions, Stream, type StreamSpec, ensure } from "./stream.js";
 import {
-  Replies, type RequestOptions, type Responder, type SendOptions, type SubscribeOptions,
+  type PostOptions, Replies, type RequestOptions, type Responder, type SubscribeOptions,
   Subscription, type TopicMessage, send,
 } from "./topics.js";
 
@@ -71,7 +71,7 @@ export class Client implements AsyncDisposable {
    * Publishes to a topic: to all who subscribe now, at most once. Resolves when the message is on
    * its way; the data must not change until then.
    */
-  send(topic: string, data: Data, options: SendOptions = {}): Promise<void> {
+  send(topic: string, data: Data, options: PostOptions = {}): Promise<void> {
     return send(this.#session, topic, data, options);
   }
 
@@ -84,7 +84,7 @@ export class Client implements AsyncDisposable {
       }
       checkOptions(options, {
         exchange: 1, group: 1, stickyByKey: 1, policy: 1, maxMessages: 1, maxBytes: 1, prefetch: 1,
-        name: 1, onEvent: 1, signal: 1,
+        noEcho: 1, name: 1, onEvent: 1, signal: 1,
       });
       const subscription = new Subscription(this.#session, matchers, options);
       return subscription.start(options.signal, () => subscription.open());

@@ -58,6 +58,8 @@ export interface ConsumeOptions extends Abortable {
   ephemeral?: boolean;
   /** Allows `commit`. Then an ack never includes earlier messages. */
   transactional?: boolean;
+  /** Nothing is delivered ahead: it gets messages only by `pull`. */
+  onDemand?: boolean;
   onEvent?: (event: ConsumerEvent) => void;
 }
 
@@ -109,6 +111,7 @@ export class Consumer extends Channel<Message> {
       messages: positive("prefetch", options.prefetch, 4096),
       bytes: positive("prefetchBytes", options.prefetchBytes, 4 << 20),
     };
+    this.grantsCredit = !options.onDemand;
     this.#committer = new Committer(session, {
       route: () => {
         this.#flush();
@@ -148,6 +151,31 @@ export class Consumer extends Channel<Message> {
         this.session.report(error);
       }
     }, this.#isStrict ? {} : options);
+  }
+
+  /** With `onDemand`: resolves to `count` messages, or to those that came within `waitMs`. */
+  async pull(count: number, { waitMs = 0 }: { waitMs?: number } = {}): Promise<Message[]> {
+    if (this.grantsCredit) throw usage("pull needs the option onDemand");
+    if (!(count >= 1 && count <= this.prefetch.messages)) throw usage("count is 1 to `prefetch`");
+    const { session, number: channel } = this;
+    const link = this.end || this.#draining ? undefined : this.link;
+    this.#flush();
+    if (link && this.queued < count) {
+      const pull = { messages: count - this.queued, bytes: this.prefetch.bytes, waitMs };
+      const answer = await new Promise((resolve) => {
+        link.ask({ channel, pull }, session.clock.deadline(session.timeoutMs + waitMs), resolve);
+      });
+      if (answer instanceof RailgunError && this.link === link && this.number === channel
+        && !answer.outcomeUnknown) throw answer;
+    }
+    const messages: Message[] = [];
+    // While it is not attached, a loop of pulls must not spin.
+    for (let timeoutMs = link ? 0 : Math.min(waitMs, 250); messages.length < count; timeoutMs = 0) {
+      const message = await this.next({ timeoutMs });
+      if (!message) break;
+      messages.push(message);
+    }
+    return messages;
   }
 
   /**
@@ -234,7 +262,8 @@ export class Consumer extends Channel<Message> {
       onGap: this.#resume ? "first" : options.onGap,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
       comeback: this.wasAttached ? this.#comeback : undefined,
-      credit: this.prefetch, takesSkips: true, priority, ephemeral, transactional,
+      credit: this.grantsCredit ? this.prefetch : undefined,
+      takesSkips: true, priority, ephemeral, transactional,
     } };
   }
 

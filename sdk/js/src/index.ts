@@ -13,6 +13,6 @@ export type { Abortable, ConnectOptions } from "./session.js";
 export type { NextOptions, Opening, RunOptions } from "./source.js";
 export type { EnsureOptions, GroupSpec, PublishOptions, Stream, StreamSpec } from "./stream.js";
 export type {
-  Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
+  PostOptions, Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
   SubscriptionEvent, TopicMessage,
 } from "./topics.js";

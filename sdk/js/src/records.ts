@@ -12,6 +12,10 @@ export interface RecordOptions {
   /** A stream with `dedup` stores only one record with this message ID. At most 128 bytes. */
   id?: Data;
   headers?: HeadersInput;
+  /** A time of the publisher's own, in milliseconds since 1970. */
+  eventMs?: number;
+  /** It has no payload, not even an empty one: give "". */
+  isNull?: boolean;
 }
 
 export interface NewRecord extends RecordOptions {
@@ -56,6 +60,12 @@ export function encodeRecord(out: Writer, payload: Data, options: RecordOptions 
     if (options?.id != null) out.data(2, options.id, "the ID");
     if (options?.key != null) out.data(3, options.key, "the key");
     if (options?.headers != null) encode(out, "Record", { headers: wireHeaders(options.headers) });
+    if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
+    if (options?.isNull) {
+      if (payload === "" || (payload as Uint8Array).byteLength === 0) {
+        encode(out, "Record", { isNull: true });
+      } else if (!(options instanceof StoredRecord)) throw usage("a null record has no payload");
+    }
     out.end(start);
   } catch (error) {
     out.size = before;
@@ -107,6 +117,10 @@ export class StoredRecord extends Content {
   /** When the server stored it, in microseconds since 1970. */
   timeUs = 0;
   idBytes: Uint8Array | undefined;
+  /** The publisher's own time, in milliseconds since 1970. */
+  eventMs: number | undefined;
+  /** It has no payload, not even an empty one. */
+  isNull = false;
   /** @internal Its size in the batch. */
   size = 0;
 
@@ -131,6 +145,8 @@ function decodeRecord(from: Reader, record: StoredRecord): void {
     else if (tag === 0x12) record.idBytes = from.data();
     else if (tag === 0x1a) record.keyBytes = from.data();
     else if (tag === 0x22) (headers ??= []).push(headerPair(decode(from.inner(), "Header")));
+    else if (tag === 0x30) record.eventMs = from.uint();
+    else if (tag === 0x38) record.isNull = from.uint() !== 0;
     else from.skip(tag % 8);
   }
   if (headers) record.rawHeaders = headers;

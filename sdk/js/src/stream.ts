@@ -40,7 +40,9 @@ export function ensure<T extends EnsureOptions>(
 }
 
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
-const PUBLISH_OPTIONS = { key: 1, id: 1, headers: 1, ...BATCH_OPTIONS, payload: 1 } as const;
+const PUBLISH_OPTIONS = {
+  key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ...BATCH_OPTIONS, payload: 1,
+} as const;
 
 export class Stream {
   readonly name: string;
@@ -154,7 +156,8 @@ export class Stream {
     return opening(() => {
       checkOptions(options, {
         group: 1, mode: 1, filter: 1, start: 1, strict: 1, onGap: 1, name: 1, prefetch: 1,
-        prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onEvent: 1, signal: 1,
+        prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onDemand: 1, onEvent: 1,
+        signal: 1,
       });
       const consumer = new Consumer(this.#session, this.name, options);
       return consumer.start(options.signal, () => consumer.open());
@@ -183,6 +186,19 @@ export class Stream {
   async groupInfo(group: string, options: Abortable = {}): Promise<wire.GroupInfo> {
     const describe = { kind: "group", name: this.name, group } as const;
     return (await this.#session.call({ describe }, "describeOk", options)).group!;
+  }
+
+  /**
+   * Keeps a reader's position in a group: all up to `floor` counts as acknowledged. Creates the
+   * group, and needs only the right to consume. Refused while the group has consumers.
+   */
+  async setFloor(
+    group: string, floor: bigint | number, { note, signal }: Abortable & { note?: Data } = {},
+  ): Promise<void> {
+    if (floor == null) throw usage("the floor must be an offset");
+    await this.#session.call({ groupControl: {
+      stream: this.name, group, op: "set_floor", floor: floor as bigint, note: note as Uint8Array,
+    } }, "groupControlOk", { signal, once: true });
   }
 
   /** Deletes the group and its position, not the records. */

@@ -18,6 +18,11 @@ export interface SendOptions {
   headers?: HeadersInput;
 }
 
+export interface PostOptions extends SendOptions {
+  /** Subscribers can answer the message like a request: their replies are sent to this topic. */
+  replyTopic?: string;
+}
+
 export interface RequestOptions extends SendOptions, Abortable {
   /** How long to wait for replies. Default: 5,000. */
   timeoutMs?: number;
@@ -36,7 +41,12 @@ export interface SubscribeOptions extends Abortable {
   group?: string;
   /** One member gets all messages of a key. Set it in all members. */
   stickyByKey?: boolean;
-  /** What is dropped if this subscriber is too slow. Default: "drop_old". */
+  /** Leave out what this client sends. */
+  noEcho?: boolean;
+  /**
+   * What is dropped if this subscriber is too slow. Default: "drop_old". With "wait", nothing is;
+   * but if over 64 MiB are not taken, the subscription ends with OVERLOADED.
+   */
   policy?: wire.EsSubscribe["policy"];
   /** The size of the queue in the server. Default and maximum: 10,000 and 16 MiB. */
   maxMessages?: number;
@@ -60,16 +70,33 @@ function encodedSize(message: wire.EsMessage): number {
 const sizeOf = (data: Data | undefined) => typeof data === "string" ? data.length * 3
   : data?.byteLength ?? 0;
 
-/** Checks what the server would drop without an answer. */
-function wireMessage(link: Link, topic: string, payload: Data, options: SendOptions) {
+const WAIT_BYTES = 64 << 20;
+const isWord = (word: string) => /^[^ \p{Cc}\p{Cs}]+$/u.test(word) && !/^[*#>]$/.test(word);
+
+function checkTopic(topic: string): string {
   if (typeof topic !== "string") throw usage("the topic must be a string");
-  if (topic !== "") checkName("topic", topic.replace(/^\$/, "_"));
+  if (topic.length <= 255 && /^[\w-]+(\.[\w-]+){0,15}$/.test(topic)) return topic;
+  const words = topic.split(".", 17);
+  if (words.length <= 16 && new TextEncoder().encode(topic).length <= 255 && words.every(isWord)) {
+    return topic;
+  }
+  throw new RailgunError(Code.BAD_REQUEST, `topic ${JSON.stringify(topic.slice(0, 80))}: it has up `
+    + "to 255 bytes, in up to 16 words between dots, without spaces, controls or wildcards");
+}
+
+/** Checks what the server would drop without an answer. */
+function wireMessage(link: Link, topic: string, payload: Data, options: PostOptions) {
+  if (topic !== "") checkTopic(topic);
   if (payload === undefined) throw usage("the payload must be a string or bytes");
-  const { key } = options;
+  const { key, replyTopic } = options;
   const headers = wireHeaders(options.headers);
-  const message = { topic, payload: payload as Uint8Array, key: key as Uint8Array, headers };
+  const replyTo = (replyTopic == null ? undefined : `>${checkTopic(replyTopic)}`) as Data;
+  const message = {
+    topic, payload: payload as Uint8Array, key: key as Uint8Array, headers,
+    replyTo: replyTo as Uint8Array,
+  };
   const limit = link.hello.recordMax || 1 << 20;
-  if (headers || key !== undefined || sizeOf(payload) + 300 > limit) {
+  if (headers || key !== undefined || sizeOf(payload) + 600 > limit) {
     const sizes = (headers ?? []).map((it) => encodedSize({ topic: it.name, key: it.value }));
     if (encodedSize(message) > limit || encodedSize({ key: message.key }) > 131 || sizes.length > 32
       || sizes.reduce((sum, size) => sum + size - 4, 0) > 16384) {
@@ -96,8 +123,8 @@ function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Lin
   });
 }
 
-export async function send(session: Session, topic: string, data: Data, options: SendOptions) {
-  checkOptions(options, { exchange: 1, key: 1, headers: 1 });
+export async function send(session: Session, topic: string, data: Data, options: PostOptions) {
+  checkOptions(options, { exchange: 1, key: 1, headers: 1, replyTopic: 1 });
   const { exchange } = options;
   session.checkOpen();
   if (exchange) checkName("exchange", exchange);
@@ -164,6 +191,7 @@ export class Subscription extends Channel<TopicMessage> {
     this.#options = { ...options };
     const messages = positive("prefetch", options.prefetch, options.group ? 20000 : 4096);
     this.prefetch = { messages, bytes: 16 << 20 };
+    this.grantsCredit = options.policy !== "wait";
   }
 
   /**
@@ -192,7 +220,8 @@ export class Subscription extends Channel<TopicMessage> {
       bytes: Math.max(this.prefetch.bytes - this.#queuedBytes, 1),
     };
     return { esSubscribe: {
-      exchange, matchers: this.#matchers, group, stickyByKey, policy, maxMessages, maxBytes, credit,
+      exchange, matchers: this.#matchers, group, stickyByKey, policy, maxMessages, maxBytes,
+      noEcho: this.#options.noEcho, credit: this.grantsCredit ? credit : undefined,
       consumer: name ?? this.session.options.name,
     } };
   }
@@ -220,6 +249,9 @@ export class Subscription extends Channel<TopicMessage> {
       const message = new TopicMessage(this.session, each);
       this.#queuedBytes += message.size = Math.floor((bytes + index) / messages.length);
       this.queue.push(message);
+    }
+    if (!this.grantsCredit && this.#queuedBytes > WAIT_BYTES) {
+      this.abort(new RailgunError(Code.OVERLOADED, "over 64 MiB of messages were not taken"));
     }
     this.changed();
   }

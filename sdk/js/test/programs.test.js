@@ -395,3 +395,50 @@ test("a record can be logged, and passed on as the options of a publish", async 
   assert.match(inspect(record), /text: 'pear'/);
   assert.equal(await stream.publish("copy", /** @type {object} */ (record)), 2n);
 });
+
+test("a record may have a time of its own, and be null", async (t) => {
+  const { stream } = await filled(t, 0);
+  await stream.publish("x", { eventMs: 0 });
+  await stream.publishBatch([{ payload: "", isNull: true }, { payload: "", eventMs: 2 ** 42 }]);
+  await assert.rejects(stream.publish("x", { isNull: true }), /no payload/);
+  const found = [];
+  for await (const record of stream.read()) found.push([record.eventMs, record.isNull]);
+  assert.deepEqual(found, [[0, false], [undefined, true], [2 ** 42, false]]);
+});
+
+test("labels, subjects, and a floor with its note are kept", async (t) => {
+  const client = await clientFor(t, node.address);
+  const stream = await client.ensureStream("texts", { subjects: "texts.#", labels: "a=b" });
+  const { spec } = await stream.info();
+  assert.deepEqual([spec.subjects, spec.labels], ["texts.#", "a=b"]);
+  await stream.publishBatch(["1", "2"]);
+  await stream.setFloor("g", 1, { note: "half" });
+  const { floor, note } = await stream.groupInfo("g");
+  assert.deepEqual([floor, Buffer.from(note).toString()], [1n, "half"]);
+});
+
+test("a consumer on demand gets only what it pulls", async (t) => {
+  const { stream } = await filled(t, 5);
+  const consumer = await stream.consume({ group: "g", onDemand: true, prefetch: 4 });
+  /** @param {number} waitMs */
+  const pull = async (waitMs) => (await consumer.pull(3, { waitMs })).map((each) => each.text);
+  assert.deepEqual(await pull(60000), ["1", "2", "3"]);
+  assert.equal((await stream.groupInfo("g")).inFlight, 3);
+  assert.deepEqual(await pull(10), ["4", "5"]);
+  await stream.publish("6");
+  assert.deepEqual(await nextOf(stream), ["6", 0]);
+});
+
+test("topics with any characters, noEcho, wait, and a reply topic", async (t) => {
+  const client = await clientFor(t, node.address);
+  const asked = await client.subscribe("ann@example:80.ä", { policy: "wait", prefetch: 2 });
+  const deaf = await client.subscribe("#", { noEcho: true });
+  const answers = await client.subscribe("answers");
+  for (const text of "123") await client.send("ann@example:80.ä", text, { replyTopic: "answers" });
+  for (const text of "123") await (await asked.next())?.reply(text);
+  assert.equal(await deaf.next({ timeoutMs: 0 }).then((it) => it?.isRequest ?? false), false);
+  for (const text of "123") assert.equal((await answers.next())?.text, text);
+  for (const topic of ["a b", "a.*", "a.>", "a..b", "\ud800", "ä".repeat(128)]) {
+    await assert.rejects(client.send(topic, ""), { code: Code.BAD_REQUEST });
+  }
+});

@@ -44,14 +44,18 @@ static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
         STREAM(dedup_reject_duplicates),
         {0},
     };
+    static const struct field text_fields[] = {
+        FIELD(rg_stream_texts, subjects), FIELD(rg_stream_texts, labels), {0}};
     struct rg_stream_spec spec = {0};
+    struct rg_stream_texts texts = {0};
     struct target to;
-    if (!target_from(arguments, "O!szO!", &to) || !fields_from(to.given, fields, &spec)) {
+    if (!target_from(arguments, "O!szO!", &to) || !fields_from(to.given, fields, &spec) ||
+        !fields_from(to.given, text_fields, &texts) || !link_enter(to.link)) {
         return NULL;
     }
     const struct rg_stream_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
-    return link_enter(to.link) ? leave(rg_stream_ensure(to.link->client, to.name, wanted, NULL))
-                               : NULL;
+    return leave(rg_stream_ensure_with(to.link->client, to.name, wanted,
+                                       wanted != NULL ? &texts : NULL, NULL));
 }
 
 static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -71,7 +75,8 @@ static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
         GROUP(dlq_max_failed),
         {0},
     };
-    static const struct field key_fields[] = {FIELD(rg_group_keys, filter), {0}};
+    static const struct field key_fields[] = {
+        FIELD(rg_group_keys, filter), FIELD(rg_group_keys, labels), {0}};
     uint64_t delays[16];
     struct rg_group_spec spec = {0};
     struct rg_group_keys keys = {0};
@@ -93,7 +98,7 @@ static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
         return NULL;
     }
     return leave(rg_group_ensure_with(to.link->client, to.name, to.group, wanted,
-                                      keys.filter != NULL ? &keys : NULL, NULL));
+                                      wanted != NULL ? &keys : NULL, NULL));
 }
 
 static PyObject *ensure_exchange(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -138,6 +143,39 @@ static PyObject *seek_group(PyObject *Py_UNUSED(module), PyObject *arguments)
         return NULL;
     }
     return leave(rg_group_seek(to.link->client, to.name, to.group, spec.start, RG_GAP_ERROR, NULL));
+}
+
+static PyObject *set_floor(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {INFO(floor), {0}};
+    struct rg_group_info info = {0};
+    struct target to = {0};
+    const char *note = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!ssO!z", link_type, &to.link, &to.name, &to.group,
+                          &PyDict_Type, &to.given, &note) ||
+        !fields_from(to.given, fields, &info) || !link_enter(to.link)) {
+        return NULL;
+    }
+    return leave(rg_group_set_floor(to.link->client, to.name, to.group, info.floor, note));
+}
+
+static PyObject *get_texts(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_texts, subjects), FIELD(rg_texts, labels), FIELD(rg_texts, note), {0}};
+    struct rg_texts texts;
+    struct target to;
+    if (!target_from(arguments, "O!sz", &to) || !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_texts_get(to.link->client, to.name, to.group, &texts);
+    link_leave();
+    if (result < 0) {
+        return fail(result);
+    }
+    PyObject *dict = fields_to(fields, &texts);
+    rg_texts_free(&texts);
+    return dict;
 }
 
 static PyObject *stream_info(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -209,6 +247,8 @@ PyMethodDef admin_functions[] = {
     {"delete_group", delete_group, METH_VARARGS, NULL},
     {"delete_exchange", delete_exchange, METH_VARARGS, NULL},
     {"seek_group", seek_group, METH_VARARGS, NULL},
+    {"set_floor", set_floor, METH_VARARGS, NULL},
+    {"get_texts", get_texts, METH_VARARGS, NULL},
     {"stream_info", stream_info, METH_VARARGS, NULL},
     {"group_info", group_info, METH_VARARGS, NULL},
     {"get", get, METH_VARARGS, NULL},

@@ -34,6 +34,8 @@ void keep_release(struct keep *self)
     mem_free(self->blocks);
 }
 
+static bool field_from(PyObject *value, const struct field *field, void *member);
+
 static bool refuse(const char *name, const char *wanted, PyObject *object)
 {
     PyErr_Format(PyExc_TypeError, "%s must be %s, not %R", name, wanted, Py_TYPE(object));
@@ -126,6 +128,35 @@ bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message
     return true;
 }
 
+void header_add(struct keep *keep, const struct rg_header **headers, size_t *count,
+                struct rg_header header)
+{
+    struct rg_header *more = keep_array(keep, *count + 1, sizeof(*more));
+    for (size_t i = 0; i < *count; i++) {
+        more[i] = (*headers)[i];
+    }
+    more[(*count)++] = header;
+    *headers = more;
+}
+
+static bool extras_from(struct keep *keep, PyObject *event_ms, PyObject *is_null,
+                        struct rg_message *message)
+{
+    if (!PyBool_Check(is_null)) {
+        return refuse("is_null", "bool", is_null);
+    }
+    if (is_null == Py_True) {
+        header_add(keep, &message->headers, &message->header_count, rg_with_null());
+    }
+    if (event_ms == Py_None) {
+        return true;
+    }
+    uint64_t *number = keep_array(keep, 1, sizeof(*number));
+    header_add(keep, &message->headers, &message->header_count, rg_with_event_ms(number));
+    return field_from(event_ms,
+                      &(struct field){.name = "event_ms", .kind = FIELD_NUMBER, .size = 8}, number);
+}
+
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
 {
     PyObject *items = keep_items(keep, iterable);
@@ -137,10 +168,13 @@ const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, si
     for (Py_ssize_t i = 0; i < PyTuple_Size(items); i++) {
         PyObject *item = PyTuple_GetItem(items, i);
         PyObject *parts[4] = {item, Py_None, Py_None, Py_None};
-        for (int j = 0; j < 4 && PyTuple_Check(item) && PyTuple_Size(item) == 4; j++) {
+        Py_ssize_t size = PyTuple_Check(item) ? PyTuple_Size(item) : 0;
+        for (int j = 0; j < 4 && (size == 4 || size == 6); j++) {
             parts[j] = PyTuple_GetItem(item, j);
         }
-        if (!message_from(keep, parts, &messages[i])) {
+        if (!message_from(keep, parts, &messages[i]) ||
+            (size == 6 && !extras_from(keep, PyTuple_GetItem(item, 4), PyTuple_GetItem(item, 5),
+                                       &messages[i]))) {
             return NULL;
         }
     }

@@ -81,6 +81,8 @@ struct source_object {
 struct record {
     PyObject ob_base;
     unsigned long long offset, ts_us, epoch;
+    uint64_t event_ms;
+    bool has_event_ms, is_null;
     unsigned attempt, failed;
     PyObject *payload, *key, *id;
     PyObject *raw;                /* NULL: it has no headers */
@@ -138,7 +140,10 @@ bool key_from(PyObject *object, struct rg_bytes *ret_key);
 const char *text_from(PyObject *object, const char *name);
 /* `parts`: payload, key, ID and headers. */
 bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message *ret_message);
-/* From an iterable of tuples with these parts. */
+/* Add one of the library's rg_with_... to these headers. */
+void header_add(struct keep *keep, const struct rg_header **headers, size_t *count,
+                struct rg_header header);
+/* From an iterable of tuples with these parts, and perhaps event_ms and is_null. */
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
 PyObject *bytes_to(struct rg_bytes bytes);
 PyObject *text_to(const char *text);

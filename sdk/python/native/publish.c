@@ -415,9 +415,14 @@ static PyObject *send_message(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct keep keep = {0};
     struct rg_es_message message = {0};
     PyObject *result = NULL;
-    if (PyArg_ParseTuple(arguments, "O!zsOOO", link_type, &link, &exchange, &message.topic,
-                         &parts[0], &parts[1], &parts[3]) &&
+    const char *reply_topic = NULL;
+    if (PyArg_ParseTuple(arguments, "O!zsOOOz", link_type, &link, &exchange, &message.topic,
+                         &parts[0], &parts[1], &parts[3], &reply_topic) &&
         topic_message_from(&keep, parts, &message) && link_is_open(link)) {
+        if (reply_topic != NULL) {
+            header_add(&keep, &message.headers, &message.header_count,
+                       rg_with_reply_topic(reply_topic));
+        }
         result = queued(rg_es_publish_batch(link->client, exchange, &message, 1));
     }
     keep_release(&keep);

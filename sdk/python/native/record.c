@@ -36,6 +36,8 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->offset = record->offset;
     self->ts_us = record->ts_us;
     self->epoch = record->epoch;
+    self->has_event_ms = rg_record_event_ms(record, &self->event_ms);
+    self->is_null = record->payload.size == 0 && rg_record_is_null(record);
     self->attempt = record->attempt;
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
@@ -86,6 +88,12 @@ static PyObject *record_headers(PyObject *object, void *Py_UNUSED(closure))
 static PyObject *record_timestamp(PyObject *object, void *Py_UNUSED(closure))
 {
     return PyFloat_FromDouble((double) ((struct record *) object)->ts_us / 1e6);
+}
+
+static PyObject *record_event_ms(PyObject *object, void *Py_UNUSED(closure))
+{
+    const struct record *self = (struct record *) object;
+    return self->has_event_ms ? PyLong_FromUnsignedLongLong(self->event_ms) : Py_NewRef(Py_None);
 }
 
 /* `nack` NULL: acknowledge. Only the first call counts: a later one could hit a new delivery. */
@@ -180,12 +188,14 @@ static PyMemberDef record_members[] = {
     MEMBER(payload, T_OBJECT_EX, "The data, as bytes."),
     MEMBER(key, T_OBJECT_EX, "Bytes; empty if it has none."),
     MEMBER(id, T_OBJECT_EX, "The message ID, as bytes; empty if it has none."),
+    MEMBER(is_null, T_BOOL, "It has no payload, not even an empty one."),
     {0},
 };
 static PyGetSetDef record_properties[] = {
     {"text", record_text, NULL, "The payload, decoded as UTF-8.", NULL},
     {"headers", record_headers, NULL, "A list of (name, value). A name may repeat.", NULL},
     {"timestamp", record_timestamp, NULL, "When it was stored, in seconds since 1970.", NULL},
+    {"event_ms", record_event_ms, NULL, "The publisher's time in ms since 1970, or None.", NULL},
     {0},
 };
 static PyType_Slot record_slots[] = {

@@ -34,7 +34,7 @@ struct source {
     struct rg_reader *reader;
     struct rg_subscription *subscription;
     /* guarded by the GIL: */
-    bool is_closed, is_member;
+    bool is_closed, is_member, has_credit;
     size_t credit, recent_size;
     /* guarded by the hub's lock: */
     struct flag flag; /* `take` may have something new */
@@ -225,16 +225,15 @@ static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct link *link = NULL;
     PyObject *owner, *given;
     const char *stream, *group, *filter;
-    int is_transactional = 0;
-    if (!PyArg_ParseTuple(arguments, "O!OszzpO!", link_type, &link, &owner, &stream, &group,
-                          &filter, &is_transactional, &PyDict_Type, &given) ||
+    unsigned flags = 0;
+    if (!PyArg_ParseTuple(arguments, "O!OszzIO!", link_type, &link, &owner, &stream, &group,
+                          &filter, &flags, &PyDict_Type, &given) ||
         !fields_from(given, fields, &options) || (self = source_opening(link, owner)) == NULL) {
         return NULL;
     }
     options.ud = self->source;
-    int result =
-        rg_consume_with(link->client, stream, group, &options, filter,
-                        is_transactional ? RG_CONSUME_TRANSACTIONAL : 0, &self->source->consumer);
+    int result = rg_consume_with(link->client, stream, group, &options, filter, flags,
+                                 &self->source->consumer);
     consumer_set_wakeup(self->source->consumer, source_wake, self->source);
     return source_opened(self, result);
 }
@@ -299,7 +298,8 @@ static PyObject *open_subscription(PyObject *Py_UNUSED(module), PyObject *argume
         options.ud = self->source;
         self->source->is_member = options.group != NULL && options.group[0] != '\0';
         self->source->credit = self->source->is_member ? CREDIT_OF_MEMBER : CREDIT_MIN;
-        options.credit_messages = self->source->credit;
+        self->source->has_credit = ((unsigned) options.policy & ~(unsigned) RG_NO_ECHO) != RG_WAIT;
+        options.credit_messages = self->source->has_credit ? self->source->credit : 0;
         options.pull_messages = 2 * CREDIT_OF_MEMBER;
         int result = rg_subscribe(link->client, &options, &self->source->subscription);
         if (result == 0) {
@@ -358,7 +358,9 @@ static PyObject *source_next(struct source_object *self)
     if (source->consumer != NULL || source->reader != NULL) {
         return record_new(&record, source->consumer != NULL ? self : NULL);
     }
-    credit_renew(source, delivery.raw.size);
+    if (source->has_credit) {
+        credit_renew(source, delivery.raw.size);
+    }
     return delivery_to(&delivery);
 }
 
@@ -471,11 +473,31 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     return result == 0 ? Py_NewRef(Py_None) : fail(result);
 }
 
+static PyObject *pull(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct source_object *self = NULL;
+    unsigned count = 0;
+    unsigned wait_ms = 0;
+    if (!PyArg_ParseTuple(arguments, "O!II", source_type, &self, &count, &wait_ms) ||
+        !source_is_open(self)) {
+        return NULL;
+    }
+    (void) link_enter(self->link); /* cannot fail: it is open */
+    (void) pthread_rwlock_rdlock(&self->source->use);
+    struct rg_consumer *consumer = self->source->consumer;
+    int result = consumer != NULL ? rg_consumer_pull(consumer, count, wait_ms) : 0;
+    (void) pthread_rwlock_unlock(&self->source->use);
+    link_leave();
+    /* `take` reports the end */
+    return result == 0 || result == RG_ERR_CLOSED ? Py_NewRef(Py_None) : fail(result);
+}
+
 PyMethodDef source_functions[] = {
     {"open_consumer", open_consumer, METH_VARARGS, NULL},
     {"open_reader", open_reader, METH_VARARGS, NULL},
     {"open_subscription", open_subscription, METH_VARARGS, NULL},
     {"ack_sync", ack_sync, METH_VARARGS, NULL},
+    {"pull", pull, METH_VARARGS, NULL},
     {0},
 };
 

@@ -147,6 +147,7 @@ class Consumer(Source[Message]):
             del self
             raise
 
+    pull = blocking(aio.Consumer.pull)
     ack_sync = blocking(aio.Consumer.ack_sync)
     commit = blocking(aio.Consumer.commit)
     commit_async = wrapping(aio.Consumer.commit_async, receipt_of)
@@ -203,6 +204,8 @@ class Stream:
     ensure_group = blocking(aio.Stream.ensure_group)
     group_info = blocking(aio.Stream.group_info)
     seek_group = blocking(aio.Stream.seek_group)
+    set_floor = blocking(aio.Stream.set_floor)
+    texts = blocking(aio.Stream.texts)
     delete_group = blocking(aio.Stream.delete_group)
     info = blocking(aio.Stream.info)
     delete = blocking(aio.Stream.delete)

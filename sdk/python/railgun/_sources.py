@@ -2,6 +2,7 @@
 import inspect
 import logging
 import math
+import threading
 import time
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ T = TypeVar("T")
 S = TypeVar("S", bound="Source[Any]")
 OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
+PULL_SECONDS = 1  # closing must wait for an open pull
 
 
 class Pending:
@@ -257,6 +259,12 @@ class _End:
 class Consumer(Source[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
 
+    def __init__(self, session: Session, source: _native.Source, name: str,
+                 timeout: Seconds | None, on_event: OnEvent | None) -> None:
+        super().__init__(session, source, name, timeout, on_event)
+        self._pulled: list[Message] = []  # by a call that was interrupted
+        self._pulling = threading.Lock()  # its worker may still wait
+
     def __del__(self) -> None:
         self._source.drain()
 
@@ -282,6 +290,32 @@ class Consumer(Source[Message]):
             except Exception:
                 if not self._is_closed:
                     log.exception("railgun: %s: offset %d has failed", self._name, message.offset)
+
+    def _pull(self, count: int, wait_ms: int) -> None:
+        with self._pulling:
+            _native.pull(self._source, count, wait_ms)
+
+    async def pull(self, count: int, wait: Seconds = 0) -> list[Message]:
+        """With `on_demand`: returns `count` messages, or those that have come within `wait`."""
+        if not 0 < count < 2**32:
+            raise UsageError(USAGE, "count is at least 1")
+        end = time.monotonic() + seconds_of("wait", wait)
+        messages, self._pulled = self._pulled, []
+        is_last = False
+        try:
+            while True:
+                while len(messages) < count and (message := await self._receive(0)) is not None:
+                    messages.append(message)
+                if len(messages) >= count or is_last or self._has_ended:
+                    messages, self._pulled = messages[:count], messages[count:]
+                    return messages
+                left = max(end - time.monotonic(), 0)
+                is_last = left <= PULL_SECONDS
+                await self._session.call(self._pull, count - len(messages),
+                                         math.ceil(min(left, PULL_SECONDS) * 1000))
+        except BaseException:
+            self._pulled = messages  # for the next call
+            raise
 
     async def ack_sync(self, message: Message) -> None:
         """Acknowledges the message, and waits until that and all earlier acks are durable."""

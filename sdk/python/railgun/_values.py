@@ -23,6 +23,8 @@ class NewRecord(NamedTuple):
     key: Data | None = None
     id: Data | None = None
     headers: Headers | None = None
+    event_ms: int | None = None  # a time of the publisher's own, in ms since 1970
+    is_null: bool = False  # it has no payload, not even an empty one: give b""
 
 
 Records = Data | NewRecord | Iterable[Data | NewRecord]
@@ -51,6 +53,14 @@ class GroupInfo:
     owner: str  # the active member of an exclusive group
     epoch: int
     member_count: int
+
+
+@dataclass(frozen=True)
+class Texts:
+    """What programs keep with a stream or a group."""
+    labels: dict[str, str]
+    subjects: list[str]  # of a stream: it stores what NATS clients publish there
+    note: str  # of a group: given with the last `set_floor`
 
 
 @dataclass(frozen=True)
@@ -111,6 +121,14 @@ def start_of(start: Start | None) -> dict[str, int | None]:
         raise UsageError(USAGE, "start is 'first', 'latest', an offset, a datetime, or -n for the "
                                 f"last n records, not {start!r}")
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
+
+
+def labels_of(labels: Mapping[str, str] | None) -> str | None:
+    if labels is None:
+        return None
+    if any("=" in name or "\n" in name + value for name, value in labels.items()):
+        raise UsageError(USAGE, "a label is one line, and its name has no '='")
+    return "\n".join(f"{name}={value}" for name, value in labels.items())
 
 
 def check_not_empty(name: str, value: object) -> None:

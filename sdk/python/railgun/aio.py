@@ -9,9 +9,10 @@ it has begun to publish may be stored or not.
             message.ack()
 """
 import functools
+import operator
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from . import _native
@@ -21,8 +22,8 @@ from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
 from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
-                      StreamInfo, check_not_empty, choice_of, given, limit_of, ms_of, records_of,
-                      seconds_of, start_of, timeout_of)
+                      StreamInfo, Texts, check_not_empty, choice_of, given, labels_of, limit_of,
+                      ms_of, records_of, seconds_of, start_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
@@ -40,15 +41,17 @@ class Stream:
 
     async def publish(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                       headers: Headers | None = None, expect_offset: int | None = None,
-                      expect_last_id: Data | None = None, fence: Data | None = None) -> int:
+                      expect_last_id: Data | None = None, fence: Data | None = None,
+                      event_ms: int | None = None, is_null: bool = False) -> int:
         """Returns the record's offset when it is on stable storage.
 
         In a stream with `dedup`, a known `id` is not stored again, and gives the first offset.
         Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
-        one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one."""
-        if expect_offset is not None or expect_last_id is not None or fence is not None:
-            return await self.publish_batch(NewRecord(payload, key, id, headers), fence=fence,
-                                            expect_offset=expect_offset,
+        one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one.
+        `event_ms` and `is_null` are as in `NewRecord`."""
+        if is_null or (expect_offset, expect_last_id, fence, event_ms) != (None,) * 4:
+            return await self.publish_batch(NewRecord(payload, key, id, headers, event_ms, is_null),
+                                            fence=fence, expect_offset=expect_offset,
                                             expect_last_id=expect_last_id)
         session = self._session
         offset: int = await session.result(await session.start(
@@ -110,7 +113,8 @@ class Stream:
                       start: Start | None = None, filter: str | None = None,
                       transactional: bool = False, timeout: Seconds | None = None,
                       prefetch: int = 4096, prefetch_bytes: int = 4 << 20, priority: int = 0,
-                      name: str | None = None, on_event: OnEvent | None = None) -> Consumer:
+                      on_demand: bool = False, name: str | None = None,
+                      on_event: OnEvent | None = None) -> Consumer:
         """Joins a group, which is created if need be. Without a name, it lives only in memory.
 
         `mode`: members of a "shared" group divide the messages; those of a "keyed" one too, but
@@ -120,6 +124,7 @@ class Stream:
         `start`: where a new group begins, as in `read`.
         `timeout`: a loop ends when nothing has come for so long.
         `prefetch`: messages held ahead, which no other member gets. Lower it for slow work.
+        `on_demand`: it holds nothing ahead, and gets messages only by `Consumer.pull`.
         `on_event`: called by the thread or task that receives. Without it, events are logged."""
         session = self._session
         seconds_of("timeout", timeout)
@@ -128,7 +133,7 @@ class Stream:
                    "strict": mode is not None or filter is not None, "priority": priority,
                    "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
         source = await session.call(_native.open_consumer, session.link, session, self.name, group,
-                                    filter, transactional, options)
+                                    filter, bool(transactional) + 2 * bool(on_demand), options)
         return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event)
 
     async def ensure_group(
@@ -137,13 +142,14 @@ class Stream:
             ack_wait: Seconds | None = None, backoff: Sequence[Seconds] | None = None,
             max_in_flight: int | None = None, max_in_flight_member: int | None = None,
             drain_timeout: Seconds | None = None, inactive_ttl: Seconds | None = None,
-            dlq_stream: str | None = None, dlq_max_failed: int | None = None) -> None:
+            dlq_stream: str | None = None, dlq_max_failed: int | None = None,
+            labels: Mapping[str, str] | None = None) -> None:
         """Like `Client.ensure_stream`, for a group."""
         spec = given({
             "version": version, "description": description, **start_of(start), "filter": filter,
             "group_mode": choice_of("mode", mode, MODES), "max_in_flight": max_in_flight,
             "max_in_flight_member": max_in_flight_member, "dlq_stream": dlq_stream,
-            "dlq_max_failed": limit_of(dlq_max_failed),
+            "dlq_max_failed": limit_of(dlq_max_failed), "labels": labels_of(labels),
             "ack_wait_ms": limit_of(ms_of("ack_wait", ack_wait)),
             "backoff_ms": [ms_of("backoff", delay) for delay in backoff] if backoff else None,
             "drain_timeout_ms": limit_of(ms_of("drain_timeout", drain_timeout)),
@@ -159,6 +165,19 @@ class Stream:
         """All before `to` counts as acknowledged, and all else is delivered (again)."""
         session = self._session
         await session.call(_native.seek_group, session.link, self.name, group, start_of(to))
+
+    async def set_floor(self, group: str, floor: int, *, note: str | None = None) -> None:
+        """Keeps a reader's position in a group: all up to `floor` counts as acknowledged. Creates
+        the group, and needs only the right to consume. Refused while the group has consumers."""
+        session = self._session
+        await session.call(_native.set_floor, session.link, self.name, group,
+                           {"floor": operator.index(floor)}, note)
+
+    async def texts(self, group: str | None = None) -> Texts:
+        """Returns the labels and subjects of the stream, or the labels and the note of a group."""
+        found = await self._session.call(_native.get_texts, self._session.link, self.name, group)
+        labels = dict(line.partition("=")[::2] for line in found["labels"].split("\n") if line)
+        return Texts(labels, found["subjects"].split(), found["note"])
 
     async def delete_group(self, group: str) -> None:
         """Deletes the group and its position, not the records."""
@@ -193,25 +212,31 @@ class Client:
             self, name: str, *, version: int | None = None, description: str | None = None,
             max_age: Seconds | None = None, max_bytes: int | None = None,
             max_records: int | None = None, record_max_bytes: int | None = None,
-            retention: Literal["limits", "acked"] | None = None,
+            retention: Literal["limits", "acked", "interest"] | None = None,
             dedup: Literal["off", "optional", "required"] | None = None,
             dedup_window: Seconds | None = None, dedup_max_ids: int | None = None,
             dedup_reject: bool | None = None, fence: str | None = None,
-            delete_grace: Seconds | None = None, allow_data_loss: bool = False) -> Stream:
+            delete_grace: Seconds | None = None, allow_data_loss: bool = False,
+            subjects: str | Sequence[str] | None = None,
+            labels: Mapping[str, str] | None = None) -> Stream:
         """Creates the stream unless it exists. To change one, give a higher `version`.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
-        Lower limits that would remove records need `allow_data_loss`."""
+        Lower limits that would remove records need `allow_data_loss`.
+        `subjects`: matchers; the stream stores what NATS clients publish there."""
+        if subjects is not None and not isinstance(subjects, str):
+            subjects = " ".join(subjects)
         spec = given({
             "version": version, "description": description, "max_bytes": limit_of(max_bytes),
             "max_age_ms": limit_of(ms_of("max_age", max_age)), "max_records": limit_of(max_records),
             "record_max_bytes": limit_of(record_max_bytes), "dedup_max_ids": dedup_max_ids,
-            "retention": choice_of("retention", retention, (None, "limits", "acked")),
+            "retention": choice_of("retention", retention, (None, "limits", "acked", "interest")),
             "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required")),
             "dedup_window_ms": limit_of(ms_of("dedup_window", dedup_window)),
             "dedup_reject_duplicates": None if dedup_reject is None else 1 + bool(dedup_reject),
             "delete_grace_ms": limit_of(ms_of("delete_grace", delete_grace)), "fence": fence,
-            "allow_data_loss": allow_data_loss or None})
+            "allow_data_loss": allow_data_loss or None, "subjects": subjects,
+            "labels": labels_of(labels)})
         await self._session.call(_native.ensure_stream, self._session.link, name, None, spec)
         return self.stream(name)
 
@@ -224,11 +249,14 @@ class Client:
         await self._session.call(_native.delete_exchange, self._session.link, name)
 
     async def send(self, topic: str, payload: Data, *, key: Data | None = None,
-                   headers: Headers | None = None, exchange: str | None = None) -> None:
-        """Queues a message for those who subscribe to the topic now. It is not stored."""
+                   headers: Headers | None = None, exchange: str | None = None,
+                   reply_topic: str | None = None) -> None:
+        """Queues a message for those who subscribe to the topic now. It is not stored.
+
+        With `reply_topic`, they can answer it like a request: their replies are sent there."""
         link = self._session.link
         await self._session.start(
-            None, lambda: _native.send(link, exchange, topic, payload, key, headers))
+            None, lambda: _native.send(link, exchange, topic, payload, key, headers, reply_topic))
         if self._session.must_yield():
             await self._session.sleep(0)
 
@@ -237,19 +265,22 @@ class Client:
             self, *matchers: str, group: str | None = None, exchange: str | None = None,
             timeout: Seconds | None = None, max_messages: int = 10_000,
             policy: Literal["drop_old", "drop_new", "conflate", "disconnect", "wait"] = "drop_old",
-            sticky_by_key: bool = False, name: str | None = None,
+            sticky_by_key: bool = False, no_echo: bool = False, name: str | None = None,
             on_event: OnEvent | None = None) -> Subscription:
         """Subscribes to topics. In a matcher, `*` stands for one word and `#` for any number.
 
         `group`: each message goes to one of its members; with `sticky_by_key`, by its key.
         A member that may fall 16 MiB behind needs a client of its own: it holds up all answers.
-        `policy`: what the server does when `max_messages` wait for this subscriber.
+        `policy`: what the server does when `max_messages` wait for this subscriber. With "wait",
+        it drops nothing; such a subscriber needs a client of its own, too, if it may fall behind.
+        `no_echo`: leave out what this client sends.
         `timeout` and `on_event` are as in `Stream.consume`."""
         session = self._session
         check_not_empty("group", group)
         policies = ("drop_old", "drop_new", "conflate", "disconnect", "wait")
         options = {"exchange": exchange, "group": group, "name": name, "max_messages": max_messages,
-                   "policy": choice_of("policy", policy, policies), "sticky_by_key": sticky_by_key}
+                   "policy": (choice_of("policy", policy, policies) or 0) + 0x100 * bool(no_echo),
+                   "sticky_by_key": sticky_by_key}
         source = await session.call(_native.open_subscription, session.link, session, matchers,
                                     options)
         return Subscription(session, source, ",".join(matchers) or "#", timeout, on_event)

@@ -300,3 +300,47 @@ def test_mistakes_are_named_in_the_words_of_python(stream: Any) -> None:
     for words, call in mistakes.items():
         with pytest.raises((TypeError, railgun.UsageError), match=words):
             call()
+
+
+def test_a_record_may_have_a_time_of_its_own_and_be_null(stream: Stream) -> None:
+    stream.publish("x", event_ms=0, headers={"a": "1"})
+    stream.publish_batch([NewRecord(b"", key="k", is_null=True), NewRecord(b"", event_ms=2**42)])
+    assert [(each.event_ms, each.is_null, each.headers) for each in stream.read()] == [
+        (0, False, [("a", b"1")]), (None, True, []), (2**42, False, [])]
+    with pytest.raises(railgun.Error, match="no payload"):
+        stream.publish("x", is_null=True)
+
+
+def test_labels_subjects_and_a_floor_with_its_note_are_kept(client: Client) -> None:
+    stream = client.ensure_stream("texts", subjects=["texts.#", "a.*"], labels={"a": "b=c"})
+    assert stream.texts() == railgun.Texts({"a": "b=c"}, ["texts.#", "a.*"], "")
+    stream.publish_batch(["1", "2"])
+    stream.ensure_group("g", labels={"team": "ü"})
+    stream.set_floor("g", 1, note="half")
+    assert stream.texts("g") == railgun.Texts({"team": "ü"}, [], "half")
+    assert stream.group_info("g").floor == 1
+    with pytest.raises(railgun.UsageError):
+        stream.ensure_group("h", labels={"a": "1\nb=2"})
+
+
+def test_a_consumer_on_demand_gets_only_what_it_pulls(stream: Stream) -> None:
+    stream.publish_batch(list("abcde"))
+    with stream.consume("g", on_demand=True, prefetch=2) as consumer:
+        assert [each.text for each in consumer.pull(3, WAIT)] == list("abc")
+        assert stream.group_info("g").in_flight == 3
+        assert [each.text for each in consumer.pull(3, 0.01)] == list("de")
+        stream.publish("f")
+        assert take(stream.consume("g")).text == "f"
+
+
+def test_topics_with_any_characters_no_echo_wait_and_a_reply_topic(client: Client) -> None:
+    with (client.subscribe("ann@example:80.ä", policy="wait") as asked,
+          client.subscribe("answers", "#", no_echo=True) as deaf,
+          client.subscribe("answers") as answers):
+        for _ in range(20):  # more than the first credit of other policies
+            client.send("ann@example:80.ä", "?", headers={"a": "1"}, reply_topic="answers")
+        question = [take(asked) for _ in range(20)][-1]
+        assert question.headers == [("a", b"1")]
+        assert deaf.receive(0) is None
+        question.reply("!")
+        assert take(answers).text == "!"

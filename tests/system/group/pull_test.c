@@ -102,6 +102,34 @@ TEST(an_open_pull_outlives_a_restart_of_logd)
     expect_pull(raw, 5, 0, (struct pulled){1, 0});
 }
 
+TEST(the_library_pulls_on_demand_and_keeps_labels_and_subjects)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    struct rg_record record;
+    struct rg_texts texts;
+    const struct rg_stream_texts given = {.subjects = "jobs.#", .labels = "a=b"};
+    ck_assert_int_eq(rg_stream_ensure_with(client, "jobs", NULL, &given, NULL), RG_OK);
+    ck_assert_int_eq(rg_texts_get(client, "jobs", NULL, &texts), RG_OK);
+    ck_assert(strcmp(texts.subjects, "jobs.#") == 0 && strcmp(texts.labels, "a=b") == 0);
+    rg_texts_free(&texts);
+    ck_assert_int_eq(
+        rg_consume_with(client, "jobs", "g", NULL, NULL, RG_CONSUME_ON_DEMAND, &consumer), RG_OK);
+    ck_assert_int_eq(rg_consumer_pull(consumer, 5, 10), RG_OK);
+    for (uint64_t offset = 1; offset <= 3; offset++) {
+        ck_assert_int_eq(rg_publish(client, "jobs", "x", 1, NULL), RG_OK);
+        ck_assert_int_eq(rg_consumer_next(consumer, 0, &record), RG_ERR_AGAIN);
+        if (offset == 2) {
+            node_restart(node, NODE_LOGD);
+        }
+        ck_assert_int_eq(rg_consumer_pull(consumer, 1, 3600000), RG_OK);
+        ck_assert_int_eq(rg_consumer_next(consumer, 0, &record), RG_OK);
+        ck_assert_uint_eq(record.offset, offset);
+        ck_assert_int_eq(rg_ack_sync(consumer, offset, offset), RG_OK);
+    }
+}
+
 static void publish_keys(const struct node *node, const char *keys)
 {
     struct rg_client *client = node_client(node);
