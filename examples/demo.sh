@@ -2,9 +2,9 @@
 # demo: starts a node and publishes every line of a book. A group of two members consumes them while
 # logd is killed twice with -9, and the output is compared with the book. Then it sends the same
 # lines as ephemeral messages while routerd is killed, and a request that a command answers. A push
-# posts the book to a program, and a pipeline counts its words while its stages are killed. Then it
-# starts three nodes, and kills one of them. At last a node keeps ten times as much in an object store
-# as on its disk, is lost, and a new one goes on.
+# posts the book to a program, and a pipeline counts its words while its stages are killed. A Kafka
+# client hands the book to a NATS client. Then it starts three nodes, and kills one of them. At last a
+# node keeps ten times as much in an object store as on its disk, is lost, and a new one goes on.
 # Usage: demo.sh BIN_DIR DIR
 set -eu
 bin=$(cd "$1" && pwd)
@@ -34,7 +34,7 @@ mkdir -p "$dir"
 lines=$(wc -l < "$book")
 
 say "1. A node: frontd, routerd, logd, raftd"
-show up --port 0 --detach
+show up --port 0 --nats-port 0 --kafka-port 0 --detach
 show status
 echo "The dashboard is at http://127.0.0.1:$(cat "$dir/run/frontd-0.port")/ while the demo runs."
 
@@ -184,9 +184,24 @@ counted=$(ctl read counts | awk '{ sum += $1 } END { print sum }')
 echo "  the pipeline counted $counted words on $(ctl read counts | wc -l) pages"
 [ "$counted" -eq "$(tr -cs A-Za-z '\n' < "$book" | grep -c .)" ]
 echo "  the book has exactly as many"
+
+say "10. A Kafka client (kcat) produces the book, and a NATS client (libnats) consumes it"
+kafka=$(cat "$dir/run/frontd-15.kafka.address")
+nats=$(cat "$dir/run/frontd-15.nats.address")
+cc -o "$dir/jetstream" "${book%/*}/nats/jetstream.c" -lnats
+grep . "$book" > "$dir/full-lines" # kcat leaves out empty ones
+count=$(wc -l < "$dir/full-lines")
+echo "\$ kcat -b $kafka -P -t prism -z zstd -X enable.idempotence=true"
+kcat -b "$kafka" -P -t prism -z zstd -X enable.idempotence=true < "$dir/full-lines"
+show read prism -n 3 -f '%o %p\n'
+echo "\$ jetstream $nats prism students $count"
+"$dir/jetstream" "$nats" prism students "$count" | cmp - "$dir/full-lines"
+show group ls prism
+ctl group info prism students -o json | grep -q "\"floor\": *$count,"
+echo "  the NATS client got all $count lines in order, and has acknowledged them"
 show down
 
-say "10. Three nodes: the publisher knows only node 1, which is killed"
+say "11. Three nodes: the publisher knows only node 1, which is killed"
 on 1 up --port 0 --cluster-port 18100 --detach > /dev/null
 token=$(on 1 cluster token)
 for node in 2 3; do
@@ -208,7 +223,7 @@ cmp "$book" "$dir/cluster"
 echo "  the consumer on node 3 got all $lines lines, once and in order"
 for node in 2 3; do on $node down > /dev/null; done
 
-say "11. A stream ten times as large as what its node may keep; then the node is lost"
+say "12. A stream ten times as large as what its node may keep; then the node is lost"
 mkdir "$dir/store"
 mkdir -p "$dir/node-4/etc"
 cat > "$dir/node-4/etc/logd.conf" << 'END'

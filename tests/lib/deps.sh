@@ -7,13 +7,13 @@ tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-crypt
 tests="$tests kcat python3-kafka python3-lz4 python3-snappy python3-confluent-kafka libnats-dev golang-go golang-github-nats-io-go-nats-dev"
 case ${1:-build} in
 build) ;;
-demo) packages="$packages python3" ;;
+demo) packages="$packages python3 kcat libnats-dev" ;;
 sdk) packages="$packages python3 python3-dev" ;;
 check) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf" ;;
-packages) packages="mmdebstrap systemd-container lintian" ;;
-pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns" ;;
+packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
+pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev openssl python3" ;;
 *) echo "usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench" >&2; exit 2 ;;
 esac
