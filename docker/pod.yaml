@@ -7,6 +7,8 @@
 # connection string; if the name railgun does not lead to the pod, replace it in the string:
 #   podman exec railgun-frontd adminctl user add shop --role write,consume,admin
 #   kubectl exec railgun -c frontd -- adminctl user add shop --role write,consume,admin
+# For NATS and Kafka clients, turn on the container at the end:
+#   sed -i 's/^    #|/   /' docker/pod.yaml
 # To upgrade, change only the images: this file also sets who may connect.
 apiVersion: v1
 kind: Pod
@@ -126,14 +128,15 @@ spec:
         limits: {memory: 1Gi}
       securityContext: *secure
       volumeMounts: *volumes
-    # For NATS and Kafka clients, remove the # from these lines.
-    # - name: gateway
-    #   image: railgun/frontd:latest
-    #   imagePullPolicy: Never
-    #   args: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true",
-    #          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
-    #   ports: [{containerPort: 4222}, {containerPort: 9092}]
-    #   livenessProbe: {httpGet: {path: /livez, port: 8620}, failureThreshold: 6}
-    #   resources: {limits: {memory: 1Gi}}
-    #   securityContext: *secure
-    #   volumeMounts: *volumes
+    # The gateway. Clients must reach the pod by the name railgun. For another name or address, add
+    # --set=listen.advertise=HOST.
+    #| - name: gateway
+    #|   image: railgun/frontd:latest
+    #|   imagePullPolicy: Never
+    #|   args: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true",
+    #|          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
+    #|   ports: [{containerPort: 4222}, {containerPort: 9092}]
+    #|   livenessProbe: {httpGet: {path: /livez, port: 8620}, failureThreshold: 6}
+    #|   resources: {limits: {memory: 1Gi}}
+    #|   securityContext: *secure
+    #|   volumeMounts: *volumes

@@ -39,6 +39,7 @@ stop() {
     for _ in $(seq 100); do kill -0 $nspawn 2> /dev/null || break; sleep 0.1; done
     kill -9 $nspawn 2> /dev/null
     wait $nspawn 2> /dev/null
+    ip netns delete "$name" 2> /dev/null
     rmdir /sys/fs/cgroup/{unified,systemd}/"$name" 2> /dev/null
 }
 trap stop EXIT
@@ -88,10 +89,28 @@ try "a daemon that hangs starts again" \
      for i in \$(seq 300); do test \"\$(systemctl show -P NRestarts railgun-logd@0)\" != 0 && break; sleep 0.1; done
      rm -r \$unit; systemctl daemon-reload; $wait_for test \"\$(pgrep -x logd)\" != \"\$old\"
      adminctl read orders | grep -qx apple"
+try "the gateway is off until it is enabled" \
+    "test \$(systemctl is-active railgun-gateway) = inactive
+     sed -i '/^listen = /,/^}/ { s/^\( *address = \).*/\1\"0.0.0.0\";/; s/^\( *advertise = \).*/\1\"198.51.100.1\";/; }' \
+         /etc/railgun/frontd.conf
+     systemctl restart railgun.target; systemctl enable --now railgun-gateway; $wait_for adminctl status | grep 'frontd-15 *ready'"
+ip netns add "$name" && ip -n "$name" link add far type veth peer name near netns "$booted" &&
+    ip -n "$name" address add 198.51.100.2/24 dev far && ip -n "$name" link set far up &&
+    nsenter -t "$booted" -n sh -c 'ip address add 198.51.100.1/24 dev near && ip link set near up'
+login=$(inside "adminctl user add shop --role write,consume,admin" 2> /dev/null)
+if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1; then
+    passed=$((passed + 1)); else failed=$((failed + 1)) && echo "FAILED NATS and Kafka clients on another machine"
+fi
+try "a killed gateway starts again" \
+    "systemctl kill -s KILL railgun-gateway; sleep 1; $wait_for adminctl status | grep 'frontd-15 *ready'"
 try "an upgrade keeps data and changed configuration, and runs the node again" \
     "echo '# mine' >> /etc/railgun/logd.conf; old=\$(pgrep -x logd); dpkg -i /deb/railgun_*.deb
      $wait_for test \"\$(pgrep -x logd)\" != \"\$old\"; grep -q mine /etc/railgun/logd.conf
      test \"\$(adminctl read orders | wc -l)\" = 2"
+try "the gateway runs after the upgrade, and the node is healthy when it is turned off" \
+    "systemctl start railgun.target; systemctl is-active railgun-gateway; systemctl disable --now railgun-gateway
+     adminctl cluster status --wait; ! adminctl status | grep frontd-15"
+ip netns delete "$name"
 nsenter -t "$booted" -n sh -c 'ip link add net0 type veth peer name net1 && ip link set net1 up &&
     ip address add 192.0.2.7/24 dev net0 && ip link set net0 up'
 try "a node that others can join tells them the address of its network interface" \

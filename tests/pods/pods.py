@@ -1,4 +1,4 @@
-"""Makes the pods that Kubernetes would make from docker/statefulset.yaml, in a form that podman
+"""Makes the pods that Kubernetes would make from FOLDER/all.yaml, in a form that podman
 understands. Usage: pods.py FOLDER NAME-SERVER TAG. Writes them to FOLDER; the secret is in
 FOLDER/shared."""
 import copy
@@ -7,7 +7,7 @@ import sys
 import yaml  # type: ignore[import]
 
 folder, name_server, tag = sys.argv[1:]
-with open("docker/statefulset.yaml", encoding="utf-8") as file:
+with open(folder + "/all.yaml", encoding="utf-8") as file:
     stateful_set = next(item for item in yaml.safe_load_all(file) if item["kind"] == "StatefulSet")
 
 for number in range(stateful_set["spec"]["replicas"]):

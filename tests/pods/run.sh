@@ -1,6 +1,6 @@
 #!/bin/bash
 # run: builds the images of docker/, runs docker/pod.yaml with podman and publishes while a daemon
-# is killed. Then three.sh runs the three pods of docker/statefulset.yaml.
+# is killed, and lets NATS and Kafka clients in. Then three.sh runs the three pods of docker/statefulset.yaml.
 # Ends with "N passed, N failed". Skipped where podman cannot run.
 # BUILT=build/release/bin: put these programs into the images, instead of building them again.
 # Everything runs in namespaces of its own and ends with this script; only the images stay.
@@ -60,12 +60,14 @@ quiet() { "$@" 2>&1 | grep -v healthcheck; return "${PIPESTATUS[0]}"; }
 ctl() { podman run --rm -i --network pods -e RAILGUN_SERVER railgun/adminctl "$@"; }
 podman network create --subnet 10.77.0.0/24 pods > /dev/null || skip "no container network"
 podman run --rm railgun/adminctl --version > /dev/null || skip "podman cannot run containers here"
+pod=$(mktemp)
+sed 's/^    #|/   /' docker/pod.yaml > "$pod" # with the gateway
 # shellcheck disable=SC2329 # called by the trap
-end() { podman kube down docker/pod.yaml; podman volume rm railgun-data; podman network rm -f pods; }
+end() { podman kube down "$pod"; rm -f "$pod"; podman volume rm railgun-data; podman network rm -f pods; }
 trap 'end > /dev/null 2>&1' EXIT
 
 podman volume rm -f railgun-data > /dev/null 2>&1
-quiet podman kube play --network pods:ip=10.77.0.11 docker/pod.yaml > /dev/null
+quiet podman kube play --network pods:ip=10.77.0.11 "$pod" > /dev/null
 report $? "podman kube play"
 for _ in $(seq 100); do podman exec railgun-frontd adminctl status > /dev/null 2>&1 && break; sleep 0.2; done
 RAILGUN_SERVER=10.77.0.11 ctl stream ls > /dev/null 2>&1
@@ -87,9 +89,11 @@ ctl read orders | cmp - <(seq 20000)
 report $? "each record is there once, in order"
 ctl consume orders -g shop --idle 2s | sort -n | cmp - <(seq 20000)
 report $? "a group consumes all of it"
+podman exec railgun-frontd adminctl cert ca | HOSTS='10.77.0.11 railgun' bash tests/pods/clients.sh "$RAILGUN_SERVER" railgun railgun
+report $? "NATS and Kafka clients get in"
 get() { python3 -c 'import sys, http.client as h; c = h.HTTPConnection(sys.argv[1]); c.request("GET", sys.argv[2])
 r = c.getresponse(); print(r.read().decode()); sys.exit(r.status != 200)' "$@"; }
-for port in 8470 8471 8472 8473; do
+for port in 8470 8471 8472 8473 8620; do
     get 10.77.0.11:$port /readyz > /dev/null
     report $? "the probe of port $port says ready"
 done

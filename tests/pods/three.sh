@@ -43,6 +43,9 @@ zone=default.svc.cluster.local
 unbound -d -c "$dir/unbound.conf" 2> "$dir/unbound.log" &
 names=$!
 
+PATH=$PATH:$PWD/build/kubernetes/bin # where chart.sh puts helm
+helm template railgun docker/chart --set nats=true,kafka=true > "$dir/all.yaml" 2> /dev/null ||
+    cp docker/statefulset.yaml "$dir/all.yaml"
 mkdir "$dir/shared"
 openssl rand -hex 32 > "$dir/shared/secret"
 chmod -R a+rX "$dir"
@@ -60,6 +63,15 @@ login=$(podman exec railgun-0-frontd adminctl user add shop --role write,consume
 report $? "the first user can be added"
 ctl 1 stream ensure orders > /dev/null
 report $? "a stream can be made"
+if grep -q 'name: gateway' "$dir/all.yaml"; then
+    brokers=(railgun-{0,1,2}.railgun-nodes.default.svc)
+    hosts=$(echo "${net}12 railgun.default.svc"; for i in 0 1 2; do echo "${net}1$((i + 1)) ${brokers[i]}"; done)
+    podman exec railgun-0-frontd adminctl cert ca |
+        HOSTS=$hosts bash tests/pods/clients.sh "$login" railgun.default.svc "${brokers[@]}"
+    report $? "NATS and Kafka clients get in through the service"
+else
+    echo "skipped: the chart's gateways, which need helm"
+fi
 ctl 3 consume orders -g shop --idle 8s > "$dir/consumed" &
 consumer=$!
 seq 20000 | ctl 2 pub orders --once --rate 5000 > /dev/null &

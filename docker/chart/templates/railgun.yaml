@@ -199,6 +199,9 @@ spec:
             - --instance=15
             - --set=nats.enabled={{ $v.nats | default false }}
             - --set=kafka.enabled={{ $v.kafka | default false }}
+            # These clients compare the name of the service with the certificate.
+            {{- $service := printf "%s.%s" $name $.Release.Namespace }}
+            - --set=tls.names={{ $name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.cluster.local
             {{- end }}
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"

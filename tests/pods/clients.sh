@@ -1,0 +1,31 @@
+#!/bin/bash
+# clients: Kafka and NATS clients use a gateway from another address, with a token and TLS.
+# Usage: clients.sh CONNECTION-STRING HOST BROKER... < CA-FILE
+# The brokers are the hosts that the gateway must name. HOSTS: lines that replace /etc/hosts.
+set -euo pipefail
+if [ -n "${HOSTS:-}" ]; then
+    # shellcheck disable=SC2016 # expanded by the inner shell
+    exec unshare -m bash -c 'file=$(mktemp); echo "$HOSTS" > "$file"; mount --bind "$file" /etc/hosts
+        rm "$file"; HOSTS= exec bash "$@"' bash "$0" "$@"
+fi
+token=${1#*//} host=$2
+token=${token%@*}
+dir=$(mktemp -d)
+trap 'rm -r "$dir"' EXIT
+cat > "$dir/ca.pem"
+cc -o "$dir/jetstream" examples/nats/jetstream.c -lnats
+kafka() {
+    timeout 90 kcat -b "$host:9092" -X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.username=any \
+        -X "sasl.password=$token" -X "ssl.ca.location=$dir/ca.pem" -X ssl.endpoint.identification.algorithm=https "$@"
+}
+names_brokers() {
+    kafka -L | sed -n 's/^ *broker [0-9]* at \([^ ]*\).*/\1/p' | sort | cmp -s - <(printf '%s:9092\n' "$@")
+}
+for _ in $(seq 100); do names_brokers "${@:3}" && break; sleep 0.2; done
+names_brokers "${@:3}" || { kafka -L; exit 1; }
+seq 100 | kafka -P -t handed -X enable.idempotence=true
+kafka -G readers -X auto.offset.reset=earliest -c 100 -q handed | cmp - <(seq 100)
+NATS_TOKEN=$token NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed workers 100 | cmp - <(seq 100)
+# Without a token, neither gets in.
+if NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed others 1 > /dev/null 2>&1; then exit 1; fi
+if timeout 90 kcat -b "$host:9092" -C -t handed -e > /dev/null 2>&1; then exit 1; fi
