@@ -31,6 +31,8 @@ struct settings {
     struct gateway_settings nats;
     bool nats_needs_tls;
     struct gateway_settings kafka;
+    uint64_t kafka_partitions;
+    bool kafka_creates_topics;
 
     uint64_t connections_max;
     uint64_t address_connections_max;

@@ -28,11 +28,22 @@ struct kafka_api {
     kafka_step_fn *handle;
 };
 
+/* A topic that Metadata asks about. */
+struct kafka_wanted {
+    struct span name; /* null: it is named by its ID */
+    struct span id;
+    enum kafka_error error; /* the reason if it does not exist; 0: no special one */
+    bool is_to_create;
+};
+
 /* Requests that another room handles. */
 struct kafka_part {
     const struct kafka_api *apis;
     size_t api_count;
     void *state; /* becomes call->part */
+    /* Create the topics that are to be created, with kafka.partitions. Then call `next`. */
+    void (*create)(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
+                   kafka_step_fn *next);
 };
 
 struct kafka_call {

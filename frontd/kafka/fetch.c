@@ -7,7 +7,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/partitions.h"
@@ -22,7 +21,10 @@ enum {
     MANY_PARTITIONS = 8,
     ROUND_READS = 256, /* then the reply may be full */
     WAIT_MS_MAX = 60000,
-    RETRY_MS = 100, /* after the waiting has failed */
+    RETRY_MS = 100,              /* after the waiting has failed */
+    SEARCH_BEFORE = 1000,        /* see on_offsets */
+    SEARCH_BYTES_MAX = 64 << 20, /* for all partitions of a request */
+    SEARCH_PAGE_BYTES = 256 << 10,
     /* instead of a time in ListOffsets: */
     TIME_END = -1,
     TIME_FIRST = -2,
@@ -98,8 +100,8 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
         self->is_full = true;
         return; /* the next Fetch gets them */
     }
-    *call->kafka->fetched +=
-        (uint64_t) kafka_records_write(answer->body, answer->batch, &self->records);
+    *call->kafka->fetched += (uint64_t) kafka_records_write(
+        kafka_page_make(answer->body, answer->batch, partition->has_append_time), &self->records);
     partition->records_at = at;
     partition->records.size = self->records.size - at;
     kafka_call_count(call, partition->records.size);
@@ -260,21 +262,68 @@ void kafka_fetch(struct kafka_call *call)
 
 /* --- ListOffsets --- */
 
+static void on_searched(struct kafka_call *call, void *ud, const struct kafka_answer *answer);
+
+/* When a request has read enough, the partition keeps the result that it has. */
+static void search(struct kafka_call *call, struct kafka_partition *partition, int64_t offset)
+{
+    struct fetch *self = call->state;
+    if (self->bytes_max != 0 && kafka_partition_begin(&self->partitions, call, partition) != NULL) {
+        uint64_t bytes = min_u64(self->bytes_max / self->partitions.count, SEARCH_PAGE_BYTES);
+        ask_read(call, partition, AT(OFFSET), (uint64_t) offset + 1, bytes, on_searched);
+    }
+}
+
+static void on_searched(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct kafka_partition *partition = ud;
+    struct kafka_page page = kafka_page_make(answer->body, answer->batch, false);
+    struct batch_record record;
+    bool is_newest = partition->wanted_ms == TIME_NEWEST;
+    if (answer->error != 0) { /* such as when retention has overtaken it: the client retries */
+        partition->error = KAFKA_NOT_LEADER_OR_FOLLOWER;
+        return;
+    }
+    self->bytes_max -= min_u64(max_u64(answer->batch.size, PAGE_BYTES_MIN), self->bytes_max);
+    for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
+        int64_t offset = page.base + page.count - 1;
+        if (!is_newest ? time_ms >= partition->wanted_ms
+                       : time_ms > partition->time_ms ||
+                             (time_ms == partition->time_ms && offset < partition->offset)) {
+            partition->offset = offset;
+            partition->time_ms = time_ms;
+            if (!is_newest) {
+                return;
+            }
+        }
+    }
+    if (page.count != 0 && page.base + page.count < partition->end_offset) {
+        search(call, partition, page.base + page.count);
+    } else if (!is_newest) {
+        partition->offset = partition->time_ms = -1;
+    }
+}
+
+/* Streams find only the time of storing. A timestamp is hardly ever later than that, so the search
+ * among the timestamps begins a little before the record that the stream has found. */
 static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct kafka_partition *partition = ud;
-    struct hot_time time = {0};
-    int64_t wanted = partition->time_ms;
-    (void) call;
+    struct kafka_page page =
+        kafka_page_make(answer->body, answer->batch, partition->has_append_time);
+    struct batch_record record;
+    int64_t first = offset_in(answer, READ_OK__FIRST_OFFSET);
+    partition->end_offset = offset_in(answer, READ_OK__END_OFFSET);
     partition->error = kafka_error_of(answer->error);
-    partition->time_ms = -1;
-    if (wanted == TIME_END || wanted == TIME_FIRST) {
-        partition->offset =
-            offset_in(answer, wanted == TIME_END ? READ_OK__END_OFFSET : READ_OK__FIRST_OFFSET);
-    } else if (answer->batch.size != 0 &&
-               hot_time_read(pb_find_bytes(answer->body, READ_OK__TIMES), &time) == 0) {
-        partition->offset = offset_in(answer, READ_OK__BASE_OFFSET);
-        partition->time_ms = (int64_t) (time.ts_us / 1000);
+    if (partition->wanted_ms == TIME_END || partition->wanted_ms == TIME_FIRST) {
+        partition->offset = partition->wanted_ms == TIME_END ? partition->end_offset : first;
+        return;
+    }
+    partition->offset = kafka_page_next(&page, &record, &partition->time_ms) ? page.base : -1;
+    int64_t from = (page.count != 0 ? page.base : partition->end_offset) - SEARCH_BEFORE;
+    if (first < partition->end_offset && !partition->has_append_time) {
+        search(call, partition, from > first ? from : first);
     }
 }
 
@@ -295,7 +344,7 @@ static void offsets_reply(struct kafka_call *call)
 
 static void read_time(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->time_ms));
+    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms));
 }
 
 void kafka_list_offsets(struct kafka_call *call)
@@ -303,9 +352,10 @@ void kafka_list_offsets(struct kafka_call *call)
     struct fetch *self = fetch_new(call);
     KAFKA_READ(&call->in, SKIP(I32), SKIP(I8, .since = 2));
     kafka_partitions_read(&self->partitions, call, read_time);
+    self->bytes_max = SEARCH_BYTES_MAX;
     for (size_t i = 0; i < self->partitions.count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
-        int64_t time_ms = partition->time_ms;
+        int64_t time_ms = partition->wanted_ms;
         if (time_ms < TIME_NEWEST) {
             partition->error = KAFKA_UNSUPPORTED_VERSION;
         } else if (kafka_partition_begin(&self->partitions, call, partition) == NULL) {

@@ -1,8 +1,9 @@
 /* kafka: see the header. Owns the table of requests, and answers ApiVersions from it. */
 #include "frontd/kafka/private.h"
 
+#include <inttypes.h>
+
 #include "common/base/mem.h"
-#include "common/run/log.h"
 #include "common/run/metrics.h"
 
 #include "frontd/kafka/tails.h"
@@ -69,8 +70,13 @@ void kafka_dispatch(struct kafka_call *call)
     ++*call->kafka->requests;
     if (api == NULL || (!is_known && key != KEY_API_VERSIONS)) {
         /* The protocol has no reply for this. Clients learn from ApiVersions what they may send. */
-        log_debug("a Kafka request is not supported", "client=%s key=%d version=%d",
-                  call->session->address_text, (int) key, (int) version);
+        uint64_t suppressed = 0;
+        if (log_limit_pass(&call->kafka->unknown_log, loop_now_ms(call->frontd->loop), 1,
+                           &suppressed)) {
+            log_warn("a Kafka request is not supported",
+                     "client=%s key=%d version=%d suppressed=%" PRIu64 " action=\"closed\"",
+                     call->session->address_text, (int) key, (int) version, suppressed);
+        }
         call->in.is_bad = true;
         kafka_reply(call);
         return;
@@ -115,10 +121,8 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
     struct kafka *self = MEM_NEW(struct kafka);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
-    self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL};
-    if (more != NULL) {
-        self->parts[1] = *more;
-    }
+    self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
+    self->parts[1] = *more;
     self->tails = hash64_new();
     self->missed = hash64_new();
     wheel_timer_init(&self->timer, tick, self);

@@ -19,14 +19,8 @@ enum {
     MAY_DESCRIBE = 1 << 8 | 1 << 10, /* the same */
 };
 
-struct wanted {
-    struct span name; /* null: it is named by its ID */
-    struct span id;
-    enum kafka_error error; /* the reason if it does not exist; 0: no special one */
-};
-
 struct metadata {
-    struct wanted *topics;
+    struct kafka_wanted *topics;
     int64_t count; /* -1: all */
     int64_t wants_cluster_rights;
     int64_t wants_topic_rights;
@@ -47,7 +41,7 @@ static int64_t topic_rights(const struct kafka_call *call, struct span topic)
            (may(call, ACCESS_MANAGE, topic) ? MAY_DELETE : 0);
 }
 
-static void write_topic(struct kafka_call *call, const struct wanted *wanted)
+static void write_topic(struct kafka_call *call, const struct kafka_wanted *wanted)
 {
     const struct metadata *self = call->state;
     const struct catalog_stream *first = NULL;
@@ -111,7 +105,7 @@ static void metadata_reply(struct kafka_call *call)
     struct span after = span_of("");
     for (; self->count < 0 && (stream = kafka_next_topic(call, after)) != NULL; count++) {
         after = stream->name;
-        write_topic(call, &(struct wanted){.name = after});
+        write_topic(call, &(struct kafka_wanted){.name = after});
     }
     kafka_end_array(out, begin, count);
     int64_t rights = MAY_DESCRIBE | ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
@@ -122,7 +116,7 @@ static void metadata_reply(struct kafka_call *call)
 
 static void on_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
-    struct wanted *wanted = ud;
+    struct kafka_wanted *wanted = ud;
     enum kafka_error error = kafka_error_of(answer->error);
     bool is_final = error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_POLICY_VIOLATION ||
                     error == KAFKA_TOPIC_AUTHORIZATION_FAILED;
@@ -132,8 +126,9 @@ static void on_answer(struct kafka_call *call, void *ud, const struct kafka_answ
 
 /* Create an unknown topic, or ask about it: it may just have been created through another node, and
  * the session answers only when it knows. */
-static void ask_for(struct kafka_call *call, struct wanted *wanted, bool creates)
+static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
 {
+    bool creates = wanted->is_to_create;
     struct buf *body = &call->kafka->scratch;
     buf_reset(body);
     pb_append_varint(body, creates ? ENSURE__KIND : DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
@@ -150,10 +145,12 @@ void kafka_metadata(struct kafka_call *call)
 {
     struct metadata *self = call->state = KAFKA_NEW(call, 1, struct metadata);
     struct kafka_in *in = &call->in;
+    const struct settings *settings = call->frontd->settings;
     int64_t creates = 1;
+    bool has_partitions = false; /* some new topic has several */
     KAFKA_READ(in, GET(ARRAY, &self->count));
     self->count = in->version == 0 && self->count == 0 ? -1 : self->count;
-    self->topics = KAFKA_NEW(call, self->count, struct wanted);
+    self->topics = KAFKA_NEW(call, self->count, struct kafka_wanted);
     for (int64_t i = 0; i < self->count; i++) {
         KAFKA_READ(in, GET_BYTES(UUID, &self->topics[i].id, .since = 10),
                    GET_BYTES(NULLABLE, &self->topics[i].name), SKIP(TAGS));
@@ -161,13 +158,24 @@ void kafka_metadata(struct kafka_call *call)
     KAFKA_READ(in, GET(I8, &creates, .since = 4),
                GET(I8, &self->wants_cluster_rights, .since = 8, .before = 11),
                GET(I8, &self->wants_topic_rights, .since = 8));
+    creates = creates != 0 && settings->kafka_creates_topics;
     for (int64_t i = 0; i < self->count && !in->is_bad; i++) {
-        struct wanted *wanted = &self->topics[i];
+        struct kafka_wanted *wanted = &self->topics[i];
         const struct catalog_stream *stream = NULL;
-        if (kafka_find_partition(call, wanted->name, 0, &stream) ==
+        if (kafka_find_partition(call, wanted->name, 0, &stream) !=
             KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
-            ask_for(call, wanted, creates != 0 && may(call, ACCESS_ENSURE, wanted->name));
+            continue;
+        }
+        wanted->is_to_create = creates != 0 && may(call, ACCESS_ENSURE, wanted->name);
+        if (wanted->is_to_create && settings->kafka_partitions > 1) {
+            has_partitions = true;
+        } else {
+            ask_for(call, wanted);
         }
     }
-    kafka_then(call, metadata_reply);
+    if (has_partitions) {
+        call->kafka->parts[1].create(call, self->topics, self->count, metadata_reply);
+    } else {
+        kafka_then(call, metadata_reply);
+    }
 }

@@ -80,6 +80,12 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
     if (partition->error != KAFKA_OK) {
         return NULL;
     }
+    const struct catalog_stream *first =
+        partition->index == 0
+            ? stream
+            : catalog_find_stream(call->frontd->catalog, stream->namespace_, topic);
+    partition->has_append_time = kafka_has_append_time(first);
+    partition->is_compacted = kafka_is_compacted(first);
     buf_reset(&call->kafka->scratch);
     pb_append_bytes(&call->kafka->scratch, READ__STREAM, stream->name);
     return stream;

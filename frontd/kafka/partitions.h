@@ -15,9 +15,14 @@ struct kafka_partition {
     int64_t bytes_max;
     struct span records;
     enum kafka_error error;
-    struct span problem; /* for people */
+    struct span problem;  /* for people */
+    bool has_append_time; /* see kafka_has_append_time */
+    bool is_compacted;
     /* Produce */
+    struct span bad_records; /* their array in the reply; empty: none */
     struct kafka_sequences sequences;
+    /* ListOffsets */
+    int64_t wanted_ms;
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;

@@ -2,6 +2,8 @@
 #ifndef FRONTD_KAFKA_PRIVATE_H
 #define FRONTD_KAFKA_PRIVATE_H
 
+#include "common/run/log.h"
+
 #include "frontd/kafka/kafka.h"
 
 enum kafka_key {
@@ -26,6 +28,7 @@ struct kafka {
     uint64_t awake_ms;        /* when the process was last known to run */
     uint64_t pauses;
     uint64_t connections;
+    struct log_limit unknown_log;
     uint64_t *requests;
     uint64_t *produced;
     uint64_t *fetched;

@@ -25,6 +25,7 @@ struct produce {
     struct kafka_partitions partitions;
     size_t next;
     int64_t acks;
+    uint64_t keyless;
     bool must_close;
 };
 
@@ -96,6 +97,38 @@ static void on_published(struct kafka_call *call, void *ud, const struct kafka_a
         partition->offset = (int64_t) pb_find_varint(answer->body, PUBLISH_OK__BASE_OFFSET) - 1;
         *call->kafka->produced += pb_find_varint(answer->body, PUBLISH_OK__COUNT);
     }
+    if (answer->error == 0 && partition->has_append_time) {
+        uint64_t time_us = 0;
+        (void) PB_READ(answer->body, PB_TO(PUBLISH_OK__TS_US, &time_us));
+        partition->time_ms = time_us != 0 ? (int64_t) (time_us / 1000) : -1;
+    }
+}
+
+/* Refuse a batch if a record has no key. The reply names such records, up to a limit. */
+static bool has_keys(struct kafka_call *call, struct kafka_partition *partition, struct span batch)
+{
+    enum { NAMED_MAX = 1000 }; /* in one reply */
+    struct produce *self = call->state;
+    struct kafka_out list = {.version = call->out.version, .is_flexible = call->out.is_flexible};
+    size_t begin = kafka_begin_array(&list);
+    struct batch_record record;
+    int64_t count = 0;
+    for (int64_t i = 0; batch_next(&batch, &record) == 1; i++) {
+        if (record.key.data == NULL) {
+            partition->error = KAFKA_INVALID_RECORD;
+            partition->problem = span_of("with cleanup.policy=compact, each record needs a key");
+            if (self->keyless++ < NAMED_MAX) {
+                KAFKA_WRITE(&list, PUT(I32, i), PUT(NULLABLE, 0), PUT_TAGS());
+                count++;
+            }
+        }
+    }
+    kafka_end_array(&list, begin, count);
+    if (count != 0 && list.version >= 8) {
+        partition->bad_records = kafka_keep(call, buf_span(&list.bytes));
+    }
+    buf_release(&list.bytes);
+    return partition->error == KAFKA_OK;
 }
 
 /* Returns how many bytes it has worked on. */
@@ -133,7 +166,9 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     if (is_idempotent) {
         append_numbers(body, &batch, is_oldest);
     }
-    if (exists && !self->must_close) {
+    if (exists && !self->must_close &&
+        (!partition->is_compacted ||
+         has_keys(call, partition, pb_find_bytes(buf_span(body), PUBLISH__BATCH)))) {
         kafka_ask(call, RAILGUN__FRAME__BODY_PUBLISH, buf_span(body), on_published, partition);
     }
     return body->size + kafka->plain.size;
@@ -142,7 +177,10 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
 static void write_partition(struct kafka_call *call, struct kafka_partition *partition)
 {
     KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(I64, partition->offset),
-                PUT(I64, -1, .since = 2), PUT(I64, -1, .since = 5), PUT(ARRAY, 0, .since = 8),
+                PUT(I64, partition->time_ms, .since = 2), PUT(I64, -1, .since = 5));
+    buf_append(&call->out.bytes, partition->bad_records);
+    KAFKA_WRITE(&call->out,
+                PUT(ARRAY, 0, .since = partition->bad_records.size == 0 ? 8 : INT16_MAX),
                 PUT_BYTES(NULLABLE, partition->problem, .since = 8));
 }
 

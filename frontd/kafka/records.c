@@ -3,9 +3,7 @@
 #include "frontd/kafka/records.h"
 
 #include "common/base/crc32c.h"
-#include "common/wire/batch.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/codec.h"
@@ -22,6 +20,7 @@ enum {
     AT_COUNT = 57,
     HEADER_SIZE = 61,
     COMPRESSION_BITS = 7,
+    APPEND_TIME_BIT = 8,
     TRANSACTION_BITS = 3 << 4, /* records or markers of a transaction */
     HEADERS_MAX = 32,
 };
@@ -187,27 +186,45 @@ static struct hot_time next_time(struct span *meta)
     return time;
 }
 
-int64_t kafka_records_write(struct span meta, struct span batch, struct buf *out)
+struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time)
 {
-    int64_t base = (int64_t) pb_find_varint(meta, READ_OK__BASE_OFFSET) - 1;
-    struct hot_time next = next_time(&meta);
+    struct kafka_page self = {.meta = meta, .batch = batch, .has_append_time = has_append_time};
+    self.base = (int64_t) pb_find_varint(meta, READ_OK__BASE_OFFSET) - 1;
+    self.next = next_time(&self.meta);
+    return self;
+}
+
+bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms)
+{
+    if (batch_next(&self->batch, ret_record) != 1) {
+        self->batch.size = 0;
+        return false;
+    }
+    if (self->count++ == self->next.after) {
+        self->stored_ms = (int64_t) (self->next.ts_us / 1000);
+        self->next = next_time(&self->meta);
+    }
+    *ret_ms = ret_record->has_event_ms && !self->has_append_time
+                  ? (int64_t) (ret_record->event_ms & INT64_MAX)
+                  : self->stored_ms;
+    return true;
+}
+
+/* A batch with the time of storing has one time for all its records, so it ends at the next. */
+static void write_batch(struct kafka_page *page, struct buf *out)
+{
+    int64_t base = page->base + page->count;
     struct batch_record record;
     size_t begin = out->size;
-    int64_t stored_ms = 0;
+    int64_t time_ms = 0;
     int64_t first_ms = 0;
     int64_t max_ms = 0;
     int64_t count = 0;
-    if (batch.size == 0) {
-        return 0;
-    }
     memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no leader epoch, no producer */
     buf_advance(out, HEADER_SIZE);
-    for (; batch_next(&batch, &record) == 1; count++) {
-        if (count == next.after) {
-            stored_ms = (int64_t) (next.ts_us / 1000);
-            next = next_time(&meta);
-        }
-        int64_t time_ms = record.has_event_ms ? (int64_t) (record.event_ms & INT64_MAX) : stored_ms;
+    for (; !(page->has_append_time && count != 0 && page->count == page->next.after) &&
+           kafka_page_next(page, &record, &time_ms);
+         count++) {
         first_ms = count == 0 ? time_ms : first_ms;
         max_ms = time_ms > max_ms ? time_ms : max_ms;
         write_record(&record, count, time_ms - first_ms, out);
@@ -217,12 +234,19 @@ int64_t kafka_records_write(struct span meta, struct span batch, struct buf *out
     kafka_put_number(at, 8, base);
     kafka_put_number(at + AT_LENGTH, 4, (int64_t) size - AT_LENGTH - 4);
     at[AT_CHECKSUM - 1] = FORMAT;
-    kafka_put_number(at + AT_ATTRIBUTES, 2, KAFKA_PLAIN);
+    kafka_put_number(at + AT_ATTRIBUTES, 2, page->has_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN);
     kafka_put_number(at + AT_LAST_DELTA, 4, count - 1);
     kafka_put_number(at + AT_FIRST_MS, 8, first_ms);
     kafka_put_number(at + AT_MAX_MS, 8, max_ms);
     kafka_put_number(at + AT_COUNT, 4, count);
     kafka_put_number(at + AT_CHECKSUM, 4,
                      crc32c_extend(0, span_make(at + AT_ATTRIBUTES, size - AT_ATTRIBUTES)));
-    return count;
+}
+
+int64_t kafka_records_write(struct kafka_page page, struct buf *out)
+{
+    while (page.batch.size != 0) {
+        write_batch(&page, out);
+    }
+    return page.count;
 }

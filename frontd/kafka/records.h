@@ -3,6 +3,8 @@
 #define FRONTD_KAFKA_RECORDS_H
 
 #include "common/base/buf.h"
+#include "common/wire/batch.h"
+#include "common/wire/hot.h"
 
 #include "frontd/kafka/errors.h"
 
@@ -19,8 +21,22 @@ struct kafka_batch {
 enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
                                     struct buf *out, struct kafka_batch *ret_batch);
 
-/* Append the records of a ReadOk, whose other fields are `meta`, as one Kafka batch without
- * compression. Returns their number; nothing is appended for none. */
-int64_t kafka_records_write(struct span meta, struct span batch, struct buf *out);
+/* The records of a ReadOk that have not been taken yet. */
+struct kafka_page {
+    struct span meta;
+    struct span batch;
+    bool has_append_time; /* all records show the time of storing */
+    int64_t base;         /* Kafka's offset of the first record */
+    int64_t count;        /* of those taken */
+    int64_t stored_ms;
+    struct hot_time next;
+};
+
+/* `meta` has the other fields of the ReadOk. */
+struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time);
+/* Take a record, with its timestamp. Returns false at the end. */
+bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms);
+/* Append the records as Kafka's batches, without compression. Returns their number. */
+int64_t kafka_records_write(struct kafka_page page, struct buf *out);
 
 #endif

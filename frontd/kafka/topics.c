@@ -48,18 +48,36 @@ const char *kafka_topic_problem(struct span topic)
                                                   : name_check(topic);
 }
 
-int64_t kafka_partition_count(const struct catalog_stream *first)
+static struct span label_of(const struct catalog_stream *first, const char *name)
 {
     struct span labels = pb_find_bytes(first->spec, STREAM_SPEC__LABELS);
     while (labels.size != 0) {
         struct span value = str_take(&labels, '\n');
-        uint64_t count = 0;
-        if (span_is(str_take(&value, '='), KAFKA_PARTITIONS_LABEL) &&
-            str_to_u64(value, &count) == 0 && count != 0 && count <= KAFKA_PARTITIONS_MAX) {
-            return (int64_t) count;
+        if (span_is(str_take(&value, '='), name)) {
+            return value;
         }
     }
-    return 1;
+    return span_of("");
+}
+
+int64_t kafka_partition_count(const struct catalog_stream *first)
+{
+    uint64_t count = 0;
+    return str_to_u64(label_of(first, KAFKA_PARTITIONS_LABEL), &count) == 0 && count != 0 &&
+                   count <= KAFKA_PARTITIONS_MAX
+               ? (int64_t) count
+               : 1;
+}
+
+bool kafka_has_append_time(const struct catalog_stream *first)
+{
+    return span_is(label_of(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
+}
+
+bool kafka_is_compacted(const struct catalog_stream *first)
+{
+    struct span policy = label_of(first, "kafka.config.cleanup.policy");
+    return memmem(policy.data, policy.size, "compact", strlen("compact")) != NULL;
 }
 
 static bool sees(const struct session *session, struct span stream)

@@ -20,6 +20,10 @@ int64_t kafka_partition_of(struct span stream, struct span *ret_topic);
 const char *kafka_topic_problem(struct span topic);
 /* `first` is the topic's first stream. */
 int64_t kafka_partition_count(const struct catalog_stream *first);
+/* Do the topic's records show the time of storing, whatever their producer has said? */
+bool kafka_has_append_time(const struct catalog_stream *first);
+/* Then each record needs a key. */
+bool kafka_is_compacted(const struct catalog_stream *first);
 
 /* Find the stream of a partition. Returns KAFKA_OK, KAFKA_INVALID_TOPIC,
  * KAFKA_TOPIC_AUTHORIZATION_FAILED if the user may not see it, or

@@ -31,6 +31,11 @@ struct changes {
     struct change *items;
     int64_t count;
     change_write_fn *write;
+    kafka_step_fn *end;
+    /* for Metadata: its topics, its state, and its next step */
+    struct kafka_wanted *wanted;
+    void *state;
+    kafka_step_fn *next;
 };
 
 /* The first error counts. `message` is a constant, or NULL. */
@@ -215,7 +220,8 @@ static void leftover_look(struct kafka_call *call, struct change *change, struct
 
 static void ensure_first(struct kafka_call *call)
 {
-    changes_step(call, true, ensure_stream, changes_reply);
+    const struct changes *all = call->state;
+    changes_step(call, true, ensure_stream, all->end);
 }
 
 static void ensure_others(struct kafka_call *call)
@@ -232,6 +238,7 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
     KAFKA_READ(&call->in, GET(ARRAY, &all->count));
     all->items = KAFKA_NEW(call, all->count, struct change);
     all->write = write;
+    all->end = changes_reply;
     for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
         struct change *change = &all->items[i];
         if (!catalog_is_known(call->frontd->catalog)) {
@@ -309,7 +316,10 @@ static void create_read(struct kafka_call *call, struct change *change)
                GET(I16, &replicas));
     int64_t assigned = assignments_skip(&call->in, true);
     if (change->count == -1) {
-        change->count = assigned > 0 ? assigned : 1;
+        change->count =
+            assigned > 0 ? assigned : (int64_t) call->frontd->settings->kafka_partitions;
+    } else if (assigned > 0 && assigned != change->count) {
+        change_fail(change, KAFKA_INVALID_REQUEST, "give a number of partitions or assignments");
     }
     change->old_count = 1;
     const char *problem = kafka_topic_problem(change->name);
@@ -351,15 +361,56 @@ void admin_create_topics(struct kafka_call *call)
     changes_ensure(call, only_validates);
 }
 
+static void wanted_end(struct kafka_call *call)
+{
+    const struct changes *all = call->state;
+    for (int64_t i = 0; i < all->count; i++) {
+        int error = all->items[i].error;
+        if (all->wanted[i].is_to_create) {
+            all->wanted[i].error = error == KAFKA_POLICY_VIOLATION ||
+                                           error == KAFKA_INVALID_TOPIC ||
+                                           error == KAFKA_TOPIC_AUTHORIZATION_FAILED
+                                       ? error
+                                       : KAFKA_LEADER_NOT_AVAILABLE;
+        }
+    }
+    call->state = all->state;
+    all->next(call);
+}
+
+void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
+                         kafka_step_fn *next)
+{
+    struct changes *all = KAFKA_NEW(call, 1, struct changes);
+    int64_t partitions = (int64_t) call->frontd->settings->kafka_partitions;
+    int64_t room = ADMIN_PARTITIONS_MAX;
+    *all = (struct changes){
+        .count = count, .end = wanted_end, .wanted = topics, .state = call->state, .next = next};
+    all->items = KAFKA_NEW(call, count, struct change);
+    call->state = all;
+    for (int64_t i = 0; i < count; i++) {
+        struct change *change = &all->items[i];
+        *change = (struct change){.name = topics[i].name, .old_count = 1, .count = partitions};
+        room -= topics[i].is_to_create ? partitions : 0;
+        if (!topics[i].is_to_create || room < 0) { /* the client asks again */
+            change_fail(change, KAFKA_LEADER_NOT_AVAILABLE, NULL);
+        }
+        change_check(call, change, ACCESS_ENSURE);
+    }
+    changes_ensure(call, false);
+}
+
 static void grow_read(struct kafka_call *call, struct change *change)
 {
     KAFKA_READ(&call->in, GET_BYTES(STRING, &change->name));
     change_find(call, change);
     KAFKA_READ(&call->in, GET(I32, &change->count));
-    (void) assignments_skip(&call->in, false);
+    int64_t assigned = assignments_skip(&call->in, false);
     KAFKA_READ(&call->in, SKIP(TAGS));
     if (change->count <= change->old_count) {
         change_fail(change, KAFKA_INVALID_PARTITIONS, "the number of partitions can only rise");
+    } else if (assigned > 0 && assigned != change->count - change->old_count) {
+        change_fail(change, KAFKA_INVALID_REPLICA_ASSIGNMENT, "each new partition needs one");
     }
 }
 

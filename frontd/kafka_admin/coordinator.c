@@ -16,7 +16,14 @@ enum { MEMBER_COST = 2048 }; /* more than the structs of a member and of its gro
 
 struct coordinator {
     struct hash *groups;
+    struct hash *offers; /* by ID */
     size_t bytes;
+};
+
+/* An ID with which a client may join. */
+struct offer {
+    char id[COORDINATOR_ID_SIZE];
+    uint64_t expires_ms;
 };
 
 #define MEMBER_OF(node) LIST_ENTRY(node, struct kafka_member, link)
@@ -101,16 +108,15 @@ static void member_update(struct kafka_member *member, const struct group_join *
 }
 
 /* Assignors sort members by ID, so it begins with a name that the user has chosen. */
-static void member_name(struct kafka_member *member)
+static void id_make(char text[COORDINATOR_ID_SIZE], const struct group_join *join)
 {
     char random[UUID_TEXT_SIZE];
     struct uuid id = uuid_random();
-    struct span name =
-        member->join.instance.size != 0 ? member->join.instance : member->join.client;
-    name.size = min_u64(name.size, sizeof(member->id) - UUID_TEXT_SIZE - 1);
+    struct span name = join->instance.size != 0 ? join->instance : join->client;
+    name.size = min_u64(name.size, COORDINATOR_ID_SIZE - UUID_TEXT_SIZE - 1);
     uuid_format(&id, random);
-    (void) snprintf(member->id, sizeof(member->id), "%.*s-%s",
-                    pb_is_text(name) ? (int) name.size : 0, (const char *) name.data, random);
+    (void) snprintf(text, COORDINATOR_ID_SIZE, "%.*s-%s", pb_is_text(name) ? (int) name.size : 0,
+                    (const char *) name.data, random);
 }
 
 static const struct named_bytes *protocol_find(const struct group_join *join, struct span name)
@@ -264,6 +270,36 @@ static int member_touch(struct coordinator *self, const struct group_caller *who
 
 /* --- joining --- */
 
+static const char *offer_add(struct coordinator *self, const struct group_join *join,
+                             uint64_t now_ms)
+{
+    struct offer *offer = MEM_NEW(struct offer);
+    id_make(offer->id, join);
+    offer->expires_ms = now_ms + (uint64_t) join->session_ms;
+    (void) hash_put(self->offers, span_of(offer->id), offer); /* the ID is new */
+    self->bytes += MEMBER_COST;
+    return offer->id;
+}
+
+static bool offer_remove(struct coordinator *self, struct span id)
+{
+    struct offer *offer = hash_remove(self->offers, id);
+    bool was_there = offer != NULL;
+    self->bytes -= was_there ? MEMBER_COST : 0;
+    mem_free(offer);
+    return was_there;
+}
+
+static void offers_expire(struct coordinator *self, uint64_t now_ms)
+{
+    size_t cursor = 0;
+    for (const struct offer *each; (each = hash_next(self->offers, &cursor)) != NULL;) {
+        if (now_ms >= each->expires_ms) {
+            (void) offer_remove(self, span_of(each->id));
+        }
+    }
+}
+
 static int join_error(const struct coordinator *self, const struct group_caller *who,
                       const struct group_join *join, const struct kafka_member *member)
 {
@@ -274,9 +310,6 @@ static int join_error(const struct coordinator *self, const struct group_caller 
     if (join->session_ms < COORDINATOR_SESSION_MIN_MS ||
         join->session_ms > COORDINATOR_TIMEOUT_MAX_MS) {
         return KAFKA_INVALID_SESSION_TIMEOUT;
-    }
-    if (who->member.size != 0 && identity_error(member, who) != 0) {
-        return identity_error(member, who);
     }
     if (join->type.size == 0 || join->protocol_count == 0 ||
         join->protocol_count > COORDINATOR_PROTOCOLS_MAX ||
@@ -335,7 +368,13 @@ void coordinator_join(struct coordinator *self, const struct group_caller *who,
     struct group_join wanted = *join;
     wanted.instance = member != NULL ? member->join.instance : who->instance;
     wanted.rebalance_ms = join->rebalance_ms > 0 ? join->rebalance_ms : join->session_ms;
-    int error = join_error(self, who, &wanted, member);
+    bool is_new = who->member.size == 0 || (member == NULL && offer_remove(self, who->member));
+    int error = is_new ? 0 : identity_error(member, who);
+    error = error != 0 ? error : join_error(self, who, &wanted, member);
+    if (error == 0 && join->takes_id_first && who->member.size == 0 && who->instance.size == 0) {
+        waiter->new_id = offer_add(self, &wanted, now_ms);
+        error = KAFKA_MEMBER_ID_REQUIRED;
+    }
     if (error != 0) {
         waiter->done(waiter, error, NULL);
         return;
@@ -349,7 +388,9 @@ void coordinator_join(struct coordinator *self, const struct group_caller *who,
     }
     member_update(member, &wanted);
     if (who->member.size == 0) {
-        member_name(member);
+        id_make(member->id, &member->join);
+    } else if (is_new) {
+        memcpy(member->id, who->member.data, who->member.size);
     }
     if (is_quiet) {
         waiter->hides_leader = is_replaced && member == coordinator_leader(member->group);
@@ -471,7 +512,8 @@ bool coordinator_tick(struct coordinator *self, uint64_t now_ms)
     for (struct kafka_group *group; (group = hash_next(self->groups, &cursor)) != NULL;) {
         group_tick(group, now_ms);
     }
-    return hash_count(self->groups) != 0;
+    offers_expire(self, now_ms);
+    return hash_count(self->groups) + hash_count(self->offers) != 0;
 }
 
 /* --- the whole --- */
@@ -480,6 +522,7 @@ struct coordinator *coordinator_new(void)
 {
     struct coordinator *self = MEM_NEW(struct coordinator);
     self->groups = hash_new();
+    self->offers = hash_new();
     return self;
 }
 
@@ -489,6 +532,8 @@ void coordinator_destroy(struct coordinator **self)
     for (struct kafka_group *group; (group = hash_next((*self)->groups, &cursor)) != NULL;) {
         group_remove(group);
     }
+    offers_expire(*self, UINT64_MAX);
+    hash_destroy(&(*self)->offers);
     hash_destroy(&(*self)->groups);
     MEM_FREE(*self);
 }

@@ -15,6 +15,7 @@ enum {
     COORDINATOR_BYTES_MAX = 32 << 20, /* of all groups together */
     COORDINATOR_MEMBERS_MAX = 1000,   /* of one group */
     COORDINATOR_PROTOCOLS_MAX = 16,   /* of one member */
+    COORDINATOR_ID_SIZE = 104,
     COORDINATOR_SESSION_MIN_MS = 1000,
     COORDINATOR_TIMEOUT_MAX_MS = 30 * 60 * 1000,
     COORDINATOR_GATHER_MS = 300, /* a new group waits so long for a further member */
@@ -31,6 +32,7 @@ struct group_waiter {
     /* Set for a join: the member is the leader, but must not be told, because the assignments
      * stay. */
     bool hides_leader;
+    const char *new_id; /* with MEMBER_ID_REQUIRED; valid during the call */
 };
 
 struct named_bytes {
@@ -53,6 +55,9 @@ struct group_join {
     struct span type; /* "consumer" */
     int64_t session_ms;
     int64_t rebalance_ms;
+    /* A new member first gets only its ID, and joins again with it. So a client that gives up its
+     * first join leaves no member behind, for which the others would wait. */
+    bool takes_id_first;
     size_t protocol_count;
     struct named_bytes protocols[COORDINATOR_PROTOCOLS_MAX]; /* with their metadata */
 };
@@ -61,7 +66,7 @@ struct group_join {
 struct kafka_member {
     struct list link;
     struct kafka_group *group;
-    char id[104];
+    char id[COORDINATOR_ID_SIZE];
     struct group_join join; /* its last one; the spans point into `copy` */
     struct buf copy;
     struct buf assignment;
@@ -107,7 +112,7 @@ int coordinator_check_commit(struct coordinator *self, const struct group_caller
 void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms);
 /* Another broker has the group now: forget it. Those who wait get NOT_COORDINATOR. */
 void coordinator_drop(struct coordinator *self, struct span group);
-/* Apply the timeouts; call it several times a second. Returns false if no group is left. */
+/* Apply the timeouts; call it several times a second. Returns false if nothing is left. */
 bool coordinator_tick(struct coordinator *self, uint64_t now_ms);
 
 const struct kafka_group *coordinator_find(const struct coordinator *self, struct span group);

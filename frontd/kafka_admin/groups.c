@@ -193,16 +193,27 @@ static struct span type_of(const struct known_group *group)
                                                    : span_of(group != NULL ? "consumer" : "");
 }
 
+/* Read an array of words. Is it empty, or is `word` among them? */
+static bool filter_has(struct kafka_in *in, int16_t since, const char *word)
+{
+    enum { WORDS_MAX = 16 };
+    int64_t count = 0;
+    KAFKA_READ(in, GET(ARRAY, &count, .since = since));
+    bool has = count <= 0;
+    in->is_bad |= count > WORDS_MAX;
+    for (struct span each = {0}; count > 0 && !in->is_bad; count--) {
+        KAFKA_READ(in, GET_BYTES(STRING, &each));
+        has |= each.size == strlen(word) &&
+               strncasecmp((const char *) each.data, word, each.size) == 0;
+    }
+    return has;
+}
+
 void admin_list_groups(struct kafka_call *call)
 {
-    enum { STATES_MAX = 16 };
-    struct span states[STATES_MAX];
-    int64_t state_count = 0;
-    KAFKA_READ(&call->in, GET(ARRAY, &state_count, .since = 4));
-    state_count = state_count < STATES_MAX ? state_count : STATES_MAX;
-    for (int64_t i = 0; i < state_count; i++) {
-        KAFKA_READ(&call->in, GET_BYTES(STRING, &states[i]));
-    }
+    const struct kafka_in states = call->in;
+    (void) filter_has(&call->in, 4, ""); /* the types follow */
+    bool wants_classic = filter_has(&call->in, 5, "classic");
     int error = catalog_is_known(call->frontd->catalog) ? 0 : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1),
                 PUT(I16, admin_has_rights(call) ? error : KAFKA_CLUSTER_AUTHORIZATION_FAILED));
@@ -215,14 +226,11 @@ void admin_list_groups(struct kafka_call *call)
         gateway_foreign_name(&foreign, group->name);
         struct span name = buf_span(&foreign);
         const char *state = state_of(group);
-        bool is_wanted = state_count <= 0;
-        for (int64_t i = 0; i < state_count; i++) {
-            is_wanted |= states[i].size == strlen(state) &&
-                         strncasecmp((const char *) states[i].data, state, states[i].size) == 0;
-        }
-        if (is_wanted && coordinator_of(call, name)->is_self) {
+        struct kafka_in filter = states;
+        if (wants_classic && filter_has(&filter, 4, state) && coordinator_of(call, name)->is_self) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, type_of(group)),
-                        PUT_BYTES(STRING, span_of(state), .since = 4), PUT_TAGS());
+                        PUT_BYTES(STRING, span_of(state), .since = 4),
+                        PUT_BYTES(STRING, span_of("classic"), .since = 5), PUT_TAGS());
             count++;
         }
         buf_release(&foreign);
@@ -257,7 +265,13 @@ void admin_describe_groups(struct kafka_call *call)
 {
     enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8, DELETE = 1 << 6 };
     int64_t count = 0;
+    int64_t wants_operations = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
+    struct kafka_in ahead = call->in;
+    for (int64_t i = 0; i < count; i++) {
+        KAFKA_READ(&ahead, SKIP(STRING));
+    }
+    KAFKA_READ(&ahead, GET(I8, &wants_operations, .since = 4));
     struct hash *known = groups_known(call);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
@@ -271,9 +285,11 @@ void admin_describe_groups(struct kafka_call *call)
         KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
                     PUT_BYTES(STRING, span_of(state_of(group))), PUT_BYTES(STRING, type_of(group)));
         members_write(&call->out, group != NULL ? group->members : NULL);
-        /* also if the client has not asked: kafka-python fails on the value for that */
-        KAFKA_WRITE(&call->out, PUT(I32, READ_AND_DESCRIBE | (may_delete ? DELETE : 0), .since = 3),
-                    PUT_TAGS());
+        /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
+        int64_t operations = wants_operations || call->in.version == 3
+                                 ? READ_AND_DESCRIBE | (may_delete ? DELETE : 0)
+                                 : OPERATIONS_NOT_ASKED;
+        KAFKA_WRITE(&call->out, PUT(I32, operations, .since = 3), PUT_TAGS());
     }
     hash_destroy(&known);
     kafka_reply(call);
@@ -363,4 +379,87 @@ void admin_delete_groups(struct kafka_call *call)
     hash_destroy(&known);
     deletions_ask(call, RAILGUN__FRAME__BODY_DESCRIBE, deletion_look);
     kafka_then(call, deletions_apply);
+}
+
+/* --- OffsetDelete --- */
+
+/* Refuse the partitions of topics that members use. Those of the type "consumer" begin their
+ * metadata with a version and their topics. Others may use any topic. */
+static void refuse_subscribed(const struct kafka_group *group, struct partitions *list)
+{
+    struct hash *unused = hash_new();
+    bool is_consumer = span_is(coordinator_leader(group)->join.type, "consumer");
+    for (struct partition *each = list->first; each != NULL && is_consumer; each = each->next) {
+        (void) hash_put(unused, each->topic, each); /* a topic may come again */
+    }
+    LIST_FOREACH (&group->members, node) {
+        const struct kafka_member *member = LIST_ENTRY(node, struct kafka_member, link);
+        struct kafka_in in = {.rest = member->join.protocols[0].bytes};
+        int64_t count = 0;
+        KAFKA_READ(&in, SKIP(I16), GET(ARRAY, &count));
+        for (struct span name = {0}; count > 0 && !in.is_bad; count--) {
+            KAFKA_READ(&in, GET_BYTES(STRING, &name));
+            (void) hash_remove(unused, name); /* the list owns it */
+        }
+    }
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
+        if (each->error == 0 && hash_get(unused, each->topic) == NULL) {
+            each->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
+        }
+    }
+    hash_destroy(&unused);
+}
+
+static void position_gone(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    (void) call;
+    partition->error = answer->error == ERR_NOT_FOUND ? 0 : groups_error_of(answer->error);
+}
+
+static void position_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    if (answer->error != 0) {
+        position_gone(call, ud, answer);
+    } else if (pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
+        partition->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
+    } else {
+        admin_ask_about(call, RAILGUN__FRAME__BODY_DELETE, partition->stream, partition->group,
+                        position_gone, partition);
+    }
+}
+
+static void positions_reply(struct kafka_call *call)
+{
+    partitions_write(&call->out, call->state, partition_write_error);
+    kafka_reply(call);
+}
+
+void admin_offset_delete(struct kafka_call *call)
+{
+    struct partitions *list = call->state = KAFKA_NEW(call, 1, struct partitions);
+    struct span name = {0};
+    struct span native;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
+    (void) partitions_read(call, list, NULL);
+    int error = groups_check(call, name, &native);
+    struct hash *known = groups_known(call);
+    const struct known_group *group = hash_get(known, native);
+    hash_destroy(&known);
+    error = error == 0 && group == NULL ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(I32, 0));
+    list->first = error == 0 ? list->first : NULL;
+    if (error == 0 && group->members != NULL) {
+        refuse_subscribed(group->members, list);
+    }
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
+        each->group = native;
+        if (each->error == 0) {
+            admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, native,
+                            position_look, each);
+        }
+    }
+    kafka_then(call, positions_reply);
 }

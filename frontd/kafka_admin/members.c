@@ -37,9 +37,10 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
     const struct span nothing = {0};
     KAFKA_WRITE(out, PUT(I32, 0, .since = 2), PUT(I16, error));
     if (member == NULL) {
+        struct span id = waiter->new_id != NULL ? span_of(waiter->new_id) : waiting->member;
         KAFKA_WRITE(out, PUT(I32, -1), PUT_BYTES(NULLABLE, nothing, .since = 7),
                     PUT_BYTES(STRING, nothing), PUT_BYTES(STRING, nothing),
-                    PUT_BYTES(STRING, error == KAFKA_UNKNOWN_MEMBER_ID ? nothing : waiting->member),
+                    PUT_BYTES(STRING, error == KAFKA_UNKNOWN_MEMBER_ID ? nothing : id),
                     PUT(ARRAY, 0));
         kafka_reply(waiting->call);
         return;
@@ -66,7 +67,7 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
 void admin_join_group(struct kafka_call *call)
 {
     struct group_caller who = {0};
-    struct group_join join = {.client = call->client_id};
+    struct group_join join = {.client = call->client_id, .takes_id_first = call->in.version >= 4};
     int64_t count = 0;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group), GET(I32, &join.session_ms),
                GET(I32, &join.rebalance_ms, .since = 1), GET_BYTES(STRING, &who.member),

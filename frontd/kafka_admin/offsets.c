@@ -12,6 +12,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#define KEEP_FLOOR UINT64_MAX
+
 enum { METADATA_SIZE_MAX = 4096 };
 
 /* --- OffsetCommit --- */
@@ -30,11 +32,6 @@ static void commit_read(struct kafka_in *in, struct partition *partition)
     }
 }
 
-static void commit_write(struct kafka_out *out, const struct partition *partition)
-{
-    KAFKA_WRITE(out, PUT(I16, partition->error));
-}
-
 /* The floor is only set if it is at most `floor_max` now. */
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
                        uint64_t floor_max, kafka_answer_fn *answer)
@@ -43,7 +40,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     pb_append_bytes(&body, GROUP_CONTROL__STREAM, partition->stream);
     pb_append_bytes(&body, GROUP_CONTROL__GROUP, partition->group);
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
-    if (partition->number >= 0) {
+    if (floor_max != KEEP_FLOOR) {
         pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
         size_t range = pb_begin(&body, GROUP_CONTROL__RANGE);
         pb_append_varint(&body, OFFSET_RANGE__FIRST, 1);
@@ -64,6 +61,23 @@ static void commit_done(struct kafka_call *call, void *ud, const struct kafka_an
         is_late ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : groups_error_of(answer->error);
 }
 
+/* An offset may be beyond the end, and kafkajs commits -1 for "latest" and -2 for "earliest". The
+ * floor stays, and the note has the number, that floor and the metadata, such as "-2 17 text": the
+ * number holds until a native consumer moves on. */
+static void commit_outside(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct partition *partition = ud;
+    partition->error = groups_error_of(answer->error);
+    if (partition->error == 0) {
+        struct buf note = {0};
+        buf_printf(&note, "%" PRId64 " %" PRIu64 " ", partition->number,
+                   pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR));
+        buf_append(&note, partition->note);
+        commit_ask(call, partition, buf_span(&note), KEEP_FLOOR, commit_done);
+        buf_release(&note);
+    }
+}
+
 static int commit_check(struct kafka_call *call, struct span *ret_native)
 {
     const struct commit *self = call->state;
@@ -79,7 +93,9 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_a
 {
     struct partition *partition = ud;
     partition->error = groups_error_of(answer->error);
-    if (partition->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
+    if (answer->error == ERR_OUT_OF_RANGE) {
+        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
+    } else if (partition->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
         partition->error = commit_check(call, &partition->group);
         if (partition->error == 0) {
             commit_ask(call, partition, partition->note,
@@ -88,26 +104,11 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_a
     }
 }
 
-/* kafkajs commits -1 for "latest" and -2 for "earliest". The floor stays, and the note has the
- * number and that floor, such as "-2 17": the number holds until a native consumer moves on. */
-static void commit_negative(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
-{
-    struct partition *partition = ud;
-    partition->error = groups_error_of(answer->error);
-    if (partition->error == 0) {
-        struct buf note = {0};
-        buf_printf(&note, "%d %" PRIu64, partition->number == -2 ? -2 : -1,
-                   pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR));
-        commit_ask(call, partition, buf_span(&note), 0, commit_done);
-        buf_release(&note);
-    }
-}
-
 static void commit_reply(struct kafka_call *call)
 {
     const struct commit *self = call->state;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
-    partitions_write(&call->out, &self->list, commit_write);
+    partitions_write(&call->out, &self->list, partition_write_error);
     kafka_reply(call);
 }
 
@@ -127,7 +128,7 @@ void admin_offset_commit(struct kafka_call *call)
         if (each->error == 0 && each->number >= 0) {
             commit_ask(call, each, each->note, (uint64_t) each->number, commit_tried);
         } else if (each->error == 0) {
-            commit_ask(call, each, span_of(""), 0, commit_negative);
+            commit_ask(call, each, span_of(""), KEEP_FLOOR, commit_outside);
         }
     }
     kafka_then(call, commit_reply);
@@ -177,8 +178,10 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_ans
         partition->note = kafka_keep(call, note);
     } else if (noted == UINT64_MAX) {
         struct span number = str_take(&note, ' ');
-        if (str_to_u64(note, &noted) == 0 && noted == floor) {
-            partition->number = span_is(number, "-2") ? -2 : -1;
+        if (str_to_u64(str_take(&note, ' '), &noted) == 0 && noted == floor) {
+            int64_t word = span_is(number, "-2") ? -2 : -1;
+            partition->number = str_to_u64(number, &noted) == 0 ? (int64_t) noted : word;
+            partition->note = kafka_keep(call, note);
         }
     }
 }

@@ -66,6 +66,11 @@ void partitions_write(struct kafka_out *out, const struct partitions *self,
     kafka_end_array(out, begin, topics);
 }
 
+void partition_write_error(struct kafka_out *out, const struct partition *partition)
+{
+    KAFKA_WRITE(out, PUT(I16, partition->error));
+}
+
 /* Describe each stream, then call `next`. call->state is the list. */
 static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka_step_fn *next)
 {

@@ -53,6 +53,7 @@ bool partitions_read(struct kafka_call *call, struct partitions *self, partition
 /* Write such an array. `write` adds what follows the index, without the tags. */
 void partitions_write(struct kafka_out *out, const struct partitions *self,
                       partition_write_fn *write);
+partition_write_fn partition_write_error;
 
 /* --- groups.c --- */
 
@@ -91,9 +92,12 @@ void settings_write_created(struct kafka_out *out, struct span settings);
 
 kafka_step_fn admin_find_coordinator, admin_list_groups, admin_describe_groups, admin_delete_groups;
 kafka_step_fn admin_join_group, admin_sync_group, admin_heartbeat, admin_leave_group;
-kafka_step_fn admin_offset_commit, admin_offset_fetch;
+kafka_step_fn admin_offset_commit, admin_offset_fetch, admin_offset_delete;
 kafka_step_fn admin_create_topics, admin_create_partitions, admin_delete_topics;
 kafka_step_fn admin_alter_configs, admin_change_configs, admin_describe_configs;
 kafka_step_fn admin_delete_records, admin_describe_log_dirs;
+/* See kafka_part.create. */
+void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
+                         kafka_step_fn *next);
 
 #endif

@@ -20,15 +20,39 @@ static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
                                      "compression.type=producer\n"
                                      "max.message.bytes=1048576\n"
                                      "message.timestamp.type=CreateTime\n"
+                                     "min.insync.replicas=1\n"
                                      "retention.bytes=-1\n"
                                      "retention.ms=-1\n";
-static const char BROKER_SETTINGS[] = "auto.create.topics.enable=true\n"
+static const char BROKER_SETTINGS[] = "default.replication.factor=1\n"
                                       "delete.topic.enable=true\n"
                                       "log.cleanup.policy=delete\n"
                                       "log.retention.bytes=-1\n"
                                       "log.retention.ms=-1\n"
-                                      "message.max.bytes=1048576\n"
-                                      "num.partitions=1\n";
+                                      "message.max.bytes=1048576\n";
+/* Kafka's other settings of topics, and the beginnings of their names. */
+static const char *const KEPT[] = {
+    "compression.",
+    "confluent.",
+    "delete.retention.ms",
+    "file.delete.delay.ms",
+    "flush.messages",
+    "flush.ms",
+    "follower.replication.throttled.replicas",
+    "index.interval.bytes",
+    "leader.replication.throttled.replicas",
+    "local.retention.",
+    "max.compaction.lag.ms",
+    "message.downconversion.enable",
+    "message.format.version",
+    "message.timestamp.",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "min.insync.replicas",
+    "preallocate",
+    "remote.",
+    "segment.",
+    "unclean.leader.election.enable",
+};
 
 static const struct limit {
     const char *name;
@@ -101,6 +125,16 @@ static const struct limit *limit_named(struct span name)
     return NULL;
 }
 
+static bool is_kept(struct span name)
+{
+    for (size_t i = 0; i < sizeof(KEPT) / sizeof(KEPT[0]); i++) {
+        if (span_begins_with(name, span_of(KEPT[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A bit for each word of a cleanup.policy: 1 compact, 2 delete, 4 any other. */
 static unsigned policy_bits(struct span list)
 {
@@ -156,7 +190,7 @@ const char *settings_change(struct buf *settings, struct span name, int64_t oper
     static const char *const policies[] = {"", "compact", "delete", "compact,delete"};
     bool is_policy = span_is(name, "cleanup.policy");
     uint64_t number = 0;
-    if (name_check(name) != NULL) {
+    if (name_check(name) != NULL || !(is_policy || limit_named(name) != NULL || is_kept(name))) {
         return "this is not the name of a setting";
     }
     if (operation == DELETE) {
@@ -168,6 +202,10 @@ const char *settings_change(struct buf *settings, struct span name, int64_t oper
     }
     if (limit_named(name) != NULL && !span_is(value, "-1") && str_to_u64(value, &number) != 0) {
         return "the value must be a number, or -1";
+    }
+    if (span_is(name, "message.timestamp.type") && !span_is(value, "CreateTime") &&
+        !span_is(value, "LogAppendTime")) {
+        return "the value must be CreateTime or LogAppendTime";
     }
     if (is_policy && policy_bits(value) > 3) {
         return "the value must be delete, compact, or both";
@@ -296,7 +334,10 @@ static void describe_resource(struct kafka_call *call)
         }
     } else if (type == RESOURCE_BROKER) {
         error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-        listing.defaults = span_of(error == 0 ? BROKER_SETTINGS : "");
+        buf_printf(&settings, "auto.create.topics.enable=%s\n%snum.partitions=%" PRIu64 "\n",
+                   call->frontd->settings->kafka_creates_topics ? "true" : "false", BROKER_SETTINGS,
+                   call->frontd->settings->kafka_partitions);
+        listing.defaults = error == 0 ? buf_span(&settings) : span_of("");
         listing.is_read_only = true;
     } else {
         error = KAFKA_INVALID_REQUEST;

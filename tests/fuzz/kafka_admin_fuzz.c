@@ -196,7 +196,8 @@ static void call_end(struct fake_call *self)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct frontd frontd;
+    static struct settings settings = {.kafka_partitions = 2};
+    static struct frontd frontd = {.settings = &settings};
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
         frontd.catalog = catalog_make();

@@ -41,7 +41,8 @@ static void as_batch(struct span input)
         int result = batch_check(buf_span(&native), &limits, &summary, &wrong);
         INVARIANT(result == ERR_TOO_LARGE || (result == 0 && summary.records == batch.count));
         buf_reset(&bytes);
-        INVARIANT(kafka_records_write(span_of(""), buf_span(&native), &bytes) == batch.count);
+        struct kafka_page page = kafka_page_make(span_of(""), buf_span(&native), false);
+        INVARIANT(kafka_records_write(page, &bytes) == batch.count);
         INVARIANT(kafka_records_read(buf_span(&bytes), (size_t) 2 * SIZE_MAX_PLAIN, &plain, &again,
                                      &batch) == KAFKA_OK);
         INVARIANT(!have_times(buf_span(&native)) ||

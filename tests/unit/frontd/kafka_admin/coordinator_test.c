@@ -14,6 +14,7 @@ enum { WAITING = 1000, SESSION_MS = 10000, REBALANCE_MS = 30000 };
 struct client {
     struct group_waiter waiter;
     const char *instance;
+    bool takes_id_first;
     int error; /* of its last join or sync, or WAITING */
     char id[128];
     int64_t generation;
@@ -31,6 +32,9 @@ static void done(struct group_waiter *waiter, int error, const struct kafka_memb
     struct client *self = (struct client *) waiter;
     ck_assert_int_eq(self->error, WAITING);
     self->error = error;
+    if (error == KAFKA_MEMBER_ID_REQUIRED) {
+        (void) snprintf(self->id, sizeof(self->id), "%s", waiter->new_id);
+    }
     if (member != NULL) {
         const struct kafka_group *group = member->group;
         (void) snprintf(self->id, sizeof(self->id), "%s", member->id);
@@ -59,7 +63,8 @@ static int join_with(struct client *self, const char *protocols, struct span met
     struct group_join join = {.client = span_of("c"),
                               .type = span_of("consumer"),
                               .session_ms = SESSION_MS,
-                              .rebalance_ms = REBALANCE_MS};
+                              .rebalance_ms = REBALANCE_MS,
+                              .takes_id_first = self->takes_id_first};
     for (; *protocols != '\0'; protocols++) {
         join.protocols[join.protocol_count++] =
             (struct named_bytes){span_make(protocols, 1), metadata};
@@ -217,6 +222,25 @@ TEST(a_static_member_comes_back_without_a_rebalance_and_fences_its_predecessor)
     const struct group_caller by_instance = {.group = span_of("g"), .instance = span_of("a")};
     ck_assert_int_eq(coordinator_leave(groups, &by_instance, now_ms), 0);
     ck_assert_int_eq(beat(&b), KAFKA_REBALANCE_IN_PROGRESS);
+    coordinator_destroy(&groups);
+}
+
+TEST(nobody_waits_for_a_client_that_has_only_asked_for_an_id)
+{
+    struct client gone = {.takes_id_first = true};
+    struct client a = {.takes_id_first = true};
+    groups = coordinator_new();
+    ck_assert_int_eq(join(&gone), KAFKA_MEMBER_ID_REQUIRED);
+    ck_assert_int_eq(join(&a), KAFKA_MEMBER_ID_REQUIRED);
+    const struct client offered = a;
+    ck_assert(pass(1));
+    ck_assert_int_eq(join(&a), WAITING);
+    ck_assert(pass(COORDINATOR_GATHER_MS));
+    ck_assert(a.error == 0 && a.members == 1);
+    ck_assert_str_eq(a.id, offered.id);
+    ck_assert(!pass(SESSION_MS));
+    ck_assert_int_eq(join(&gone), KAFKA_UNKNOWN_MEMBER_ID);
+    ck_assert_int_eq(join(&a), KAFKA_UNKNOWN_MEMBER_ID);
     coordinator_destroy(&groups);
 }
 
