@@ -32,7 +32,6 @@ SETTINGS: dict[str, Any] = {
     "socket.timeout.ms": 3000,
     "socket.connection.setup.timeout.ms": 2000,
     "reconnect.backoff.max.ms": 500,
-    "topic.metadata.refresh.interval.ms": 2000,
     "log_level": 7 if "KAFKA_DEBUG" in os.environ else 0,
     **({"debug": os.environ["KAFKA_DEBUG"]} if "KAFKA_DEBUG" in os.environ else {}),
 }
@@ -93,7 +92,7 @@ class Load:
         """If the group's position were ever missing or out of range, it would report an error."""
         own = {"group.id": group, "partition.assignment.strategy": GROUPS[group]}
         times = {"session.timeout.ms": 4000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200}
-        times |= {"auto.commit.interval.ms": 300, "coordinator.query.interval.ms": 2000}
+        times |= {"auto.commit.interval.ms": 300}
         return rd.Consumer(SETTINGS | own | times | {"auto.offset.reset": "error"})
 
     def join(self) -> None:
