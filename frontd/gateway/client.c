@@ -9,8 +9,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/rgp/frames.h"
-
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 #define HELLO_CORR UINT64_MAX
 
@@ -49,63 +47,22 @@ void gateway_wake(struct gateway_client *self)
 void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
                   struct span first, struct span second)
 {
-    uint8_t head[FRAME_HEAD_SIZE_MAX];
-    if (!is_open(self)) {
-        return;
-    }
-    size_t size = frame_put_head(head, channel, corr, type, first.size + second.size);
-    const struct span parts[] = {span_make(head + FRAME_PREFIX_SIZE, size - FRAME_PREFIX_SIZE),
-                                 first, second};
-    struct payload *frame = payload_new(parts[0].size + first.size + second.size);
-    if (frame == NULL) {
+    if (is_open(self) && !inner_push(&self->frames, channel, corr, type, first, second)) {
         conn_fail(self->conn, ERR_OVERLOADED, "no memory for the request");
-        return;
     }
-    uint8_t *at = payload_data(frame);
-    for (size_t i = 0; i < 3; i++) {
-        at = parts[i].size != 0 ? mempcpy(at, parts[i].data, parts[i].size) : at;
-    }
-    struct slice queued = {frame, payload_span(frame)};
-    buf_append(&self->frames, span_make(&queued, sizeof(queued)));
-    self->frame_bytes += queued.bytes.size;
     if (!self->is_working) {
         conn_wake(self->conn);
-    }
-}
-
-static struct slice first_frame(const struct gateway_client *self)
-{
-    struct slice frame;
-    memcpy(&frame, self->frames.data + self->frames_passed, sizeof(frame));
-    return frame;
-}
-
-static void drop_frame(struct gateway_client *self)
-{
-    struct slice frame = first_frame(self);
-    self->frame_bytes -= frame.bytes.size;
-    slice_release(&frame);
-    self->frames_passed += sizeof(frame);
-    if (self->frames_passed * 2 >= self->frames.size) {
-        buf_consume(&self->frames, self->frames_passed);
-        self->frames_passed = 0;
     }
 }
 
 /* Returns false if the frame must wait. */
 static bool pass_frame(struct gateway_client *self)
 {
-    struct slice frame = first_frame(self);
-    int result = session_frame(self->session, frame.bytes, frame.owner);
-    if (result == ERR_AGAIN) {
-        conn_block(self->conn);
-        return false;
-    }
-    drop_frame(self);
-    if (result != 0) {
+    int result = inner_pass(&self->frames, self->session);
+    if (result != 0 && result != ERR_AGAIN) {
         conn_fail(self->conn, result, "a name or another text is not valid");
     }
-    return true;
+    return result != ERR_AGAIN;
 }
 
 /* --- logging in --- */
@@ -116,12 +73,7 @@ void gateway_login(struct gateway_client *self, struct span token, struct span p
     if (pb_is_text(program)) {
         pb_append_bytes(&hello, HELLO__CLIENT, program);
     }
-    if (token.size != 0) {
-        size_t begin = pb_begin(&hello, HELLO__AUTH);
-        pb_append_bytes(&hello, AUTH__MECHANISM, span_of("token"));
-        pb_append_bytes(&hello, AUTH__DATA, token);
-        pb_end(&hello, begin);
-    }
+    inner_put_token(&hello, token);
     gateway_send(self, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello), (struct span){0});
     buf_erase(&hello);
 }
@@ -139,43 +91,22 @@ bool gateway_needs_token(const struct gateway_client *self)
 
 /* --- the outlet --- */
 
-static void answer(struct session *session, const struct gateway_frame *frame)
+static void answer(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                   struct span body, struct span batch)
 {
-    if (session->is_dead) {
-        return;
-    }
     struct gateway_client *self = session->outlet_ud;
-    if (frame->type == BODY(PING)) { /* deliveries wait for this after a change of leader */
+    if (type == BODY(PING)) { /* deliveries wait for this after a change of leader */
         static_assert(PING__DATA == PONG__DATA, "a Pong has the bytes of its Ping");
-        gateway_send(self, 0, frame->corr, BODY(PONG), frame->body, (struct span){0});
-    } else if (frame->corr != HELLO_CORR) {
-        self->events->on_frame(self, frame);
-    } else if (frame->type == BODY(HELLO_OK)) {
+        gateway_send(self, 0, corr, BODY(PONG), body, (struct span){0});
+    } else if (corr != HELLO_CORR) {
+        self->events->on_frame(self, &(struct gateway_frame){channel, corr, type, body, batch});
+    } else if (type == BODY(HELLO_OK)) {
         self->is_logged_in = true;
         self->events->on_login(self, 0, (struct span){0});
     } else {
-        self->events->on_login(self, -(int) pb_find_varint(frame->body, ERROR__CODE),
-                               pb_find_bytes(frame->body, ERROR__DETAIL));
+        self->events->on_login(self, -(int) pb_find_varint(body, ERROR__CODE),
+                               pb_find_bytes(body, ERROR__DETAIL));
     }
-}
-
-static void outlet_send(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
-                        struct span body)
-{
-    answer(session, &(struct gateway_frame){channel, corr, type, body, {0}});
-}
-
-static void outlet_send_batch(struct session *session, uint32_t channel, uint64_t corr,
-                              uint32_t type, struct span meta, const struct slice *batch)
-{
-    answer(session, &(struct gateway_frame){channel, corr, type, meta, batch->bytes});
-}
-
-static void outlet_send_messages(struct session *session, uint32_t channel, struct span messages,
-                                 struct payload *owner)
-{
-    (void) owner;
-    outlet_send(session, channel, 0, BODY(ES_DELIVER), messages);
 }
 
 /* --- input --- */
@@ -254,17 +185,17 @@ static bool take_input(struct gateway_client *self, struct span *input)
 /* Do the next thing that is possible. Returns false if there is none. */
 static bool step(struct gateway_client *self, struct span *input)
 {
-    if (self->frames.size != 0) {
+    if (self->frames.bytes != 0) {
         return pass_frame(self);
     }
     self->is_woken = false;
-    if (take_input(self, input) || self->frames.size != 0) {
+    if (take_input(self, input) || self->frames.bytes != 0) {
         return true;
     }
     if (self->events->on_turn != NULL && is_open(self)) {
         self->events->on_turn(self);
     }
-    return self->frames.size != 0 || self->is_woken;
+    return self->frames.bytes != 0 || self->is_woken;
 }
 
 static void client_input(void *ud, struct span *input, struct payload *owner)
@@ -280,10 +211,10 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
         }
     }
     self->is_working = false;
-    if (!conn_keep_input(self->conn, self->frame_bytes + self->partial.size)) {
+    if (!conn_keep_input(self->conn, self->frames.bytes + self->partial.size)) {
         conn_fail(self->conn, ERR_OVERLOADED, "too much is being received at once");
     }
-    bool waits = self->frames.size != 0 || (self->partial.size != 0 && self->needed == 0);
+    bool waits = self->frames.bytes != 0 || (self->partial.size != 0 && self->needed == 0);
     if (self->is_ended && !self->is_done && !waits && steps < STEPS_PER_TURN) {
         self->is_done = true;
         conn_end_input(self->conn); /* the session may still hold the connection open */
@@ -329,14 +260,10 @@ static void client_room(void *ud)
 static void client_closed(void *ud)
 {
     struct gateway_client *self = ud;
-    static const struct outlet nowhere = {"gateway", outlet_send, outlet_send_batch,
-                                          outlet_send_messages};
+    static const struct inner_outlet nowhere = INNER_OUTLET("gateway", answer);
     self->session->is_dead = true;
-    self->session->outlet = &nowhere; /* the session outlives the client for a moment */
-    while (self->frames.size != 0) {
-        drop_frame(self);
-    }
-    buf_release(&self->frames);
+    self->session->outlet = &nowhere.outlet; /* the session outlives the client for a moment */
+    inner_clear(&self->frames);
     buf_erase(&self->partial);
     self->events->on_closed(self);
 }
@@ -352,8 +279,8 @@ void gateway_begin(struct gateway_client *self, struct session *session, const c
     self->session = session;
     self->conn = session->conn;
     self->events = events;
-    self->outlet = (struct outlet){protocol, outlet_send, outlet_send_batch, outlet_send_messages};
-    session->outlet = &self->outlet;
+    self->outlet = (struct inner_outlet) INNER_OUTLET(protocol, answer);
+    session->outlet = &self->outlet.outlet;
     session->outlet_ud = self;
     conn_use_protocol(self->conn, events->on_quiet != NULL ? &with_heartbeats : &without, self);
 }

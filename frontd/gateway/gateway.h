@@ -5,7 +5,7 @@
 #ifndef FRONTD_GATEWAY_GATEWAY_H
 #define FRONTD_GATEWAY_GATEWAY_H
 
-#include "frontd/session/session.h"
+#include "frontd/rgp/inner.h"
 
 struct gateway_client;
 
@@ -49,10 +49,8 @@ struct gateway_client {
     bool is_logged_in;
     /* for this room: */
     const struct gateway_events *events;
-    struct outlet outlet;
-    struct buf frames; /* struct slice: frames that wait for the session */
-    size_t frames_passed;
-    uint64_t frame_bytes;
+    struct inner_outlet outlet;
+    struct inner_queue frames;
     struct buf partial; /* the start of a command */
     size_t needed;
     bool has_begun; /* it is too late for TLS */

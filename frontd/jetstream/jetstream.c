@@ -266,7 +266,7 @@ enum jet_result jet_publish(struct jet *self, const struct jet_message *message)
     }
     if (hash64_count(self->calls) >= CALLS_MAX ||
         (hash64_count(self->calls) != 0 &&
-         self->session->publish_bytes + self->client->frame_bytes >
+         self->session->publish_bytes + self->client->frames.bytes >
              self->frontd->settings->publish_window_bytes / 2)) {
         self->is_waiting = true;
         return JET_AGAIN;

@@ -47,7 +47,7 @@ void web_client_wake(struct web_client *self)
 
 static bool account(struct web_client *self)
 {
-    return conn_keep_input(self->conn, self->frame_bytes + self->body.size + self->now.kept_bytes);
+    return conn_keep_input(self->conn, self->frames.bytes + self->body.size + self->now.kept_bytes);
 }
 
 bool web_keep_body(struct web_call *call, size_t bytes)
@@ -63,27 +63,12 @@ bool web_keep_body(struct web_call *call, size_t bytes)
 static void queue_frame(struct web_client *self, uint32_t channel, uint64_t corr, uint32_t type,
                         struct span first, struct span second)
 {
-    uint8_t head[FRAME_HEAD_SIZE_MAX];
     if (self->now.writing == WRITING_DONE) {
         return;
     }
-    size_t size =
-        frame_put_head(head, channel, corr, type, first.size + second.size) - FRAME_PREFIX_SIZE;
-    struct payload *frame = payload_new(size + first.size + second.size);
-    if (frame == NULL) {
+    if (!inner_push(&self->frames, channel, corr, type, first, second)) {
         web_fail(&self->call, ERR_OVERLOADED, "no memory for the request");
-        return;
     }
-    memcpy(payload_data(frame), head + FRAME_PREFIX_SIZE, size);
-    if (first.size != 0) {
-        memcpy(payload_data(frame) + size, first.data, first.size);
-    }
-    if (second.size != 0) {
-        memcpy(payload_data(frame) + size + first.size, second.data, second.size);
-    }
-    struct slice queued = {frame, payload_span(frame)};
-    buf_append(&self->frames, span_make(&queued, sizeof(queued)));
-    self->frame_bytes += payload_size(frame);
     self->now.used_channels |= channel != 0;
     web_client_wake(self);
 }
@@ -101,35 +86,14 @@ uint64_t web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct 
     return web_ask_parts(call, channel, type, body, (struct span){0});
 }
 
-static struct slice first_frame(const struct web_client *self)
-{
-    struct slice frame;
-    memcpy(&frame, self->frames.data, sizeof(frame));
-    return frame;
-}
-
-static void drop_frame(struct web_client *self)
-{
-    struct slice frame = first_frame(self);
-    self->frame_bytes -= frame.bytes.size;
-    slice_release(&frame);
-    buf_consume(&self->frames, sizeof(frame));
-}
-
 /* Returns false if the frame must wait. */
 static bool pass_frame(struct web_client *self)
 {
-    struct slice frame = first_frame(self);
-    int result = session_frame(self->call.session, frame.bytes, frame.owner);
-    if (result == ERR_AGAIN) {
-        conn_block(self->conn);
-        return false;
-    }
-    drop_frame(self);
-    if (result != 0) {
+    int result = inner_pass(&self->frames, self->call.session);
+    if (result != 0 && result != ERR_AGAIN) {
         web_fail(&self->call, ERR_BAD_REQUEST, "a name or another text is not valid");
     }
-    return true;
+    return result != ERR_AGAIN;
 }
 
 /* --- the outlet --- */
@@ -160,13 +124,12 @@ static void refuse_login(struct web_client *self, struct span error)
     }
 }
 
-static void client_answer(struct session *session, const struct web_answer *answer)
+static void client_answer(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                          struct span body, struct span batch)
 {
+    const struct web_answer *answer = &(struct web_answer){channel, corr, type, body, batch};
     struct web_client *self = session->outlet_ud;
     struct web_call *call = &self->call;
-    if (session->is_dead) {
-        return;
-    }
     if (answer->type == BODY(GO_AWAY)) {
         self->is_last = true;
         if (self->now.writing == WRITING_EVENTS) {
@@ -192,31 +155,7 @@ static void client_answer(struct session *session, const struct web_answer *answ
     }
 }
 
-static void outlet_send(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
-                        struct span body)
-{
-    client_answer(session, &(struct web_answer){channel, corr, type, body, {0}});
-}
-
-static void outlet_send_batch(struct session *session, uint32_t channel, uint64_t corr,
-                              uint32_t type, struct span meta, const struct slice *batch)
-{
-    client_answer(session, &(struct web_answer){channel, corr, type, meta, batch->bytes});
-}
-
-static void outlet_send_messages(struct session *session, uint32_t channel, struct span messages,
-                                 struct payload *owner)
-{
-    (void) owner;
-    outlet_send(session, channel, 0, BODY(ES_DELIVER), messages);
-}
-
-static const struct outlet web_outlet = {
-    .protocol = "http",
-    .send = outlet_send,
-    .send_batch = outlet_send_batch,
-    .send_messages = outlet_send_messages,
-};
+static const struct inner_outlet web_outlet = INNER_OUTLET("http", client_answer);
 
 /* --- logging in --- */
 
@@ -261,12 +200,7 @@ static void log_in(struct web_client *self, struct span namespace_)
     struct buf *hello = &self->web->scratch;
     buf_reset(hello);
     pb_append_bytes(hello, HELLO__NAMESPACE, namespace_);
-    if (self->token.size != 0) {
-        size_t begin = pb_begin(hello, HELLO__AUTH);
-        pb_append_bytes(hello, AUTH__MECHANISM, span_of("token"));
-        pb_append_bytes(hello, AUTH__DATA, buf_span(&self->token));
-        pb_end(hello, begin);
-    }
+    inner_put_token(hello, buf_span(&self->token));
     if (hello->size == self->login.size && conn_state(self->conn) == CONN_READY &&
         CRYPTO_memcmp(hello->data, self->login.data, hello->size) == 0) {
         self->now.is_admitted = true;
@@ -459,9 +393,7 @@ static void end_route(struct web_client *self)
     if (events != NULL && events->on_end != NULL) {
         events->on_end(call);
     }
-    while (self->frames.size != 0) {
-        drop_frame(self);
-    }
+    inner_clear(&self->frames);
     self->hello_corr = 0;
     self->now.kept_bytes = 0;
 }
@@ -512,7 +444,6 @@ static void client_free(struct web_client *self)
     buf_release(&self->params);
     buf_release(&self->body);
     buf_release(&self->headers);
-    buf_release(&self->frames);
     mem_free(self);
 }
 
@@ -536,7 +467,7 @@ static bool client_step(struct web_client *self, struct span *input)
     if (now->writing == WRITING_DONE) {
         end_route(self);
     }
-    if (self->frames.size != 0) {
+    if (self->frames.bytes != 0) {
         return pass_frame(self);
     }
     bool is_over = now->writing == WRITING_DONE && now->reading == READING_DONE;
@@ -667,7 +598,7 @@ static bool request_is_slow(struct web_client *self)
     if (now->writing == WRITING_DONE) {
         return passed_ms >= settings->frame_grace_ms; /* the rest of the body is being skipped */
     }
-    if (self->frames.size != 0 || self->call.is_body_paused) {
+    if (self->frames.bytes != 0 || self->call.is_body_paused) {
         restart_body_clock(self); /* it is this frontd that does not read */
         return false;
     }
@@ -720,7 +651,7 @@ void web_client_begin(void *web, struct conn *conn)
     self->web->connections++;
     self->conn = conn;
     self->call = (struct web_call){.frontd = session->frontd, .session = session};
-    session->outlet = &web_outlet;
+    session->outlet = &web_outlet.outlet;
     session->outlet_ud = self;
     web_parser_init(self);
     wheel_timer_init(&self->timer, client_tick, self);

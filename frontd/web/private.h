@@ -5,6 +5,7 @@
 
 #include <http_parser.h>
 
+#include "frontd/rgp/inner.h"
 #include "frontd/web/server.h"
 
 enum {
@@ -73,8 +74,7 @@ struct web_client {
     struct buf headers; /* of the response */
     struct buf login;   /* the Hello of the session; empty: it has had none */
     struct buf token;
-    struct buf frames; /* struct slice: frames that wait for the session */
-    uint64_t frame_bytes;
+    struct inner_queue frames;
     uint64_t corr;       /* the last one used */
     uint64_t hello_corr; /* of a Hello without an answer; 0: none */
     bool is_last;        /* the connection ends after this response */
