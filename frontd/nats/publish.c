@@ -82,7 +82,8 @@ static const char *subject_problem(const struct nats_client *self, struct span s
 static const char *reply_problem(const struct nats_client *self, struct span subject)
 {
     struct span key;
-    if (topic_check(subject) != NULL) {
+    /* an answer must not acknowledge a message of JetStream */
+    if (topic_check(subject) != NULL || span_begins_with(subject, span_of("$JS.ACK."))) {
         return "the reply subject is not valid";
     }
     return auth_allows_topic(self->gateway.session, ACCESS_PUB, topic_split_inbox(subject, &key))

@@ -58,6 +58,13 @@ struct publish {
 
 /* --- walking the frame --- */
 
+/* A NATS client does not choose its batches. So its receipt has UINT32_MAX for a message with too
+ * many receivers, and the others are published. It has 0 if nobody really got the message. */
+static bool is_from_nats(const struct publish *self)
+{
+    return strcmp(self->session->outlet->protocol, "nats") == 0;
+}
+
 static void publish_bad(struct publish *self, int error, const char *reason)
 {
     self->bad_count++;
@@ -131,8 +138,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
                         : "only letters, digits, '_' and '-' before level 3");
         return 0;
     case ROUTES_FOUND:
-        /* A NATS client did not choose its batch: the receipt says which message is refused. */
-        if (route->error != 0 && strcmp(self->session->outlet->protocol, "nats") != 0) {
+        if (route->error != 0 && !is_from_nats(self)) {
             publish_bad(self, route->error, "the message has too many receivers");
             return 0;
         }
@@ -333,21 +339,22 @@ static uint64_t publish_pass(const struct publish *self, struct buf *matched)
             run.messages.size += at->messages.size;
             run.count += at->count;
         }
-        if (matched != NULL) {
-            matched_add(matched, route->error != 0 ? UINT32_MAX : route->entities, run.count);
-        }
+        struct switch_result result = {0};
+        uint32_t entities = route->entities;
         if (route->error != 0) {
             self->exchange->counts.refused += run.count;
-            continue;
-        }
-        if (route->entities == 0) {
+            entities = UINT32_MAX;
+        } else if (entities == 0) {
             self->exchange->counts.unmatched += run.count;
-            continue;
+        } else {
+            switch_run(frontd, self->exchange, route, &run, &result);
+            output += run.messages.size * result.outputs;
+            run_release(&run);
+            entities = result.receivers == 0 && is_from_nats(self) ? 0 : entities;
         }
-        struct switch_result result;
-        switch_run(frontd, self->exchange, route, &run, &result);
-        output += run.messages.size * result.outputs;
-        run_release(&run);
+        if (matched != NULL) {
+            matched_add(matched, entities, run.count);
+        }
     }
     return output;
 }

@@ -51,6 +51,7 @@ struct switch_state *switch_new(struct frontd *frontd)
     self->frontd = frontd;
     prng_init(&self->prng, entropy_u64());
     self->loads = hash64_new();
+    self->departed = departed_new(frontd);
     list_init(&self->changed);
     list_init(&self->told);
     wheel_timer_init(&self->timer, tell_fire, self);
@@ -77,6 +78,7 @@ void switch_destroy(struct switch_state **self)
         return;
     }
     wheel_cancel(loop_wheel(state->frontd->loop), &state->timer);
+    departed_destroy(&state->departed);
     loads_forget(state, -1);
     hash64_destroy(&state->loads);
     buf_release(&state->gone);

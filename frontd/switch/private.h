@@ -9,6 +9,7 @@
 #include "common/base/wheel.h"
 
 #include "frontd/base/frontd.h"
+#include "frontd/switch/departed.h"
 #include "frontd/switch/switch.h"
 
 enum { SWITCH_PICKS_MAX = 256 };
@@ -24,6 +25,7 @@ struct switch_pick {
 struct switch_state {
     struct frontd *frontd;
     struct prng prng;
+    struct departed *departed;
     /* table of struct switch_load: members on other frontds that are not idle */
     struct hash64 *loads;
     struct list changed; /* list of struct member_load: changes that were not sent yet */

@@ -27,9 +27,10 @@ struct subscription_pending {
     uint64_t since_ms;
 };
 
-/* The members of one group on this frontd. */
+/* The members of one group on this frontd that have the same matchers, and so can take each
+ * other's messages. */
 struct member_group {
-    struct span key; /* the exchange's address and the group's name; stored after this struct */
+    struct span key; /* of exchange, matchers and name; stored after this struct */
     struct list members;
     struct exchange *exchange; /* the members own the references to it */
 };

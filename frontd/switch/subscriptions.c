@@ -18,8 +18,10 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/neighbours/neighbours.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/pace.h"
+#include "frontd/switch/private.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
 
@@ -190,12 +192,12 @@ void subscription_track_load(struct subscription *self)
 static void group_join(struct subscription *self)
 {
     struct subscriptions *table = self->session->frontd->subscriptions;
-    const struct exchange *exchange = self->registration.exchange;
-    uint8_t key[sizeof(exchange) + UINT8_MAX];
+    const uint64_t head[] = {(uintptr_t) self->registration.exchange,
+                             hash_bytes(self->registration.matchers, table->generation_base)};
+    uint8_t key[sizeof(head) + UINT8_MAX];
     struct span name = self->registration.group;
-    memcpy(key, &exchange, sizeof(exchange));
-    memcpy(key + sizeof(exchange), name.data, name.size);
-    size_t key_size = sizeof(exchange) + name.size;
+    memcpy(mempcpy(key, head, sizeof(head)), name.data, name.size);
+    size_t key_size = sizeof(head) + name.size;
     struct member_group *group =
         (struct member_group *) hash_get(table->groups, span_make(key, key_size));
     if (group == NULL) {
@@ -230,6 +232,10 @@ static void group_leave(struct subscription *self)
     struct member_group *group = member->group;
     switch_member_gone(self->session->frontd, self);
     list_remove(&member->of_group);
+    if (group != NULL && self->policy == SUBSCRIPTION_WAIT &&
+        neighbours_count(table->frontd->neighbours) != 0) {
+        departed_add(table->frontd->switching->departed, &self->registration);
+    }
     if (group != NULL && list_is_empty(&group->members)) {
         for (size_t i = 0; table->tombstones != NULL && i < SUBSCRIPTION_TOMBSTONES; i++) {
             if (table->tombstones[i].group == group) {

@@ -121,6 +121,10 @@ static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *ru
         taken += count;
         to = now != 0 ? subscriptions_other_member(frontd->subscriptions, id) : NULL;
     }
+    if (rest.count != 0 && run->request == 0 &&
+        departed_take(frontd->switching->departed, id, &rest)) {
+        return run->count;
+    }
     if (exchange != NULL) {
         exchange->counts.matched += rest.count;
         exchange->counts.dropped += rest.count;

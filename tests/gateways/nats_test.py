@@ -128,6 +128,7 @@ def test_refusals_keep_the_connection_and_malformed_input_ends_it(node: Node) ->
         "PUB a..b 0\r\n\r\n",
         "PUB a.* 0\r\n\r\n",
         "PUB a b..c 0\r\n\r\n",
+        "PUB a $JS.ACK.a.b.1.1.1.1.1 0\r\n\r\n",
         f"HPUB a {len(many)} {len(many)}\r\n{many}\r\n",
         "SUB a.# 1\r\n",
         "SUB a.>.b 1\r\n",
@@ -163,6 +164,12 @@ def test_requests_cross_between_nats_and_native_clients(node: Node) -> None:
     with subprocess.Popen(node.command("req", "foreign", "hi"), stdout=subprocess.PIPE) as asker:
         client.send(f"PUB {client.line().split()[3]} 6\r\nanswer\r\n")
         assert b"answer" in asker.communicate(timeout=PATIENCE)[0]
+
+
+def test_a_request_that_nobody_takes_has_no_responders(node: Node) -> None:
+    text = "SUB r 1\r\nSUB gone 2\r\nPUB gone 0\r\n\r\nUNSUB 2\r\nPUB gone r 0\r\n\r\n"
+    assert "503" in Raw(node).ask(text)
+    assert "503" in Raw(node, echo=False).ask("SUB r 1\r\nSUB own 2\r\nPUB own r 0\r\n\r\n")
 
 
 def test_tokens_roles_and_rules_apply(node: Node) -> None:

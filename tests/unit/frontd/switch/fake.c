@@ -488,7 +488,7 @@ struct subscription *fake_subscribe(struct conn *conn, struct fake_options optio
 {
     struct exchange *exchange = NULL;
     struct buf matchers = {0};
-    pb_append_bytes(&matchers, 4, span_of("a.b"));
+    pb_append_bytes(&matchers, 4, span_of(options.matcher != NULL ? options.matcher : "a.b"));
     ck_assert_int_eq(exchanges_ref(NULL, conn->session.namespace_, (struct span){0}, &exchange), 0);
     subscription_open(
         &conn->session, exchange,
@@ -566,13 +566,13 @@ void fake_stop(void)
     ck_assert_uint_eq(counts.queued_bytes, 0);
     ck_assert_uint_eq(counts.memory_bytes, 0);
     ck_assert_uint_eq(fake.exchange.queued, 0);
-    ck_assert_uint_eq(fake.exchange.references, 0);
     ck_assert_uint_eq(fake.exchange.counts.matched,
                       fake.exchange.counts.delivered + fake.exchange.counts.dropped);
     inlets_destroy(&fake.frontd.inlets);
     watchers_destroy(&fake.frontd.watchers);
     subscriptions_destroy(&fake.frontd.subscriptions);
     switch_destroy(&fake.frontd.switching);
+    ck_assert_uint_eq(fake.exchange.references, 0);
     buf_release(&fake.frontd.scratch);
     for (unsigned i = 0; i < FAKE_NEIGHBOURS; i++) {
         buf_release(&fake.neighbours[i].forwards);

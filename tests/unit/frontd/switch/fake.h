@@ -127,6 +127,7 @@ int fake_publish(struct conn *conn, uint64_t corr, const struct buf *messages);
 /* --- subscriptions and routes --- */
 struct fake_options {
     uint32_t number;
+    const char *matcher; /* NULL: a.b */
     const char *group;
     bool sticky;
     unsigned policy;

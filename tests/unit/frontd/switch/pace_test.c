@@ -71,6 +71,32 @@ TEST(a_slow_subscriber_slows_down_publishers_on_other_frontds)
     ck_assert_int_eq(publish(publisher), 0);
 }
 
+TEST(messages_for_a_waiting_member_that_has_left_go_to_another_frontd)
+{
+    struct conn *conn CLOSED_BY(fake_close) = fake_conn();
+    struct buf messages CLOSED_BY(buf_release) = {0};
+    struct buf blocks CLOSED_BY(buf_release) = {0};
+    struct fake_options options = {.number = 1, .group = "g", .policy = SUBSCRIPTION_WAIT};
+    struct subscription *member = fake_subscribe(conn, options);
+    uint64_t id = subscription_id(member);
+    struct fake_route *route = fake_route("a");
+    options.number = 2;
+    options.matcher = "other";
+    (void) fake_subscribe(conn, options); /* in the same group, but not for this topic */
+    fake.neighbours[1].is_up = true;
+    fake_route_group(route, "g", false, 1, far_ids, 1);
+    route->is_waiting = true;
+    subscription_cancel(member);
+    fake_messages(&messages, "a", 5, 10);
+    es_block_append(&blocks, &id, 1, 5, true, 0, 0, buf_span(&messages));
+    switch_on_forward(&fake.frontd, 1, &(struct bus_message){.body.bytes = buf_span(&blocks)});
+    fake_turn(10);
+    route->is_waiting = false;
+    fake_turn(10);
+    ck_assert_uint_eq(forwarded_to(far_ids[0]), 5);
+    ck_assert_uint_eq(fake.exchange.counts.delivered, 0);
+}
+
 TEST(a_waiting_group_spreads_over_frontds_and_leaves_out_slow_members)
 {
     struct conn *publisher CLOSED_BY(fake_close) = fake_conn();

@@ -1,0 +1,141 @@
+/* departed: see the header. Owns a reference to each member's exchange, and the messages that wait
+ * for their routes. */
+#include "frontd/switch/departed.h"
+
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/wire/es.h"
+#include "common/wire/route_lease.h"
+
+#include "frontd/switch/messages.h"
+#include "frontd/switch/switch.h"
+
+enum {
+    KEEP_MS = 2 * ROUTE_LEASE_MS,
+    RETRY_MS = 2,
+    MEMBERS_MAX = 65536,
+    WAITING_BYTES_MAX = 64 << 20,
+};
+
+struct leaver {
+    struct list of_all;
+    uint64_t id;
+    uint64_t until_ms;
+    struct exchange *exchange;
+    size_t group_size;
+    uint8_t group[];
+};
+
+struct departed {
+    struct frontd *frontd;
+    struct list all; /* oldest first */
+    struct hash64 *by_id;
+    struct buf blocks; /* as in EsForward; the messages of a block have one topic */
+    struct wheel_timer timer;
+};
+
+static void forget_until(struct departed *self, uint64_t now_ms)
+{
+    LIST_FOREACH (&self->all, node) {
+        struct leaver *leaver = LIST_ENTRY(node, struct leaver, of_all);
+        if (leaver->until_ms > now_ms) {
+            return;
+        }
+        list_remove(node);
+        (void) hash64_remove(self->by_id, leaver->id);
+        exchanges_unref(self->frontd->exchanges, &leaver->exchange);
+        mem_free(leaver);
+    }
+}
+
+/* Returns false if the block must wait. */
+static bool pass_on(struct departed *self, const struct es_block *block)
+{
+    struct frontd *frontd = self->frontd;
+    const struct leaver *leaver = hash64_get(self->by_id, es_block_id(block, 0));
+    const struct route *route = NULL;
+    struct switch_result result;
+    if (leaver == NULL) {
+        return true;
+    }
+    enum routes_result found =
+        routes_find(frontd->routes, leaver->exchange, messages_topic(block->messages), &route);
+    if (found != ROUTES_FOUND || !switch_has_room(frontd, route)) {
+        return found == ROUTES_BAD_TOPIC;
+    }
+    struct run run = {.messages = block->messages, .count = block->count, .origin = ROUTE_LOCAL};
+    switch_to_group(frontd, leaver->exchange, route, span_make(leaver->group, leaver->group_size),
+                    &run, &result);
+    run_release(&run);
+    return true;
+}
+
+static void departed_fire(struct wheel_timer *timer, void *ud)
+{
+    struct departed *self = ud;
+    struct span rest = buf_span(&self->blocks);
+    size_t left = rest.size;
+    struct es_block block;
+    while (es_block_next(&rest, &block) == 1 && pass_on(self, &block)) {
+        left = rest.size;
+    }
+    buf_consume(&self->blocks, self->blocks.size - left);
+    forget_until(self, loop_now_ms(self->frontd->loop));
+    if (left == 0) {
+        buf_release(&self->blocks);
+    }
+    if (left != 0 || !list_is_empty(&self->all)) {
+        loop_timer_start(self->frontd->loop, timer, left != 0 ? RETRY_MS : ROUTE_LEASE_MS);
+    }
+}
+
+struct departed *departed_new(struct frontd *frontd)
+{
+    struct departed *self = MEM_NEW(struct departed);
+    self->frontd = frontd;
+    self->by_id = hash64_new();
+    list_init(&self->all);
+    wheel_timer_init(&self->timer, departed_fire, self);
+    return self;
+}
+
+void departed_destroy(struct departed **self)
+{
+    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+    forget_until(*self, UINT64_MAX);
+    hash64_destroy(&(*self)->by_id);
+    buf_release(&(*self)->blocks);
+    MEM_FREE(*self);
+}
+
+void departed_add(struct departed *self, const struct registration *member)
+{
+    if (hash64_count(self->by_id) == MEMBERS_MAX) {
+        forget_until(self, LIST_ENTRY(self->all.next, struct leaver, of_all)->until_ms);
+    }
+    struct leaver *leaver = mem_new(sizeof(*leaver) + member->group.size);
+    leaver->id = member->id;
+    leaver->until_ms = loop_now_ms(self->frontd->loop) + KEEP_MS;
+    leaver->exchange = member->exchange;
+    leaver->exchange->references++;
+    leaver->group_size = member->group.size;
+    memcpy(leaver->group, member->group.data, member->group.size);
+    list_init(&leaver->of_all);
+    list_push_back(&self->all, &leaver->of_all);
+    (void) hash64_put(self->by_id, leaver->id, leaver); /* ids are not used again */
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->frontd->loop, &self->timer, KEEP_MS);
+    }
+}
+
+bool departed_take(struct departed *self, uint64_t id, const struct run *run)
+{
+    if (hash64_get(self->by_id, id) == NULL || self->blocks.size > WAITING_BYTES_MAX) {
+        return false;
+    }
+    if (self->blocks.size == 0) {
+        loop_timer_start(self->frontd->loop, &self->timer, 0);
+    }
+    es_block_append(&self->blocks, &id, 1, run->count, true, 0, 0, run->messages);
+    return true;
+}
