@@ -10,7 +10,7 @@
 
 #include "frontd/session/auth.h"
 
-enum { NAMES_PAGE = 1024, LIST_PAGE = 64 };
+enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
 
 bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
                       const char *names)
@@ -246,7 +246,7 @@ static void route_start(struct jet_call *call, const struct route *route, struct
     }
 }
 
-void jet_api(struct jet *self, struct span subject, const struct jet_message *message)
+void jet_api(struct jet *self, struct span subject, const struct nats_message *message)
 {
     struct jet_call *call = jet_call_new(self, message->reply);
     const struct route *route = NULL;

@@ -240,6 +240,9 @@ uint64_t jet_time_read(struct span time)
     if (time.size < 6 || str_copy(text + 1, sizeof(text) - 1, time) != 0) {
         return 0;
     }
+    if (strncmp(text + 1, "1970-01-02", 10) < 0 && time.data[0] >= '0') {
+        return 1; /* clients' times for "from the beginning" */
+    }
     char *end = text + 1 + time.size - 6;
     if ((*end == '+' || *end == '-') && strptime(end, "%z", &zone) != NULL) {
         *end = '\0';
@@ -277,6 +280,7 @@ static const struct setting stream_settings[] = {
     {"duplicate_window", NUMBER, "0", NULL},
     {"compression", TEXT, "\"none\"", "none s2"},
     {"allow_direct", FLAG, "false", NULL},
+    {"no_ack", FLAG, NULL, NULL},
     {"deny_delete", FLAG, "false", NULL},
     {"deny_purge", FLAG, "false", NULL},
     {"metadata", TEXTS, NULL, NULL},

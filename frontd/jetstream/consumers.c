@@ -142,14 +142,19 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
-void jet_consumer_info(struct jet_call *call, struct span json)
+static void describe(struct jet_call *call, jet_done_fn *done)
 {
     struct buf body = {0};
-    (void) json;
     pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_bytes(&body, DESCRIBE__NAME, buf_span(&call->stream));
     pb_append_bytes(&body, DESCRIBE__GROUP, buf_span(&call->group));
-    jet_ask(call, 0, BODY(DESCRIBE), &body, described);
+    jet_ask(call, 0, BODY(DESCRIBE), &body, done);
+}
+
+void jet_consumer_info(struct jet_call *call, struct span json)
+{
+    (void) json;
+    describe(call, described);
 }
 
 /* --- creating and updating --- */
@@ -180,6 +185,38 @@ static void update(struct jet_call *call, const struct catalog_group *group, str
     pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 1);
     pb_append_bytes(&body, ENSURE__GROUP_SPEC, spec);
     jet_ask(call, 0, BODY(ENSURE), &body, updated);
+}
+
+/* Workers that start together may each ask for a deliver_subject of their own. The others must be
+ * refused, or the first would never get a message. */
+static void update_if_unbound(struct jet_call *call, const struct jet_answer *answer)
+{
+    const struct catalog_group *group = group_of(call);
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    if (group == NULL ||
+        is_bound(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP), member_of(call))) {
+        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+    } else {
+        update(call, group, buf_span(&call->spec));
+    }
+}
+
+static void update_check(struct jet_call *call, const struct catalog_group *group, struct span spec)
+{
+    struct jet_object wanted;
+    struct jet_object stored;
+    jet_settings_read(&wanted, pb_find_bytes(spec, GROUP_SPEC__LABELS));
+    jet_settings_read(&stored, pb_find_bytes(group->spec, GROUP_SPEC__LABELS));
+    if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
+        update(call, group, spec);
+    } else {
+        buf_append(&call->spec, spec);
+        describe(call, update_if_unbound);
+    }
+    buf_release(&wanted.bytes);
+    buf_release(&stored.bytes);
 }
 
 static bool has_room(const struct jet_call *call)
@@ -213,10 +250,12 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         if (jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
                              group != NULL ? group->spec : buf_span(&member->spec))) {
             jet_consumer_info(call, (struct span){0});
-        } else if (!may_update) {
+        } else if (span_is(action, "create")) {
             jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
+        } else if (!may_update) {
+            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
         } else if (jet_retention_allows(call, &spec, group->spec)) {
-            update(call, group, buf_span(&spec));
+            update_check(call, group, buf_span(&spec));
         }
     } else if (span_is(action, "update")) {
         jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
@@ -274,9 +313,9 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
         buf_append_byte(&call->data, '{');
         pause_append(&call->data, buf_span(&spec));
-        buf_append_text(&call->data, "\"pause_until\":\"");
-        jet_time_append(&call->data, until_us);
-        buf_append_text(&call->data, "\"}");
+        buf_append_text(&call->data, "\"pause_until\":");
+        json_string(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
+        buf_append_byte(&call->data, '}');
         update(call, group, buf_span(&spec));
     }
     buf_release(&request.bytes);

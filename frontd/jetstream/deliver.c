@@ -32,6 +32,8 @@ static void range_append(struct buf *out, uint32_t field, uint64_t first, uint64
 static void run_end(struct jet_member *self)
 {
     if (self->ack_last != 0 && self->policy == ACK_ALL) {
+        buf_append(&self->acks, buf_span(&self->returns)); /* it must not cover them */
+        buf_reset(&self->returns);
         pb_append_varint(&self->acks, ACK__UP_TO, self->ack_last);
     } else if (self->ack_last != 0) {
         range_append(&self->acks, ACK__RANGES, self->ack_first, self->ack_last);
@@ -71,13 +73,28 @@ static void acknowledge(struct jet_member *self, uint64_t offset)
     self->ack_last = max_u64(self->ack_last, offset);
 }
 
+static void nack_append(struct buf *out, uint64_t offset, uint32_t field, uint64_t value)
+{
+    size_t begin = pb_begin(out, ACK__NACKS);
+    range_append(out, NACK__RANGE, offset, offset);
+    pb_append_varint(out, field, value);
+    pb_end(out, begin);
+}
+
 static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint64_t value)
 {
     acks_begin(self);
-    size_t begin = pb_begin(&self->acks, ACK__NACKS);
-    range_append(&self->acks, NACK__RANGE, offset, offset);
-    pb_append_varint(&self->acks, field, value);
-    pb_end(&self->acks, begin);
+    nack_append(&self->acks, offset, field, value);
+}
+
+/* They go back together, and when the Pull has no credit left. So they keep their order. */
+void jet_returns_flush(struct jet_member *self)
+{
+    if (self->returns.size != 0) {
+        acks_begin(self);
+        buf_append(&self->acks, buf_span(&self->returns));
+        buf_release(&self->returns);
+    }
 }
 
 /* Never deliver this message again. It becomes a dead letter if the group has them. */
@@ -110,14 +127,14 @@ static void flow_check(struct jet_member *self)
     self->flow_number = self->sequence;
     self->flow_bytes = 0;
     buf_printf(&reply, "$JS.FC.%s.%" PRIu64, buf_text(&self->key), self->flow_number);
-    struct jet_message message = {
+    struct nats_message message = {
         to, buf_span(&reply), span_of("NATS/1.0 100 FlowControl Request\r\n\r\n"), {0}};
     (void) self->jet->host->send(self->jet->client, to, &message);
     buf_release(&reply);
 }
 
 static void message_make(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt,
-                         uint64_t pending, struct jet_message *ret_message)
+                         uint64_t pending, struct nats_message *ret_message)
 {
     struct jet *jet = self->jet;
     const uint64_t numbers[] = {attempt, walk->offset, self->sequence + 1,
@@ -136,7 +153,7 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
     }
     buf_reset(&jet->headers);
     jet_headers_append(&jet->headers, &walk->record, more);
-    *ret_message = (struct jet_message){
+    *ret_message = (struct nats_message){
         jet_subject_of(&walk->record, span_make(self->key.data, self->stream.size)),
         buf_span(&jet->text),
         buf_span(&jet->headers),
@@ -145,7 +162,7 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
 }
 
 /* The pulls take turns. Returns false if none takes the message. */
-static bool message_send(struct jet_member *self, const struct jet_message *message)
+static bool message_send(struct jet_member *self, const struct nats_message *message)
 {
     struct jet *jet = self->jet;
     uint64_t size =
@@ -204,7 +221,7 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
     struct span rest = answer->body;
     struct span bytes;
     struct hot_redelivered again = {0};
-    struct jet_message message;
+    struct nats_message message;
     self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk);) {
         while (again.last < walk.offset && pb_next_bytes(&rest, DELIVER__REDELIVERED, &bytes)) {
@@ -224,7 +241,7 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
         message_make(self, &walk, attempt, remaining + walk.count - walk.taken, &message);
         if (self->is_giving_back || !message_send(self, &message)) {
             self->is_giving_back = true; /* also the rest, to keep the order */
-            nack(self, walk.offset, NACK__NO_COUNT, 1);
+            nack_append(&self->returns, walk.offset, NACK__NO_COUNT, 1);
             continue;
         }
         self->sequence++;
@@ -337,7 +354,7 @@ static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t 
     return self->state >= MEMBER_OPEN || now_ms < self->ack_by_ms ? self : NULL;
 }
 
-bool jet_ack(struct jet *jet, struct span subject, const struct jet_message *message)
+bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message)
 {
     enum { ATTEMPT, OFFSET, SEQUENCE, NS, COUNT };
     struct span key = key_take(&subject);

@@ -14,6 +14,7 @@ struct entry {
     struct buf stream;
     struct buf what; /* a matcher, or a group */
     uint64_t group_id;
+    bool is_silent; /* the stream has no_ack */
 };
 
 static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
@@ -60,6 +61,10 @@ static void table_destroy(struct hash **table)
 
 static void stream_add(struct jetstream *self, const struct catalog_stream *stream)
 {
+    static const char no_ack[] = "\"no_ack\":true";
+    struct span labels = pb_find_bytes(stream->spec, STREAM_SPEC__LABELS);
+    bool is_silent =
+        labels.size != 0 && memmem(labels.data, labels.size, no_ack, sizeof(no_ack) - 1) != NULL;
     for (struct span all = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS); all.size != 0;) {
         struct span matcher = str_take(&all, ' ');
         struct span fixed = span_make(matcher.data, 0);
@@ -75,8 +80,8 @@ static void stream_add(struct jetstream *self, const struct catalog_stream *stre
             fixed.size = (size_t) (word.data + word.size - matcher.data);
         }
         self->depths |= UINT32_C(1) << depth;
-        (void) entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name,
-                         matcher);
+        entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name, matcher)
+            ->is_silent = is_silent;
     }
 }
 
@@ -92,7 +97,7 @@ static bool has_push(const struct hash *table, struct span key, const struct cat
 static void push_attach(struct jet *jet, struct span subject, struct span stream, struct span group)
 {
     struct jet_member *member =
-        jet->host->is_subscribed(jet->client, subject) ? jet_member_join(jet, stream, group) : NULL;
+        jet->host->send(jet->client, subject, NULL) ? jet_member_join(jet, stream, group) : NULL;
     if (member != NULL) {
         jet_member_wake(member);
     }
@@ -173,6 +178,7 @@ struct span jet_index_stream(struct jet *jet, struct span subject)
                        : NULL;
         for (; entry != NULL && topic_check(subject) == NULL; entry = entry->next) {
             if (topic_matches(buf_span(&entry->what), subject)) {
+                jet->is_silent = entry->is_silent;
                 return buf_span(&entry->stream);
             }
         }

@@ -51,8 +51,9 @@ void jet_call_leave(struct jet_call *call)
         member->is_new = false;
         jet_member_wake(member);
     }
-    struct buf *bufs[] = {&call->reply, &call->stream, &call->group,     &call->items,
-                          &call->data,  &call->info,   &call->scan.read, &call->scan.offsets};
+    struct buf *bufs[] = {&call->reply,     &call->stream,       &call->group,
+                          &call->items,     &call->data,         &call->info,
+                          &call->scan.read, &call->scan.offsets, &call->spec};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
@@ -106,7 +107,7 @@ void jet_output(struct jet *self, const struct gateway_frame *frame)
 
 void jet_send(struct jet *self, struct span to, struct span payload)
 {
-    struct jet_message message = {.subject = to, .payload = payload};
+    struct nats_message message = {.subject = to, .payload = payload};
     if (to.size != 0) {
         (void) self->host->send(self->client, to, &message);
     }
@@ -116,7 +117,7 @@ void jet_send_status(struct jet *self, struct span to, const char *status)
 {
     struct buf headers = {0};
     buf_printf(&headers, "NATS/1.0 %s\r\n\r\n", status);
-    struct jet_message message = {.subject = to, .headers = buf_span(&headers)};
+    struct nats_message message = {.subject = to, .headers = buf_span(&headers)};
     if (to.size != 0) {
         (void) self->host->send(self->client, to, &message);
     }
@@ -230,7 +231,7 @@ static bool take_prefix(struct span *text, const char *prefix)
 }
 
 static enum jet_result api_publish(struct jet *self, struct span rest,
-                                   const struct jet_message *message)
+                                   const struct nats_message *message)
 {
     if (take_prefix(&rest, "ACK.")) {
         self->is_waiting = !jet_ack(self, rest, message);
@@ -256,7 +257,7 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
     return JET_TAKEN;
 }
 
-enum jet_result jet_publish(struct jet *self, const struct jet_message *message)
+enum jet_result jet_publish(struct jet *self, const struct nats_message *message)
 {
     struct span rest = message->subject;
     bool is_api = take_prefix(&rest, "$JS.");
@@ -274,7 +275,9 @@ enum jet_result jet_publish(struct jet *self, const struct jet_message *message)
     if (is_api) {
         return api_publish(self, rest, message);
     }
-    jet_store(self, stream, message);
+    struct nats_message stored = *message;
+    stored.reply.size = self->is_silent ? 0 : stored.reply.size;
+    jet_store(self, stream, &stored);
     return JET_STORED;
 }
 

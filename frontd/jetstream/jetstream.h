@@ -14,19 +14,11 @@
 /* Channels and corrs from this number on belong to JetStream. */
 enum { JET_NUMBERS_FROM = 1 << 30 };
 
-struct jet_message {
-    struct span subject;
-    struct span reply;   /* empty: none */
-    struct span headers; /* as on the wire, from "NATS/1.0" to the empty line; empty: none */
-    struct span payload;
-};
-
 /* What the connection does for JetStream. These functions never call it back. */
 struct jet_host {
     /* Write a message for a subscription of this connection that matches `to`. Returns false if
-     * there is none. */
-    bool (*send)(struct gateway_client *client, struct span to, const struct jet_message *message);
-    bool (*is_subscribed)(struct gateway_client *client, struct span to);
+     * there is none. Without a message, it only looks. */
+    bool (*send)(struct gateway_client *client, struct span to, const struct nats_message *message);
     /* Is there a subscription with exactly this subject and queue group (empty: none)? */
     bool (*is_bound)(struct gateway_client *client, struct span subject, struct span queue);
     /* Report that a PUB without a reply subject has failed. */
@@ -51,7 +43,7 @@ enum jet_result {
     JET_AGAIN,  /* nothing was done: return GATEWAY_WAIT, and pass it again */
 };
 /* Call it for each PUB and HPUB. */
-enum jet_result jet_publish(struct jet *self, const struct jet_message *message);
+enum jet_result jet_publish(struct jet *self, const struct nats_message *message);
 /* Would a stream take a message with this subject? */
 bool jet_stores(struct jet *self, struct span subject);
 /* Call it after a subscription was added or removed. */

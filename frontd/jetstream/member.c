@@ -24,6 +24,7 @@ enum {
     ACK_SUBJECT_SIZE_MIN = 40,
     RETRY_MS = 250,
     IDLE_MS = 1000,
+    GRACE_MS = 90,
     ATTACHING_MS = 30000,
     ACKS_FIRST_MS = 20, /* acknowledgements that waited for the channel go before its first Pull */
     HEARTBEAT_MS_MIN = 50,
@@ -181,6 +182,7 @@ uint64_t jet_member_pause_ms(const struct jet_member *self)
 /* Later frames of the channel are dropped. The group takes back what the client holds. */
 static void channel_close(struct jet_member *self, bool is_open)
 {
+    jet_returns_flush(self);
     jet_acks_flush(self);
     if (is_open && self->state != MEMBER_CLOSED) {
         jet_tell(self->jet, self->channel, ++self->jet->last_corr, BODY(CANCEL), (struct span){0});
@@ -221,8 +223,8 @@ void jet_member_end(struct jet_member *self, const char *status)
     (void) hash_remove(self->jet->members, buf_span(&self->key));
     wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
     struct buf *bufs[] = {
-        &self->key,  &self->stream,          &self->group,         &self->spec,   &self->lasts,
-        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff};
+        &self->key,  &self->stream,          &self->group,         &self->spec,    &self->lasts,
+        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff, &self->returns};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
@@ -243,7 +245,7 @@ static void channel_lost(struct jet_member *self, int error, bool is_open)
         buf_printf(&status, "400 %s", err_text(error));
         jet_member_end(self, buf_text(&status));
     } else {
-        self->retry_ms = now_of(self) + RETRY_MS;
+        self->retry_ms = error != 0 ? now_of(self) + RETRY_MS : 0;
         jet_member_wake(self);
     }
     buf_release(&status);
@@ -331,6 +333,12 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
         start_at(self, next);
     } else if (self->is_new && group != NULL) {
         self->group_id = group->group_id;
+        if (pb_find_varint(answer->body, CONSUME_OK__CREATED) == 0 &&
+            !jet_config_equal(jet_group_config, group->name, buf_span(&self->spec), group->spec)) {
+            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE); /* another connection was faster */
+            jet_member_end(self, NULL);
+            return;
+        }
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
         call->scan.keeps_offsets = true;
@@ -494,12 +502,11 @@ static uint64_t pulls_check(struct jet_member *self)
     uint64_t due_ms = UINT64_MAX;
     LIST_FOREACH (&self->pulls, node) {
         struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
-        /* the answer to the open Pull comes by itself, unless logd hangs */
-        uint64_t end_ms = pull->expires_ms + (pull == self->served ? PULL_WAIT_MS : 0);
+        uint64_t end_ms = max_u64(pull->expires_ms, pull == self->served ? pull->grace_ms : 0);
         struct span to = buf_span(&pull->to);
         bool beats = is_attached && pull->heartbeat_ms != 0;
         if (pull->is_push ? !span_equal(to, buf_span(&self->deliver_subject)) || !is_bound(self)
-                          : !jet->host->is_subscribed(jet->client, to)) {
+                          : !jet->host->send(jet->client, to, NULL)) {
             jet_pull_end(self, pull, NULL);
             continue;
         }
@@ -577,6 +584,9 @@ static uint64_t channel_check(struct jet_member *self)
         }
         pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
     }
+    if (self->pull_corr != 0 && self->served == NULL) { /* it may take too much, or too long */
+        pull_end_now(session_find_channel(self->jet->session, self->channel));
+    }
     /* a channel that has not got any message loses its leader without a word */
     return self->pull_count != 0 ? now_of(self) + PULL_WAIT_MS : UINT64_MAX;
 }
@@ -618,6 +628,11 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
     struct jet_pull *served = self->served;
     if (answer->type == BODY(DELIVER)) {
         jet_deliver(self, answer);
+        if (self->pull_corr == 0) {
+            jet_returns_flush(self);
+        } else if (self->is_giving_back) {
+            pull_end_now(session_find_channel(self->jet->session, self->channel));
+        }
         if (self->pull_count == 0) {
             jet_member_wake(self);
         }
@@ -637,6 +652,7 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
     } else if (corr != 0 && corr == self->pull_corr) {
         self->pull_corr = 0;
         self->served = NULL;
+        jet_returns_flush(self);
         if (answer->error == ERR_UNKNOWN_FRAME || answer->error == ERR_UNSUPPORTED) {
             channel_lost(self, answer->error, true);
             return;
@@ -666,7 +682,10 @@ static const char *pull_read(const struct jet_member *self, struct span json, st
     pull->heartbeat_ms = jet_ms(&request, "idle_heartbeat");
     pull->is_no_wait = jet_flag(&request, "no_wait");
     pull->needs_first = expires_ms != 0;
-    pull->expires_ms = expires_ms != 0    ? now_of(self) + expires_ms
+    /* Rounded down: nats-py takes a 408 that comes after its own timeout for the next answer. */
+    uint64_t whole_ms = max_u64(jet_number(&request, "expires") / JET_NS_PER_MS, 1);
+    pull->grace_ms = now_of(self) + GRACE_MS;
+    pull->expires_ms = expires_ms != 0    ? now_of(self) + whole_ms
                        : pull->is_no_wait ? now_of(self) + NO_WAIT_MS
                                           : 0;
     buf_release(&request.bytes);

@@ -14,6 +14,7 @@
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
 #define JET_DELETED "409 Consumer Deleted"
+#define JET_IN_USE  "consumer name already in use"
 
 enum { JET_NS_PER_US = 1000 };
 
@@ -21,6 +22,7 @@ enum { JET_NS_PER_US = 1000 };
 enum jet_code {
     JET_BAD_REQUEST = 10003,
     JET_UNAVAILABLE = 10008,
+    JET_NAME_IN_USE = 10013,
     JET_NO_CONSUMER = 10014,
     JET_TOO_MANY_CONSUMERS = 10026,
     JET_NO_MESSAGE = 10037,
@@ -64,6 +66,7 @@ struct jet {
     uint32_t last_channel;
     uint64_t catalog_mark;
     bool is_waiting;         /* for the answer to a call */
+    bool is_silent;          /* the stream that jet_index_stream has found has no_ack */
     bool refuses_ack;        /* the member that it waited for has ended */
     uint64_t collected;      /* bytes in `batches` */
     uint64_t pull_count;     /* of all members */
@@ -101,6 +104,7 @@ struct jet_call {
     struct buf items; /* what is left of a list, or the records' reply subjects */
     struct buf data;  /* records, or the part of the answer that is known */
     struct buf info;  /* a GroupInfo */
+    struct buf spec;  /* a GroupSpec that waits to be stored */
     uint32_t count;
     uint32_t channel; /* of the member that waits for the end of this call */
     bool is_list;
@@ -156,7 +160,7 @@ struct span jet_index_stream(struct jet *jet, struct span subject);
 void jet_index_attach(struct jet *jet, struct span subject);
 
 /* --- publish.c --- */
-void jet_store(struct jet *self, struct span stream, const struct jet_message *message);
+void jet_store(struct jet *self, struct span stream, const struct nats_message *message);
 void jet_store_flush(struct jet *self);
 
 /* --- records.c --- */
@@ -185,7 +189,7 @@ void jet_get(struct jet_call *call, struct span json, struct span subject);
 
 /* --- api.c, streams.c and consumers.c --- */
 /* `subject` is what follows "$JS.". */
-void jet_api(struct jet *self, struct span subject, const struct jet_message *message);
+void jet_api(struct jet *self, struct span subject, const struct nats_message *message);
 /* Answer with call->data, or go on with the next item of a list. */
 void jet_info_done(struct jet_call *call);
 void jet_deleted(struct jet_call *call, const struct jet_answer *answer);
@@ -220,6 +224,7 @@ struct jet_pull {
     uint64_t messages;   /* that are left */
     uint64_t bytes;      /* that are left; 0: no limit */
     uint64_t expires_ms; /* 0: never */
+    uint64_t grace_ms;   /* until then, even an expired one waits for the answer to its Pull */
     uint64_t heartbeat_ms;
     uint64_t sent_ms;
     bool is_push;
@@ -282,6 +287,7 @@ struct jet_member {
     /* acknowledgements that are not sent yet */
     struct list acking;
     struct buf acks;
+    struct buf returns; /* nacks that wait for the end of the Pull */
     uint64_t ack_first;
     uint64_t ack_last;
 };
@@ -311,9 +317,11 @@ void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json);
 bool jet_is_stalled(const struct jet_member *self);
 void jet_deliver(struct jet_member *self, const struct jet_answer *answer);
+/* Give back the messages that nobody has taken. */
+void jet_returns_flush(struct jet_member *self);
 void jet_acks_flush(struct jet_member *self);
 /* `subject` is what follows "$JS.ACK." or "$JS.FC.". Returns false if the input must wait. */
-bool jet_ack(struct jet *jet, struct span subject, const struct jet_message *message);
+bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message);
 void jet_flow_answer(struct jet *jet, struct span subject);
 
 #endif

@@ -188,7 +188,7 @@ static void wish_read(struct wishes *self, struct span stream, struct span name,
     }
 }
 
-void jet_store(struct jet *self, struct span stream, const struct jet_message *message)
+void jet_store(struct jet *self, struct span stream, const struct nats_message *message)
 {
     struct wishes wishes = {0};
     struct span lines = message->headers;

@@ -184,7 +184,7 @@ static void get_answer(struct jet_call *call, const struct jet_walk *walk)
         jet_time_append(&out, walk->ts_us);
         buf_append_text(&out, "\r\n");
         jet_headers_append(&headers, &walk->record, buf_text(&out));
-        struct jet_message message = {
+        struct nats_message message = {
             buf_span(&call->reply), {0}, buf_span(&headers), walk->record.payload};
         (void) call->jet->host->send(call->jet->client, message.subject, &message);
     } else {

@@ -9,11 +9,14 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
 #include "frontd/session/auth.h"
+#include "frontd/stream/to_logd.h"
 
 enum {
     PING_HEARTBEATS = 12, /* two minutes, as clients expect */
@@ -273,6 +276,9 @@ static void client_frame(struct gateway_client *gateway, const struct gateway_fr
         nats_channel_frame(self, frame);
     } else if (frame->corr != 0) {
         nats_published(self, frame);
+    } else if (frame->type == BODY(PEERS) && pb_find_bytes(frame->body, PEERS__CUT_OFF).size != 0 &&
+               to_logd_is_cut_off(gateway->frontd->logd)) {
+        conn_finish(gateway->conn); /* it waits for a stream, and moves only if it has to */
     } else if ((frame->type == BODY(GO_AWAY) || frame->type == BODY(PEERS)) &&
                self->options.takes_info) {
         self->is_leaving |= frame->type == BODY(GO_AWAY);

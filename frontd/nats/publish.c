@@ -147,15 +147,9 @@ static void publish(struct nats_client *self, const struct nats_message *message
 
 /* --- JetStream --- */
 
-static bool host_send(struct gateway_client *client, struct span to, const struct jet_message *from)
+static bool host_send(struct gateway_client *client, struct span to, const struct nats_message *it)
 {
-    struct nats_message message = {from->subject, from->reply, from->headers, from->payload};
-    return nats_send_here((struct nats_client *) client, to, &message);
-}
-
-static bool host_is_subscribed(struct gateway_client *client, struct span to)
-{
-    return nats_send_here((struct nats_client *) client, to, NULL);
+    return nats_send_here((struct nats_client *) client, to, it);
 }
 
 static void host_refuse(struct gateway_client *client, struct span subject, const char *reason)
@@ -163,7 +157,7 @@ static void host_refuse(struct gateway_client *client, struct span subject, cons
     nats_refuse((struct nats_client *) client, "Publish", subject, span_of(reason));
 }
 
-const struct jet_host nats_jet_host = {host_send, host_is_subscribed, nats_is_bound, host_refuse};
+const struct jet_host nats_jet_host = {host_send, nats_is_bound, host_refuse};
 
 /* A subscription must see the messages after it, and what they cause. But JetStream's answers need
  * no route, and a confirmation takes seconds while a node hangs. */
@@ -175,11 +169,9 @@ static bool must_wait(struct nats_client *self, struct span subject)
 
 bool nats_publish(struct nats_client *self, const struct nats_message *message)
 {
-    struct jet_message same = {message->subject, message->reply, message->headers,
-                               message->payload};
     struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
     enum jet_result result =
-        must_wait(self, message->subject) ? JET_AGAIN : jet_publish(self->jet, &same);
+        must_wait(self, message->subject) ? JET_AGAIN : jet_publish(self->jet, message);
     *self->nats->received += result != JET_AGAIN;
     if (result == JET_NONE || (result == JET_STORED && auth_may(self->gateway.session, &wish))) {
         publish(self, message, result == JET_STORED);

@@ -99,6 +99,13 @@ void pull_begin(struct channel *channel, uint64_t corr, uint64_t wait_ms)
     }
 }
 
+void pull_end_now(struct channel *channel)
+{
+    if (channel != NULL && channel->pull != NULL && !channel->pull->is_ending) {
+        loop_timer_start(channel->session->frontd->loop, &channel->pull->timer, 0);
+    }
+}
+
 void pull_delivered(struct channel *channel)
 {
     struct pull *pull = channel->pull;

@@ -12,6 +12,8 @@ struct channel;
 void pull_begin(struct channel *channel, uint64_t corr, uint64_t wait_ms);
 /* Call after each delivery. */
 void pull_delivered(struct channel *channel);
+/* Do not wait any longer. Accepts NULL. */
+void pull_end_now(struct channel *channel);
 /* While this is true, logd must get no more credit. */
 bool pull_is_ending(const struct channel *channel);
 /* Answer the open Pull, if there is one. Nothing more may be delivered. */

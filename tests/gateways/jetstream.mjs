@@ -236,7 +236,7 @@ const tests = {
     assert.equal(await elsewhere(newer[0]), false);
     const [was, is] = [newer[0], newest[0]].map((each) => /** @type {any} */ (each).reply);
     const digits = /\d{3}\.\d+$/; // as if the IDs of both groups ended alike
-    const alike = { reply: was.replace(digits, digits.exec(is)[0]) };
+    const alike = { reply: was.replace(digits, digits.exec(is)?.[0]) };
     assert.equal(await elsewhere(/** @type {any} */ (alike)), false);
     assert.equal(info("c").in_flight, 3);
 
@@ -258,6 +258,11 @@ const tests = {
     assert.equal(third.info.deliveryCount, 3);
     await third.ackAck({ timeout: PATIENCE });
     assert.equal(info().floor, 1);
+
+    await jsm.streams.add({ name: "asked", no_ack: true });
+    nc.subscribe("asked", { callback: (_, message) => void setTimeout(() => message.respond(), 99) });
+    assert.equal((await nc.request("asked", "?", { timeout: PATIENCE })).string(), "");
+    await until(async () => (await jsm.streams.info("asked")).state.messages === 1);
 
     assert.ok((await jsm.consumers.pause("set", "c", new Date(Date.now() + 3600_000))).paused);
     assert.ok((await jsm.consumers.update("set", "c", { max_deliver: 9 })).paused);
@@ -283,6 +288,13 @@ const tests = {
     assert.deepEqual([four.seq, four.info.deliveryCount], [4, 1]);
     await other.close();
     assert.deepEqual(sequences(await take(consumer, 1)), [4]);
+    // what was taken for a pull without a listener goes back in order
+    const inbox = nc.subscribe("gone");
+    nc.publish("$JS.API.CONSUMER.MSG.NEXT.pull.c", '{"batch":999}', { reply: "gone" });
+    await until(async () => (await consumer.info()).num_waiting === 1);
+    inbox.unsubscribe();
+    for (let i = 0; i < 5; i++) await js.publish("pull.a");
+    assert.deepEqual(sequences(await take(consumer, 5)), [5, 6, 7, 8, 9]);
     const waiting = pull("pull.c", {});
     await consumer.delete();
     assert.deepEqual(await waiting, [409]);
@@ -305,6 +317,7 @@ const tests = {
       [{ deliver_policy: "last", filter_subject: "con.b" }, [5]],
       [{ deliver_policy: "by_start_sequence", opt_start_seq: 5 }, [5, 6]],
       [{ deliver_policy: "by_start_time", opt_start_time: time.replace("Z", "+01:00") }, [1]],
+      [{ deliver_policy: "by_start_time", opt_start_time: new Date(0).toISOString() }, [1]],
       [{ deliver_policy: "last_per_subject", filter_subject: "con.*" }, [3, 4, 5, 6]],
     ];
     for (const [i, [config, wanted]] of starts.entries()) {
@@ -315,10 +328,10 @@ const tests = {
     await js.publish("con.a");
     assert.deepEqual(sequences(await take(latest, 1)), [7]);
     const names = (await jsm.consumers.list("con").next()).map((info) => info.name);
-    assert.deepEqual(names, ["f:1", "new", "s0", "s1", "s2", "s3", "s4"]);
+    assert.deepEqual(names, ["f:1", "new", "s0", "s1", "s2", "s3", "s4", "s5"]);
     const brief = { ack_policy: /** @type {const} */ ("explicit"), inactive_threshold: SECOND };
     await jsm.consumers.add("con", brief);
-    await until(async () => (await jsm.streams.info("con")).state.consumer_count === 7);
+    await until(async () => (await jsm.streams.info("con")).state.consumer_count === 8);
   },
 
   async queue() {
@@ -506,6 +519,8 @@ const tests = {
     for (const count of [1, 2]) {
       await jsm.consumers.add("push", { durable_name: "both", .../** @type {object} */ (config) });
       await until(async () => counts.every((each) => each === count));
+      const moving = jsm.consumers.update("push", "both", { deliver_subject: "to.other" });
+      await assert.rejects(moving, { code: 10013 });
       await jsm.consumers.delete("push", "both");
     }
     assert.ok(watching.every((each) => each.getReceived() === 0));
