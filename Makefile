@@ -20,8 +20,10 @@ WARN := -Wall -Wextra -Werror -Wconversion -Wsign-conversion -Wshadow -Wcast-qua
 MACHINE := $(shell $(CC) -dumpmachine 2> /dev/null || uname -m)
 HARDEN := -fstack-protector-strong -fstack-clash-protection -fPIC $(if $(findstring 86,$(firstword $(subst -, ,$(MACHINE)))),-fcf-protection) \
           $(if $(findstring clang,$(CC)),,-ftrivial-auto-var-init=zero)
+# By default gcc clears structs with `rep stos`, which is slow for small ones.
+CLEARING := $(if $(findstring clang,$(CC)),,$(if $(findstring x86_64,$(MACHINE)),-mmemset-strategy=libcall:-1:noalign))
 FLAGS_debug   := -O1 -g -DRAILGUN_SLOW_CHECKS
-FLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
+FLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2 $(CLEARING)
 FLAGS_asan    := -O0 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DRAILGUN_SLOW_CHECKS
 FLAGS_tsan    := -O1 -g -fsanitize=thread
 FLAGS_fuzz    := -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -DRAILGUN_SLOW_CHECKS
