@@ -283,24 +283,22 @@ static void inlet_pop(struct inlet *self, struct inlets *inlets)
     }
 }
 
-/* The first frame must wait. Meanwhile, look up routes for the frames after it. */
+/* The first frame must wait, and its step has looked up its routes. Meanwhile, look up those of at
+ * least one more frame, so that routerd has work while the first one is processed. */
 static void inlet_look_up(struct inlet *self)
 {
     uint64_t bytes = 0;
-    if (LIST_ENTRY(self->entries.next, struct inlet_entry, of_inlet)->is_looked_up) {
-        return; /* the routes of this frame and some after it were looked up before */
-    }
-    LIST_FOREACH (&self->entries, node) {
+    for (struct list *node = self->entries.next->next;
+         node != &self->entries && bytes < LOOK_UP_BYTES; node = node->next) {
         struct inlet_entry *entry = LIST_ENTRY(node, struct inlet_entry, of_inlet);
-        /* the first frame's step has looked up its routes already */
-        if (bytes != 0 && entry->kind->look_up != NULL) {
+        if (entry->is_looked_up) {
+            return;
+        }
+        if (entry->kind->look_up != NULL) {
             entry->kind->look_up(self->session, &entry->view);
         }
         entry->is_looked_up = true;
         bytes += entry->view.body.size + 1;
-        if (bytes >= LOOK_UP_BYTES) {
-            return;
-        }
     }
 }
 
