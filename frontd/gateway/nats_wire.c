@@ -1,8 +1,6 @@
 /* nats_wire: see the header. Must never trust a length in the input. */
 #include "frontd/gateway/nats_wire.h"
 
-#include <strings.h>
-
 #include "common/base/err.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
@@ -11,7 +9,7 @@
 #include "common/base/topic.h"
 #include "common/wire/es.h"
 
-enum { WORDS_MAX = 5 };
+enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
 
 static const char VERSION[] = "NATS/1.0";
 
@@ -26,14 +24,18 @@ static struct span cut(struct span *rest, char end)
 
 /* --- commands --- */
 
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
+
 /* Returns the number of words, or WORDS_MAX + 1. */
 static size_t split(struct span line, struct span words[WORDS_MAX + 1])
 {
     size_t count = 0;
     for (size_t at = 0; at < line.size && count <= WORDS_MAX; at++) {
         size_t begin = at;
-        while (at < line.size && line.data[at] != ' ' && line.data[at] != '\t' &&
-               line.data[at] != '\r') {
+        while (at < line.size && (line.data[at] > ' ' || !is_blank(line.data[at]))) {
             at++;
         }
         if (at != begin) {
@@ -45,11 +47,14 @@ static size_t split(struct span line, struct span words[WORDS_MAX + 1])
 
 static bool begins(struct span word, const char *op)
 {
-    size_t size = strlen(op);
-    return word.size >= size && strncasecmp((const char *) word.data, op, size) == 0;
+    size_t at = 0;
+    while (op[at] != '\0' && at < word.size && (word.data[at] & ~LOWER_CASE_BIT) == op[at]) {
+        at++;
+    }
+    return op[at] == '\0';
 }
 
-static bool is_op(struct span word, const char *op)
+static inline bool is_op(struct span word, const char *op)
 {
     return word.size == strlen(op) && begins(word, op);
 }

@@ -222,7 +222,7 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
 
 /* --- input --- */
 
-static bool take_prefix(struct span *text, const char *prefix)
+static inline bool take_prefix(struct span *text, const char *prefix)
 {
     size_t size = strlen(prefix);
     bool is_there = span_begins_with(*text, span_make(prefix, size));

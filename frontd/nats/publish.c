@@ -12,6 +12,7 @@
 #include "frontd/session/auth.h"
 
 enum {
+    SMALL_BATCH_BYTES = 4 << 10,
     BATCH_BYTES = 64 << 10,
     BATCH_MESSAGES_MAX = 1000, /* their routes must fit into the smallest route cache */
 };
@@ -124,6 +125,8 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
     es_append(&batch->messages, topic, message->payload, key, headers, reply_to);
     if (batch->messages.size >= BATCH_BYTES || batch->count == BATCH_MESSAGES_MAX) {
         nats_flush(self);
+    } else if (batch->messages.size > SMALL_BATCH_BYTES && batch->messages.capacity < BATCH_BYTES) {
+        (void) buf_reserve(&batch->messages, BATCH_BYTES); /* each step of growth would copy it */
     }
     return NULL;
 }
