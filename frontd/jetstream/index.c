@@ -1,8 +1,9 @@
-/* index: finds the stream that stores a subject, and the push consumers that deliver to one. It is
- * built again when the catalogue has changed. */
+/* index: finds the stream that stores a subject, and the push consumers that deliver to one. It
+ * follows the catalogue. */
 #include "frontd/jetstream/private.h"
 
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
@@ -127,21 +128,36 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     buf_release(&config.bytes);
 }
 
+/* Add the streams that are newer than all in the index. Returns false if another has changed. */
+static bool streams_add_new(struct jetstream *self)
+{
+    const struct catalog_stream *stream = NULL;
+    uint64_t newest = self->newest_log_group;
+    uint64_t missing = self->streams_sum;
+    self->streams_sum = 0;
+    for (size_t at = 0; (stream = catalog_walk_streams(self->frontd->catalog, &at)) != NULL;) {
+        uint64_t hash = hash_bytes(stream->message, 0);
+        self->streams_sum += hash;
+        self->newest_log_group = max_u64(self->newest_log_group, stream->log_group);
+        if (stream->log_group > newest) {
+            stream_add(self, stream);
+        } else {
+            missing -= hash;
+        }
+    }
+    return missing == 0;
+}
+
 static void streams_update(struct jetstream *self)
 {
-    const struct catalog *catalog = self->frontd->catalog;
-    const struct catalog_stream *stream = NULL;
-    size_t cursor = 0;
-    if (self->streams_revision == catalog_revision(catalog)) {
-        return;
+    uint64_t revision = catalog_revision(self->frontd->catalog);
+    while (self->streams_revision != revision && !streams_add_new(self)) {
+        table_destroy(&self->streams);
+        self->streams = hash_new();
+        self->depths = 0;
+        self->streams_sum = self->newest_log_group = 0;
     }
-    self->streams_revision = catalog_revision(catalog);
-    self->depths = 0;
-    table_destroy(&self->streams);
-    self->streams = hash_new();
-    while ((stream = catalog_walk_streams(catalog, &cursor)) != NULL) {
-        stream_add(self, stream);
-    }
+    self->streams_revision = revision;
 }
 
 static void pushes_update(struct wheel_timer *timer, void *ud)
@@ -176,7 +192,10 @@ struct span jet_index_stream(struct jet *jet, struct span subject)
         const struct entry *entry =
             depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
                        : NULL;
-        for (; entry != NULL && topic_check(subject) == NULL; entry = entry->next) {
+        if (entry != NULL && topic_check(subject) != NULL) {
+            break;
+        }
+        for (; entry != NULL; entry = entry->next) {
             if (topic_matches(buf_span(&entry->what), subject)) {
                 jet->is_silent = entry->is_silent;
                 return buf_span(&entry->stream);

@@ -48,6 +48,8 @@ struct jetstream {
     struct wheel_timer timer;
     /* The index. Its keys are a namespace, a space, and a subject. */
     uint64_t streams_revision;
+    uint64_t streams_sum; /* of the hashes of the streams in the index */
+    uint64_t newest_log_group;
     uint64_t pushes_revision;
     struct hash *streams; /* by the words before the first wildcard */
     struct hash *pushes;  /* by deliver_subject */

@@ -320,7 +320,6 @@ static void nats_begin(void *state, struct session *session)
     self->by_subject = hash_new();
     self->by_channel = hash64_new();
     list_init(&self->batches);
-    list_init(&self->wild);
     list_init(&self->ended);
     gateway_begin(&self->gateway, session, nats_module.name, &events);
     wheel_timer_init(&self->timer, client_tick, self);

@@ -42,10 +42,10 @@ struct nats_client {
     struct list batches; /* sent, and not answered yet */
 
     struct hash *by_sid;
-    struct hash *by_subject; /* a subscription for each subject without wildcards */
+    struct hash *by_subject; /* a subscription for each key */
     struct hash64 *by_channel;
-    struct list wild;  /* subscriptions with wildcards */
-    struct list ended; /* subscriptions whose channel is still open */
+    uint64_t wild_sizes; /* a bit for each size of a key before a wildcard, modulo 64 */
+    struct list ended;   /* subscriptions whose channel is still open */
     uint64_t unconfirmed;
     uint64_t unconfirmed_inboxes;
 };

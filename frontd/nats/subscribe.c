@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
@@ -17,16 +18,15 @@ enum {
 };
 
 struct nats_subscription {
-    /* `wild` or `ended` of the client, or the ring of those with the same subject */
-    struct list of_index;
+    struct list of_index; /* `ended` of the client, or the ring of those with the same key */
     struct span sid;
     struct span subject;
+    struct span key; /* the subject up to its first wildcard */
     struct buf group;
     struct buf unused; /* messages for its group that came after the end */
     uint64_t sent;
     uint64_t max; /* 0: no limit */
     uint32_t channel;
-    bool is_wild;
     bool is_confirmed;
     bool is_ended;
     uint8_t texts[];
@@ -36,14 +36,23 @@ struct nats_subscription {
 
 static void index_add(struct nats_client *self, struct nats_subscription *one)
 {
-    struct nats_subscription *same = hash_get(self->by_subject, one->subject);
+    one->key = one->subject;
+    for (struct span rest = one->subject; rest.size != 0;) {
+        struct span word = str_take(&rest, '.');
+        if (span_is(word, "*") || span_is(word, ">")) {
+            one->key.size = (size_t) (word.data - one->subject.data);
+            self->wild_sizes |= UINT64_C(1) << one->key.size % 64;
+            break;
+        }
+    }
+    struct nats_subscription *same = hash_get(self->by_subject, one->key);
     (void) hash_put(self->by_sid, one->sid, one); /* the keys are new */
     (void) hash64_put(self->by_channel, one->channel, one);
     list_init(&one->of_index);
-    if (one->is_wild || same != NULL) {
-        list_push_back(one->is_wild ? &self->wild : &same->of_index, &one->of_index);
+    if (same != NULL) {
+        list_push_back(&same->of_index, &one->of_index);
     } else {
-        (void) hash_put(self->by_subject, one->subject, one);
+        (void) hash_put(self->by_subject, one->key, one);
     }
 }
 
@@ -54,12 +63,12 @@ static void end(struct nats_client *self, struct nats_subscription *one)
     }
     one->is_ended = true;
     (void) hash_remove(self->by_sid, one->sid);
-    if (hash_get(self->by_subject, one->subject) == one) {
+    if (hash_get(self->by_subject, one->key) == one) {
         struct nats_subscription *next =
             LIST_ENTRY(one->of_index.next, struct nats_subscription, of_index);
-        (void) hash_remove(self->by_subject, one->subject);
+        (void) hash_remove(self->by_subject, one->key);
         if (next != one) {
-            (void) hash_put(self->by_subject, next->subject, next);
+            (void) hash_put(self->by_subject, next->key, next);
         }
     }
     list_remove(&one->of_index);
@@ -160,7 +169,6 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         struct nats_subscription *one = mem_new(sizeof(*one) + subject.size + sid.size);
         one->subject = span_make(memcpy(one->texts, subject.data, subject.size), subject.size);
         one->sid = span_make(memcpy(one->texts + subject.size, sid.data, sid.size), sid.size);
-        one->is_wild = topic_has_wildcard(subject) || subject.data[subject.size - 1] == '>';
         one->channel = nats_next_number(self);
         if (command->queue.size != 0) {
             name_group(&one->group, command);
@@ -292,39 +300,57 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
     }
 }
 
-static bool send_if_free(struct nats_client *self, struct list *node,
-                         const struct nats_message *message, struct nats_subscription **worker)
+struct sending {
+    struct span to;
+    const struct nats_message *message;
+    struct nats_subscription *worker; /* the one with a queue group that got it */
+    bool is_found;
+};
+
+static void send_if_free(struct nats_client *self, struct list *node, struct sending *sending)
 {
     struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
-    if (message != NULL && (one->group.size == 0 || *worker == NULL)) {
-        *worker = one->group.size != 0 ? one : *worker;
-        write_message(self, one, message);
+    if (one->key.size != one->subject.size && !nats_matches(one->subject, sending->to)) {
+        return;
     }
-    return true;
+    sending->is_found = true;
+    if (sending->message != NULL && (one->group.size == 0 || sending->worker == NULL)) {
+        sending->worker = one->group.size != 0 ? one : sending->worker;
+        write_message(self, one, sending->message);
+    }
+}
+
+static void send_by_key(struct nats_client *self, struct span key, struct sending *sending)
+{
+    struct nats_subscription *first = hash_get(self->by_subject, key);
+    const struct nats_subscription *earlier = sending->worker;
+    if (first == NULL) {
+        return;
+    }
+    LIST_FOREACH (&first->of_index, node) {
+        send_if_free(self, node, sending);
+    }
+    send_if_free(self, &first->of_index, sending);
+    struct nats_subscription *worker = sending->worker;
+    if (worker != earlier && worker != first && !worker->is_ended) { /* it is the last next time */
+        (void) hash_remove(self->by_subject, key);
+        (void) hash_put(self->by_subject, worker->key, worker);
+    }
 }
 
 bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message)
 {
-    struct nats_subscription *first = hash_get(self->by_subject, to);
-    struct nats_subscription *worker = NULL; /* the one with a queue group that got it */
-    bool is_found = false;
-    if (first != NULL) {
-        LIST_FOREACH (&first->of_index, node) {
-            (void) send_if_free(self, node, message, &worker);
-        }
-        is_found = send_if_free(self, &first->of_index, message, &worker);
-    }
-    if (worker != NULL && worker != first && !worker->is_ended) { /* it is the last next time */
-        (void) hash_remove(self->by_subject, to);
-        (void) hash_put(self->by_subject, worker->subject, worker);
-    }
-    LIST_FOREACH (&self->wild, node) {
-        if (nats_matches(LIST_ENTRY(node, struct nats_subscription, of_index)->subject, to)) {
-            is_found = send_if_free(self, node, message, &worker);
+    struct sending sending = {.to = to, .message = message};
+    send_by_key(self, to, &sending);
+    for (uint64_t sizes = self->wild_sizes; sizes != 0; sizes &= sizes - 1) {
+        for (size_t size = (size_t) __builtin_ctzll(sizes); size < to.size; size += 64) {
+            if (size == 0 || to.data[size - 1] == '.') {
+                send_by_key(self, span_make(to.data, size), &sending);
+            }
         }
     }
     write_out(self, (struct span){0});
-    return is_found;
+    return sending.is_found;
 }
 
 bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue)

@@ -303,6 +303,28 @@ def test_subscribers_of_a_stored_subject_get_its_reply_subject(node: Node) -> No
     assert '"seq":1' in client.line() + client.line()
 
 
+def test_streams_answer_matching_subscriptions_and_follow_their_changes(node: Node) -> None:
+    client = Raw(node)
+    long = "l" * 70
+    for sid, subject in enumerate(("*.a", f"{long}.*", f"{long}.*.x", f"{long}.a", f"{long}.b.>")):
+        client.ask(f"SUB {subject} {sid}\r\n")
+
+    def request(subject: str, body: str = "") -> str:
+        text = f"PUB {subject} {long}.a {len(body)}\r\n{body}\r\n"
+        answers = client.ask(text)
+        while answers.count("MSG ") < 3:
+            answers += client.line() + client.ask()
+        assert sorted(re.findall(r"MSG \S+ (\d)", answers)) == ["0", "1", "3"], answers
+        return answers
+
+    for call, name, subject in ("CREATE", "e", "e1"), ("CREATE", "f", "f1"), ("UPDATE", "e", "e2"):
+        request(f"$JS.API.STREAM.{call}.{name}", json.dumps({"name": name, "subjects": [subject]}))
+        assert f'"stream":"{name}"' in request(subject)
+    assert "503" in request("e1")
+    request("$JS.API.STREAM.DELETE.f")
+    assert "NATS/1.0 503" in request("f1")
+
+
 def test_a_message_with_too_many_receivers_is_refused_alone(_: Node) -> None:
     with Node("--nats-port", "0", env={"RAILGUN_ROUTERD_LIMITS_FANOUT": "2"}) as node:
         client = Raw(node)
