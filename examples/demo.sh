@@ -193,7 +193,7 @@ grep . "$book" > "$dir/full-lines" # kcat leaves out empty ones
 count=$(wc -l < "$dir/full-lines")
 echo "\$ kcat -b $kafka -P -t prism -z zstd -X enable.idempotence=true"
 kcat -b "$kafka" -P -t prism -z zstd -X enable.idempotence=true < "$dir/full-lines"
-show read prism -n 3 -f '%o %p\n'
+show read prism -n 3
 echo "\$ jetstream $nats prism students $count"
 "$dir/jetstream" "$nats" prism students "$count" | cmp - "$dir/full-lines"
 show group ls prism

@@ -39,6 +39,7 @@ int main(int argc, char **argv)
 {
     jsCtx *jetstream = NULL;
     natsSubscription *consumer = NULL;
+    jsConsumerConfig config;
     jsSubOptions options;
     if (argc != 5) {
         (void) fputs("usage: jetstream ADDRESS STREAM CONSUMER COUNT\n", stderr);
@@ -46,8 +47,13 @@ int main(int argc, char **argv)
     }
     natsConnection *client = connect_to(argv[1]);
     check(natsConnection_JetStream(&jetstream, client, NULL));
+    check(jsConsumerConfig_Init(&config));
+    config.Durable = argv[3];
+    config.AckPolicy = js_AckExplicit;
+    check(js_AddConsumer(NULL, jetstream, argv[2], &config, NULL, NULL));
     check(jsSubOptions_Init(&options));
     options.Stream = argv[2];
+    options.Consumer = argv[3];
     check(js_PullSubscribe(&consumer, jetstream, NULL, argv[3], NULL, &options, NULL));
     for (long left = strtol(argv[4], NULL, 10); left > 0;) {
         natsMsgList list = {0};
