@@ -19,7 +19,7 @@
 #include "frontd/stream/to_logd.h"
 #include "frontd/base/upstream.h"
 
-enum { RETRY_MS = 250 };
+enum { RETRY_MS = 250, SPARE_PART = 8, READER_BYTES_MAX = 64 << 10 };
 
 static const struct sm_state channel_states[CHANNEL_STATE_COUNT] = {
     [CHANNEL_ENSURING] = {"ensuring", SM_TO(CHANNEL_ATTACHING) | SM_TO(CHANNEL_GONE)},
@@ -174,12 +174,19 @@ static uint64_t channel_share(const struct channel *self)
         conn_want_room(self->session->conn);
         return 0;
     }
-    if (conn_set_outbound_bytes(frontd->conns) >= settings->outbound_total_bytes_max / 2) {
+    uint64_t total = conn_set_outbound_bytes(frontd->conns);
+    uint64_t total_max = settings->outbound_total_bytes_max;
+    if (total >= total_max / 2) {
+        /* Slow subscribers may hold that much for good. So clients that read get a little. */
         channels_retry_later(frontd->channels);
-        return 0;
+        if (total >= total_max - total_max / SPARE_PART ||
+            conn_outbound_bytes(self->session->conn) >= READER_BYTES_MAX) {
+            return 0;
+        }
+        total_max /= SPARE_PART;
     }
-    return credit_share(settings->outbound_bytes_max, self->session->channel_count,
-                        settings->outbound_total_bytes_max, channels_count(frontd->channels));
+    return credit_share(settings->outbound_bytes_max, self->session->channel_count, total_max,
+                        channels_count(frontd->channels));
 }
 
 /* Send logd new credit for the consumer. Returns false if the link has no bus credit. */

@@ -243,6 +243,27 @@ def test_a_native_reply_topic_needs_that_right_too(node: Node) -> None:
         assert b"rule" not in publish(3, f"{INBOX}.1")
 
 
+def test_a_slow_subscriber_does_not_stop_the_consumers_of_its_gateway(_: Node) -> None:
+    with Node("--nats-port", "0", env={"RAILGUN_FRONTD_LIMITS_OUTBOUND_TOTAL": "4M"}) as node:
+        url = f"http://{(node.dir / 'run/frontd-15.http').read_text().strip()}/metrics"
+        node.adminctl("stream", "ensure", "jobs")
+        node.adminctl("pub", "jobs", "x")
+        node.adminctl("group", "ensure", "jobs", "g", "--from", "first")
+        slow, client = Raw(node), Raw(node)
+        assert slow.ask("SUB flood 1\r\n") == ""
+
+        def fills_half() -> bool:
+            assert client.ask(f"PUB flood 500000\r\n{'x' * 500000}\r\n") == ""
+            text = run("curl", "--noproxy", "*", url)
+            return int(re.findall(r"\nrailgun_outbound_bytes (\d+)", text)[0]) > 2_500_000
+
+        wait_for(fills_half)
+        client.send("SUB r 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.g r 0\r\n\r\n")
+        assert client.line().startswith("MSG jobs 1 $JS.ACK.")
+        slow.file.close()
+        slow.socket.close()
+
+
 def test_a_gateway_takes_no_messages_before_it_knows_the_streams(_: Node) -> None:
     with Node("--nats-port", "0", env={"RAILGUN_FRONTD_TIMEOUTS_CATALOG": "60s"}) as node:
         node.adminctl("stream", "ensure", "early", "--set", "subjects=early")
