@@ -353,6 +353,7 @@ void kafka_list_offsets(struct kafka_call *call)
     KAFKA_READ(&call->in, SKIP(I32), SKIP(I8, .since = 2));
     kafka_partitions_read(&self->partitions, call, read_time);
     self->bytes_max = SEARCH_BYTES_MAX;
+    call->in.is_bad |= self->partitions.count > ROUND_READS && has_repeats(&self->partitions);
     for (size_t i = 0; i < self->partitions.count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
         int64_t time_ms = partition->wanted_ms;

@@ -66,14 +66,16 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
     return 0;
 }
 
-/* May the user do this with the group in at least one stream? */
-static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, struct span native)
+/* May the user do this with the group in at least one stream? Looks at *room streams at most. */
+static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, struct span native,
+                          size_t *room)
 {
     const struct catalog_stream *stream = NULL;
     size_t cursor = 0;
     bool may = admin_may(call, verb, span_of("#"), native);
-    while (!may && call->session->who.rules != NULL &&
+    while (!may && call->session->who.rules != NULL && *room != 0 &&
            (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
+        --*room;
         may = span_equal(stream->namespace_, call->session->namespace_) &&
               admin_may(call, verb, stream->name, native);
     }
@@ -83,8 +85,9 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
 int groups_check_member(struct kafka_call *call, struct span group)
 {
     struct span native;
+    size_t room = SIZE_MAX;
     int error = groups_check(call, group, &native);
-    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native)) {
+    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &room)) {
         const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
         audit_denial(call->session, &wish, "the user may consume no stream in this group");
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
@@ -165,11 +168,12 @@ struct hash *groups_known(struct kafka_call *call)
         }
     }
     size_t cursor = 0;
+    size_t room = 1000000; /* then a user with rules sees groups only after their first commit */
     for (const struct kafka_group *group;
          (group = coordinator_walk(coordinator, &cursor)) != NULL;) {
         struct span native = native_name(call, buf_span(&group->name));
-        if (hash_get(known, native) != NULL || may_somewhere(call, ACCESS_CONSUME, native) ||
-            may_somewhere(call, ACCESS_MANAGE, native)) {
+        if (hash_get(known, native) != NULL || may_somewhere(call, ACCESS_CONSUME, native, &room) ||
+            may_somewhere(call, ACCESS_MANAGE, native, &room)) {
             known_add(call, known, native)->members = group;
         }
     }

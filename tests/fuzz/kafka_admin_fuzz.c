@@ -1,4 +1,4 @@
-/* kafka_admin_fuzz: any bytes as Kafka's requests about groups, topics and settings. Each request
+/* kafka_admin_fuzz: any bytes as Kafka's requests, other than those of the login. Each request
  * is a byte for its kind, one for its version, one for its size, and its body. The connection and
  * the session are fakes. Every request must get exactly one reply. */
 #include "common/base/err.h"
@@ -10,10 +10,13 @@
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka/producers.h"
+#include "frontd/kafka/tails.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
+#include "frontd/session/quotas.h"
 #include "frontd/stream/to_logd.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -26,7 +29,7 @@ struct ask {
 };
 
 struct fake_call {
-    struct kafka_call call;
+    struct open_call open;
     struct buf memory; /* pointers */
     struct buf asks;   /* struct ask */
     kafka_step_fn *next;
@@ -65,6 +68,49 @@ void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 void kafka_reply(struct kafka_call *call)
 {
     FAKE(call)->replies++;
+}
+
+void kafka_call_end(struct kafka_call *call, enum reply reply)
+{
+    FAKE(call)->replies += reply != REPLY_NOT_YET;
+}
+
+void kafka_call_count(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes += bytes;
+}
+
+uint64_t kafka_count_pauses(struct kafka *self)
+{
+    return self->pauses;
+}
+
+uint64_t quotas_wait_ms(const struct session *session)
+{
+    return session == NULL;
+}
+
+int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
+                     const struct kafka_broker *brokers, size_t count)
+{
+    return call != NULL && stream->log_group % 2 == 0 ? brokers[count - 1].id : -1;
+}
+
+void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t first,
+                      uint64_t end, struct kafka_waiter *waiter)
+{
+    INVARIANT(kafka != NULL && stream != NULL && first <= end && waiter->wake != NULL);
+}
+
+uint64_t kafka_tails_first(const struct kafka *kafka, const struct catalog_stream *stream,
+                           uint64_t end)
+{
+    return kafka != NULL && stream != NULL && end == 1;
+}
+
+void kafka_tails_forget(struct kafka_waiter *waiter)
+{
+    INVARIANT(waiter->link.next == NULL);
 }
 
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)
@@ -108,7 +154,7 @@ struct span kafka_cluster_id(struct kafka_call *call)
 enum conn_state conn_state(const struct conn *self)
 {
     (void) self;
-    return CONN_READY;
+    return CONN_DRAINING; /* so no Fetch waits */
 }
 
 bool auth_sees(const struct session *session, struct span stream)
@@ -169,11 +215,11 @@ static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
     const struct kafka_answer answer = {.error = error};
     for (; step != NULL; step = self->next) {
         self->next = NULL;
-        step(&self->call);
+        step(&self->open.call);
         for (size_t at = 0; at < self->asks.size; at += sizeof(struct ask)) {
             struct ask ask;
             memcpy(&ask, self->asks.data + at, sizeof(ask));
-            ask.answer(&self->call, ask.ud, &answer);
+            ask.answer(&self->open.call, ask.ud, &answer);
         }
         buf_release(&self->asks);
     }
@@ -182,8 +228,8 @@ static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
 static void call_end(struct fake_call *self)
 {
     INVARIANT(self->replies == 1);
-    if (self->call.on_end != NULL) {
-        self->call.on_end(&self->call);
+    if (self->open.call.on_end != NULL) {
+        self->open.call.on_end(&self->open.call);
     }
     for (size_t at = 0; at < self->memory.size; at += sizeof(void *)) {
         void *memory = NULL;
@@ -191,12 +237,28 @@ static void call_end(struct fake_call *self)
         mem_free(memory);
     }
     buf_release(&self->memory);
-    buf_release(&self->call.out.bytes);
+    buf_release(&self->open.call.out.bytes);
+}
+
+static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kind)
+{
+    static const struct kafka_api own[] = {
+        {KEY_PRODUCE, 0, 9, 9, kafka_produce},
+        {KEY_FETCH, 4, 13, 12, kafka_fetch},
+        {KEY_LIST_OFFSETS, 1, 7, 6, kafka_list_offsets},
+        {KEY_METADATA, 0, 12, 9, kafka_metadata},
+        {KEY_INIT_PRODUCER_ID, 0, 4, 2, kafka_init_producer_id},
+    };
+    return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
+                       : &part->apis[kind % part->api_count];
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct settings settings = {.kafka_partitions = 2};
+    static struct settings settings = {.kafka_partitions = 2,
+                                       .kafka_creates_topics = true,
+                                       .batch_bytes_max = 1 << 16,
+                                       .outbound_bytes_max = 1 << 20};
     static struct frontd frontd = {.settings = &settings};
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
@@ -206,18 +268,27 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fake_call calls[CALLS_MAX] = {0};
     metrics = metrics_new();
     const struct kafka_part *part = kafka_admin_new(&frontd);
+    uint64_t counter = 0;
+    struct kafka kafka = {.frontd = &frontd,
+                          .parts[1] = *part,
+                          .produced = &counter,
+                          .fetched = &counter,
+                          .refused = &counter};
+    struct kafka_client client = {.kafka = &kafka, .login = LOGIN_ASKED, .producers = hash64_new()};
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
         const uint8_t *head = kafka_take(&input, 3).data;
-        const struct kafka_api *api = &part->apis[head[0] % part->api_count];
+        const struct kafka_api *api = api_of(part, head[0]);
         int16_t version = (int16_t) (head[1] & 15);
         if (version < api->version_min || version > api->version_max) {
             version = api->version_max;
         }
         bool is_flexible = version >= api->flexible_since;
-        struct kafka_call *call = &calls[count].call;
+        struct kafka_call *call = &calls[count].open.call;
+        calls[count].open.client = &client;
         *call = (struct kafka_call){
+            .kafka = &kafka,
             .frontd = &frontd,
             .session = &session,
             .part = part->state,
@@ -228,6 +299,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         call->in.rest = kafka_keep(call, kafka_take(&input, body));
         call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
     }
+    kafka_producers_free(&client);
+    buf_release(&kafka.scratch);
+    buf_release(&kafka.plain);
     metrics_destroy(&metrics);
     kafka_admin_free(part->state); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
