@@ -207,7 +207,7 @@ static bool filter_has(struct kafka_in *in, int16_t since, const char *word)
     in->is_bad |= count > WORDS_MAX;
     for (struct span each = {0}; count > 0 && !in->is_bad; count--) {
         KAFKA_READ(in, GET_BYTES(STRING, &each));
-        has |= each.size == strlen(word) &&
+        has |= each.data != NULL && each.size == strlen(word) &&
                strncasecmp((const char *) each.data, word, each.size) == 0;
     }
     return has;

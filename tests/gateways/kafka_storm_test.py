@@ -77,7 +77,9 @@ class Load:
 
     def __init__(self) -> None:
         self.client = admin.AdminClient(SETTINGS)
-        self.client.create_topics([admin.NewTopic("t", len(PARTITIONS), 3)])["t"].result()
+        topic = admin.NewTopic("t", len(PARTITIONS), 3)
+        wait_for(lambda: succeeds(self.client.create_topics([topic])["t"].result) or self.leaders())
+        wait_for(self.leaders)
         self.producers = [Producer("hasty", is_hasty=True), Producer("steady")]
         self.newest: dict[tuple[str, str, int], int] = {}  # by group, producer and partition
         self.seen: dict[str, dict[tuple[int, int], bytes]] = defaultdict(dict)
@@ -86,6 +88,12 @@ class Load:
         self.is_producing = self.is_running = True
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.thread.start()
+
+    def leaders(self) -> list[int]:
+        """Return the number of the leading node of each partition; nothing without the topic."""
+        found: dict[str, Any] = {}
+        wait_for(lambda: succeeds(lambda: found.update(self.client.list_topics(timeout=5).topics)))
+        return [each.leader for each in found["t"].partitions.values()] if "t" in found else []
 
     @staticmethod
     def member(group: str) -> Any:
@@ -181,8 +189,7 @@ def coordinator(dice: random.Random) -> int:
 
 def storm(cluster: Cluster, load: Load) -> None:
     def leader() -> int:
-        partitions = load.client.list_topics("t", PATIENCE).topics["t"].partitions
-        return max(int(partitions[dice.choice(PARTITIONS)].leader) - 1, 0)
+        return max(dice.choice(load.leaders()) - 1, 0)
 
     def others(victim: int) -> list[int]:
         return dice.sample([i for i in range(3) if i != victim], 2)
