@@ -1,6 +1,6 @@
 /* member: a connection as a member of a group. Owns its channel and what waits for messages. One
- * Pull is open at a time, and it ends soon, so that a client that has stopped asking takes no
- * messages from others. */
+ * Pull is open at a time. It ends with the request that it serves, so that a client that has
+ * stopped asking takes no messages from others. */
 #include "frontd/jetstream/private.h"
 
 #include <inttypes.h>
@@ -15,7 +15,8 @@
 #include "frontd/stream/channel.h"
 
 enum {
-    PULL_WAIT_MS = 1000,
+    PULL_WAIT_MS = 10000, /* each new Pull costs logd a look at the groups of the stream */
+    LOOK_MS = 1000,
     PULL_MESSAGES = 4096,
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
@@ -460,6 +461,12 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     if (pull->is_no_wait && !self->is_last_pull) {
         messages = 1;
     }
+    if (self->may_not_fit && pull->has_got) { /* get the next record, to know its size */
+        messages = 1;
+        bytes = PULL_BYTES;
+    }
+    self->is_narrow = bytes < PULL_BYTES;
+    self->pull_bytes = 0;
     jet_acks_flush(self);
     pb_append_varint(&body, PULL__MESSAGES, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1));
     pb_append_varint(&body, PULL__BYTES, bytes);
@@ -588,7 +595,7 @@ static uint64_t channel_check(struct jet_member *self)
         pull_end_now(session_find_channel(self->jet->session, self->channel));
     }
     /* a channel that has not got any message loses its leader without a word */
-    return self->pull_count != 0 ? now_of(self) + PULL_WAIT_MS : UINT64_MAX;
+    return self->pull_count != 0 ? now_of(self) + LOOK_MS : UINT64_MAX;
 }
 
 void jet_member_run(struct jet_member *self)
@@ -623,19 +630,29 @@ void jet_member_run(struct jet_member *self)
     }
 }
 
+/* logd waits if the next record does not fit the bytes that are left. So a Pull is ended before. */
+static void delivered(struct jet_member *self, const struct jet_answer *answer)
+{
+    bool has_more = pb_find_varint(answer->body, DELIVER__REMAINING) != 0;
+    self->pull_bytes += answer->batch.size;
+    self->may_have_more |= has_more;
+    self->may_not_fit = self->is_narrow && has_more;
+    jet_deliver(self, answer);
+    if (self->pull_corr == 0) {
+        jet_returns_flush(self);
+    } else if (self->is_giving_back || self->may_not_fit || self->pull_bytes > PULL_BYTES / 2) {
+        pull_end_now(session_find_channel(self->jet->session, self->channel));
+    }
+    if (self->pull_count == 0) {
+        jet_member_wake(self);
+    }
+}
+
 void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer)
 {
     struct jet_pull *served = self->served;
     if (answer->type == BODY(DELIVER)) {
-        jet_deliver(self, answer);
-        if (self->pull_corr == 0) {
-            jet_returns_flush(self);
-        } else if (self->is_giving_back) {
-            pull_end_now(session_find_channel(self->jet->session, self->channel));
-        }
-        if (self->pull_count == 0) {
-            jet_member_wake(self);
-        }
+        delivered(self, answer);
     } else if (answer->type == BODY(GROUP_EVENT)) {
         if (pb_find_varint(answer->body, GROUP_EVENT__TYPE) ==
             RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {

@@ -280,6 +280,9 @@ struct jet_member {
     uint64_t pull_corr;      /* of the open Pull; 0: none */
     struct jet_pull *served; /* for which it was sent; NULL: that has ended */
     bool is_last_pull;       /* `served` ends with it */
+    uint64_t pull_bytes;     /* that the open Pull has got */
+    bool is_narrow;          /* it is limited by the client's max_bytes */
+    bool may_not_fit;        /* the last delivery may have stopped at that limit */
     bool may_have_more;      /* the open Pull may end short although there are messages */
     bool is_giving_back;     /* the rest of the open Pull */
     uint64_t sequence;

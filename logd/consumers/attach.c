@@ -143,6 +143,9 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
     member->takes_skips = attach->takes_skips;
     member->counts_remaining = attach->counts_remaining;
+    if (attach->counts_remaining) { /* JetStream: max_ack_pending keeps the order during delays */
+        group_count_delayed(hosted->group);
+    }
     group_member_set_standing(hosted->group, &member->share, attach->priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
     member->share.is_transactional = attach->is_transactional && !hosted->is_in_memory;

@@ -208,10 +208,16 @@ void group_leave(struct group *self, struct group_member *member, bool count_fai
     }
     list_remove(&member->node);
     self->member_count--;
+    self->counts_delayed &= self->member_count != 0;
     exclusive_leave(self, member);
     ranges_destroy(&member->held);
     group_dues_release(&member->deadlines);
     INVARIANT_SLOW(group_invariant(self));
+}
+
+void group_count_delayed(struct group *self)
+{
+    self->counts_delayed = true;
 }
 
 void group_grant(struct group *self, struct group_member *member, uint64_t messages, uint64_t bytes)
@@ -295,7 +301,7 @@ static bool group_may_begin_new(struct group *self)
         self->is_full = true;
         self->tell_full = true;
     }
-    return !self->is_full && !deaths_hold_up_new(self);
+    return !self->is_full && !deaths_hold_up_new(self) && group_room(self) != 0;
 }
 
 /* Find the next range to be delivered again. *ret_waits: in strict order, a delayed message holds
@@ -335,8 +341,8 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     } else if (!waits && self->keys == NULL && self->cursor < end && group_may_begin_new(self)) {
         page.member = group_choose(self, 0);
         page.first = self->cursor;
-        count = end - self->cursor;
-        backlog = count;
+        backlog = end - self->cursor;
+        count = min_u64(backlog, group_room(self));
     } else {
         return false;
     }

@@ -115,6 +115,8 @@ void group_join(struct group *self, struct group_member *member, uint64_t number
 /* Remove and release a member; what it held is ready at once. `count_failed`: counts as a failure
  * of each message. */
 void group_leave(struct group *self, struct group_member *member, bool count_failed);
+/* Until the last member has left, delayed messages hold back new ones as if they were in flight. */
+void group_count_delayed(struct group *self);
 /* Give the member more credit. */
 void group_grant(struct group *self, struct group_member *member, uint64_t messages,
                  uint64_t bytes);

@@ -189,10 +189,10 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
 
 bool group_is_standing_still(const struct group *self, uint64_t end)
 {
-    bool has_some =
-        ranges_count(self->ready) > 0 ||
-        (self->keys != NULL ? keys_want_scan(self, end)
-                            : self->cursor < end && !self->is_full && !deaths_hold_up_new(self));
+    bool has_some = ranges_count(self->ready) > 0 ||
+                    (self->keys != NULL ? keys_want_scan(self, end)
+                                        : self->cursor < end && !self->is_full &&
+                                              !deaths_hold_up_new(self) && group_room(self) != 0);
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
         self->held >= self->state.limits.in_flight_max ||
         (self->keys != NULL && keys_are_backed_up(self))) {

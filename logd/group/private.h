@@ -54,7 +54,8 @@ struct group {
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
     bool is_full;
     bool tell_full;
-    bool outputs_wait; /* see group_hold_for_outputs */
+    bool counts_delayed; /* see group_count_delayed */
+    bool outputs_wait;   /* see group_hold_for_outputs */
     uint64_t redelivered_total;
     struct group_exclusive exclusive;
     struct group_deaths deaths;
@@ -104,6 +105,13 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
  * ack_wait was set, changed or removed. */
 void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 void group_deadlines_changed(struct group *self, uint64_t wait_ms_before);
+
+/* How many new messages max_in_flight allows. */
+static inline uint64_t group_room(const struct group *self)
+{
+    uint64_t open = self->held + (self->counts_delayed ? ranges_total(self->delayed) : 0);
+    return self->state.limits.in_flight_max - min_u64(open, self->state.limits.in_flight_max);
+}
 
 static inline uint64_t range_length(uint64_t first, uint64_t last)
 {

@@ -247,12 +247,25 @@ const tests = {
     assert.equal(info("all").floor, 2);
   },
 
+  async held() {
+    await fill("held", "a");
+    const [message] = await take(await durable("held", "c"), 1);
+    console.log(/** @type {any} */ (message).reply);
+  },
+
+  async finish() {
+    await nc.request(process.argv[3], "+ACK", { timeout: PATIENCE });
+    assert.equal((await jsm.consumers.info("held", "c")).ack_floor.stream_seq, 1);
+  },
+
   async settings() {
-    await fill("set", "a");
-    const consumer = await durable("set", "c", { backoff: [SECOND / 10, 600 * SECOND] });
+    await fill("set", "a", "a");
+    const backoff = [SECOND / 10, 600 * SECOND];
+    const consumer = await durable("set", "c", { backoff, max_ack_pending: 1 });
     const [, second] = await take(consumer, 2);
     const info = () => JSON.parse(adminctl("group", "info", "set", "c", "-o", "json"));
     await until(async () => info().delayed === 1);
+    assert.deepEqual(await pull("set.c", { no_wait: true }), [404]); // it holds back the next one
     second.nak();
     const [third] = await take(consumer, 1);
     assert.equal(third.info.deliveryCount, 3);
@@ -260,13 +273,14 @@ const tests = {
     assert.equal(info().floor, 1);
 
     await jsm.streams.add({ name: "asked", no_ack: true });
-    nc.subscribe("asked", { callback: (_, message) => void setTimeout(() => message.respond(), 99) });
-    assert.equal((await nc.request("asked", "?", { timeout: PATIENCE })).string(), "");
+    const service = nc.subscribe("asked", { max: 1 });
+    const answer = nc.request("asked", "?", { timeout: PATIENCE });
     await until(async () => (await jsm.streams.info("asked")).state.messages === 1);
+    for await (const message of service) message.respond("!");
+    assert.equal((await answer).string(), "!");
 
     assert.ok((await jsm.consumers.pause("set", "c", new Date(Date.now() + 3600_000))).paused);
     assert.ok((await jsm.consumers.update("set", "c", { max_deliver: 9 })).paused);
-    await js.publish("set.a", "2");
     assert.deepEqual(await pull("set.c", { expires: SECOND / 5 }), [408]);
     const waiting = take(consumer, 1);
     assert.equal((await jsm.consumers.resume("set", "c")).paused, false);
@@ -398,6 +412,12 @@ const tests = {
     await js.publish("lim.other");
     const counted = await durable("lim", "d", { filter_subject: "lim.large" });
     assert.ok((await counted.info()).num_pending > 20); // the upper bound
+    // a record that does not fit ends a request with max_bytes, and no other
+    const heads = { filter_subject: "lim.large", ack_wait: 600 * SECOND };
+    await durable("lim", "e", heads);
+    await durable("lim", "f", { ...heads, headers_only: true });
+    assert.equal((await pull("lim.e", { batch: 9, max_bytes: 2_000_000 })).length, 3);
+    assert.equal((await pull("lim.f", { batch: 99, no_wait: true })).length, 21);
   },
 
   async native() {

@@ -25,6 +25,14 @@ def test_a_late_acknowledgement_counts_but_only_for_its_own_message(node: Node) 
     node.javascript("jetstream.mjs", "late")
 
 
+def test_an_acknowledgement_counts_after_a_restart_of_the_node(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        subject = node.javascript("jetstream.mjs", "held").strip()
+        node.adminctl("down")
+        node.up()
+        node.javascript("jetstream.mjs", "finish", subject)
+
+
 def test_consumers_back_off_and_pause(node: Node) -> None:
     node.javascript("jetstream.mjs", "settings")
 
@@ -79,6 +87,13 @@ def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
     run("go", "run", HERE / "jetstream.go", node.address("nats"), env=env)
     assert node.adminctl("read", "GO", "--key", "go.job", "-f", "%p,") == "0,1,2,,"
     assert json.loads(node.adminctl("group", "info", "GO", "pull", "-o", "json"))["floor"] == 3
+
+
+def test_libnats_publishes_pulls_and_subscribes(node: Node) -> None:
+    program = node.dir / "libnats"
+    run("cc", "-o", program, HERE / "jetstream.c", "-lnats")
+    run(program, node.address("nats"))
+    assert json.loads(node.adminctl("group", "info", "C", "pull", "-o", "json"))["floor"] == 100
 
 
 def test_consumers_continue_after_a_crash_of_logd(node: Node) -> None:
