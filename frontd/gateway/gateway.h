@@ -96,4 +96,7 @@ void gateway_group_name(struct buf *out, struct span foreign);
 /* The reverse. */
 void gateway_foreign_name(struct buf *out, struct span group);
 
+/* Append one line about an error, for clients that have no field for the detail. */
+void gateway_error_text(struct buf *out, int error, struct span detail);
+
 #endif

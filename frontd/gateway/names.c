@@ -1,6 +1,7 @@
-/* names: foreign names of groups, which may have any bytes; see gateway.h. */
+/* names: foreign names of groups, which may have any bytes, and texts of errors; see gateway.h. */
 #include "frontd/gateway/gateway.h"
 
+#include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/name.h"
 
@@ -41,5 +42,18 @@ void gateway_foreign_name(struct buf *out, struct span group)
     if (!is_encoded) {
         out->size = start;
         buf_append(out, group);
+    }
+}
+
+void gateway_error_text(struct buf *out, int error, struct span detail)
+{
+    const char *text = err_text(error);
+    bool names_detail = strstr(text, "in the detail") != NULL; /* after a semicolon */
+    buf_append(out, span_make(text, names_detail ? strcspn(text, ";") : strlen(text)));
+    if (detail.size != 0 && !span_is(detail, text)) {
+        buf_append_text(out, ": ");
+        for (size_t i = 0; i < detail.size; i++) {
+            buf_append_byte(out, detail.data[i] < ' ' ? ' ' : detail.data[i]);
+        }
     }
 }

@@ -537,6 +537,9 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
          (subjects.size == 0 && old.size == 0 && !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
     }
+    if (is_valid && strstr(buf_text(&subjects), "$JS.EVENT.") != NULL) {
+        is_valid = refuse(problem, span_of("storing advisories"), JET_UNSUPPORTED);
+    }
     if (is_valid && old.size != 0 && !may_have_retention(jet_text(&config, "retention"), old)) {
         is_valid = refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
     }

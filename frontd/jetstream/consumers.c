@@ -126,6 +126,11 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     if (jet_has_failed(call, answer)) {
         return;
     }
+    /* An in-memory group outlasts a crashed gateway for a while, but nobody can pull from it. */
+    if (!call->is_list && group_of(call) == NULL && member_of(call) == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        return;
+    }
     buf_reset(&call->info);
     buf_append(&call->info, pb_find_bytes(answer->body, DESCRIBE_OK__GROUP));
     struct span spec = spec_of(call);
@@ -332,6 +337,10 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
         jet_member_end(member, JET_DELETED);
         jet_deleted(call, &(struct jet_answer){0});
         return;
+    }
+    buf_reset(&call->jet->lost);
+    if (group_of(call) == NULL) {
+        buf_append(&call->jet->lost, buf_span(&call->group));
     }
     pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));

@@ -143,9 +143,7 @@ void jet_send_failure(struct jet *self, struct span to, int error, struct span d
     enum jet_code code =
         info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
     struct buf text = {0};
-    buf_printf(&text, "%s%s", error == ERR_DENIED ? "no permission" : err_text(error),
-               detail.size != 0 ? ": " : "");
-    buf_append(&text, detail);
+    gateway_error_text(&text, error, detail);
     if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
         code = strstr(buf_text(&text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
     }
@@ -342,6 +340,7 @@ void jet_destroy(struct jet **self)
     hash64_destroy(&jet->calls);
     hash_destroy(&jet->members);
     hash64_destroy(&jet->channels);
+    buf_release(&jet->lost);
     buf_release(&jet->text);
     buf_release(&jet->headers);
     MEM_FREE(*self);

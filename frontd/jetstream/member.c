@@ -233,7 +233,7 @@ void jet_member_end(struct jet_member *self, const char *status)
 }
 
 /* The channel has ended. Try again unless that cannot help. */
-static void channel_lost(struct jet_member *self, int error, bool is_open)
+static void channel_lost(struct jet_member *self, int error, struct span detail, bool is_open)
 {
     const struct err_info *info = err_find(error);
     struct buf status = {0};
@@ -243,7 +243,8 @@ static void channel_lost(struct jet_member *self, int error, bool is_open)
     } else if (self->is_new ||
                (info != NULL && info->class_ == ERR_CLASS_REJECT && error != ERR_STALE_DELIVERY &&
                 error != ERR_FENCED && (error != ERR_QUOTA || !self->is_pushing))) {
-        buf_printf(&status, "400 %s", err_text(error));
+        buf_append_text(&status, "400 ");
+        gateway_error_text(&status, error, detail);
         jet_member_end(self, buf_text(&status));
     } else {
         self->retry_ms = error != 0 ? now_of(self) + RETRY_MS : 0;
@@ -295,7 +296,7 @@ static struct jet_member *member_after(struct jet_call *call, const struct jet_a
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
     if (jet_has_failed(call, answer) && self != NULL) {
-        channel_lost(self, answer->error, true);
+        channel_lost(self, answer->error, pb_find_bytes(answer->body, ERROR__DETAIL), true);
     } else if (answer->error == 0 && self == NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (self != NULL && call->scan.offsets.size != 0) {
@@ -391,12 +392,22 @@ static void attach(struct jet_member *self, struct jet_call *call)
     }
 }
 
+/* Clients number the consumers of one ordered consumer: NAME_1, NAME_2. */
+static bool is_next_name(struct span old, const struct buf *name)
+{
+    const uint8_t *end = old.size != 0 ? memrchr(old.data, '_', old.size) : NULL;
+    return end != NULL && !span_equal(old, buf_span(name)) &&
+           span_begins_with(buf_span(name), span_make(old.data, (size_t) (end - old.data) + 1));
+}
+
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory)
 {
     struct jet_member *self =
         member_new(call->jet, buf_span(&call->stream), buf_span(&call->group), spec);
     self->is_new = true;
     self->is_in_memory = is_in_memory;
+    self->is_successor = is_in_memory && is_next_name(buf_span(&call->jet->lost), &call->group);
+    buf_reset(&call->jet->lost);
     self->created_us = timesource_real_us(timesource_system());
     attach(self, call);
 }
@@ -650,6 +661,7 @@ static void delivered(struct jet_member *self, const struct jet_answer *answer)
 
 void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer)
 {
+    const struct span none = {0};
     struct jet_pull *served = self->served;
     if (answer->type == BODY(DELIVER)) {
         delivered(self, answer);
@@ -663,15 +675,15 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
         }
         jet_member_wake(self); /* the leader may be lost */
     } else if (answer->type == BODY(CANCEL)) {
-        channel_lost(self, -(int) pb_find_varint(answer->body, CANCEL__CODE), false);
+        channel_lost(self, -(int) pb_find_varint(answer->body, CANCEL__CODE), none, false);
     } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
-        channel_lost(self, answer->error, false);
+        channel_lost(self, answer->error, none, false);
     } else if (corr != 0 && corr == self->pull_corr) {
         self->pull_corr = 0;
         self->served = NULL;
         jet_returns_flush(self);
         if (answer->error == ERR_UNKNOWN_FRAME || answer->error == ERR_UNSUPPORTED) {
-            channel_lost(self, answer->error, true);
+            channel_lost(self, answer->error, none, true);
             return;
         }
         if (answer->error != 0) {
@@ -745,6 +757,12 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
     (void) pulls_check(self);
     const char *status =
         to.size > TOPIC_SIZE_MAX ? "400 Bad Request" : pull_read(self, json, &pull);
+    /* nats.js still counts on the request that was lost with its connection. It asks only for the
+     * rest of its 100 messages, and would then wait for two missed heartbeats. So end both. */
+    if (status == NULL && self->is_successor && pull.heartbeat_ms != 0 && pull.messages < 100) {
+        status = "408 Request Timeout\r\nNats-Pending-Messages: 100\r\nNats-Pending-Bytes: 0";
+    }
+    self->is_successor = false;
     if (status != NULL) {
         jet_send_status(jet, to, status);
     } else {

@@ -77,6 +77,7 @@ struct jet {
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
     struct hash64 *channels; /* the same by channel */
     struct list acking;      /* members with acknowledgements that are not sent yet */
+    struct buf lost;         /* the consumer that was just deleted, if it was gone already */
     struct buf text;         /* scratch */
     struct buf headers;      /* scratch */
 };
@@ -249,8 +250,9 @@ struct jet_member {
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
     bool is_new; /* a request is creating the group */
     bool is_in_memory;
-    bool is_pushing; /* the channel was opened for a subscription */
-    bool may_hold;   /* it may have messages that are not acknowledged */
+    bool is_successor; /* of a lost ordered consumer; until its first pull request */
+    bool is_pushing;   /* the channel was opened for a subscription */
+    bool may_hold;     /* it may have messages that are not acknowledged */
     struct wheel_timer timer;
     uint64_t created_us;
     uint64_t used_ms;

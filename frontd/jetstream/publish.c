@@ -28,7 +28,10 @@ static void item_fail(struct jet *jet, const struct pb_field *item, int error, s
     if (item->number == ITEM_REPLY) {
         jet_send_failure(jet, item->bytes, error, detail);
     } else {
-        jet->host->refuse(jet->client, item->bytes, err_text(error));
+        struct buf text = {0};
+        gateway_error_text(&text, error, detail);
+        jet->host->refuse(jet->client, item->bytes, buf_text(&text));
+        buf_release(&text);
     }
 }
 

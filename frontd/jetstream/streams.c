@@ -89,6 +89,11 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     }
     if (reason != NULL || !jet_stream_spec(&spec, buf_span(&name), json,
                                            is_update ? old->spec : span_of(""), &problem)) {
+        if (strstr(buf_text(&problem), JET_UNSUPPORTED) != NULL &&
+            (span_begins_with(buf_span(&name), span_of("KV_")) ||
+             span_begins_with(buf_span(&name), span_of("OBJ_")))) {
+            buf_append_text(&problem, ", nor are key-value and object stores");
+        }
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
     } else if (old != NULL &&
                jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {

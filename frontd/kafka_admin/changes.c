@@ -8,6 +8,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/gateway/gateway.h"
+
 enum { RESOURCE_TOPIC = 2, SETTINGS_MAX = 100 };
 
 /* What a request does to one topic. */
@@ -65,10 +67,12 @@ static void change_answer(struct kafka_call *call, void *ud, const struct kafka_
 {
     struct change *change = ud;
     int error = kafka_error_of(answer->error);
-    if (error != 0) {
-        change_refuse(call, change,
-                      error == KAFKA_NOT_LEADER_OR_FOLLOWER ? KAFKA_REQUEST_TIMED_OUT : error,
-                      span_of(err_text(answer->error)), answer->detail);
+    if (error != 0 && change->error == 0) {
+        struct buf text = {0};
+        gateway_error_text(&text, answer->error, answer->detail);
+        change->error = error == KAFKA_NOT_LEADER_OR_FOLLOWER ? KAFKA_REQUEST_TIMED_OUT : error;
+        change->message = kafka_keep(call, buf_span(&text));
+        buf_release(&text);
     }
 }
 

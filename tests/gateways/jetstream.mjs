@@ -154,7 +154,12 @@ const tests = {
     await assert.rejects(jsm.streams.deleteMessage("no", 1), refused);
     await assert.rejects(jsm.streams.purge("no", { filter: "no.a" }), refused);
     await assert.rejects(durable("no", "c", { replay_policy: "original" }), refused);
-    await assert.rejects(new Kvm(nc).create("bucket"), /max_msgs_per_subject is not supported/);
+    await assert.rejects(new Kvm(nc).create("bucket"), /by Railgun, nor are key-value/);
+    const advisories = "$JS.EVENT.ADVISORY.>";
+    await assert.rejects(jsm.streams.add({ name: "dead", subjects: [advisories] }), refused);
+    assert.match(String(await nc.subscribe(advisories).closed), /advisories are not supported/);
+    const copies = jsm.streams.add({ name: "copies", num_replicas: 3 });
+    await assert.rejects(copies, /the specification is invalid: replicas/);
     for (const subject of ["NOTHING", "STREAM.CREATE.x", "CONSUMER.CREATE.no"]) {
       const answer = await nc.request(`$JS.API.${subject}`, "{[", { timeout: PATIENCE });
       assert.match(answer.string(), /"error"/);
@@ -461,6 +466,8 @@ const tests = {
     const denied = await user("denied", "--role", "write", "--rule", "deny pub topic:theirs.b.#");
     await assert.rejects(denied.jetstream().publish("theirs.b.c"), /no permission/);
     assert.equal((await denied.jetstream().publish("theirs.a")).seq, 2);
+    const worker = await denied.jetstream().consumers.get("mine", "c");
+    await assert.rejects(take(worker, 1), /no permission: no rule allows it/);
     const guest = await user("guest", "--role", "admin,write", "--namespace", "guests");
     await guest.streams.add({ name: "own", subjects: ["mine.>"] });
     assert.equal((await guest.jetstream().publish("mine.a")).stream, "own");
@@ -496,6 +503,26 @@ const tests = {
     ]);
     assert.equal((await worker.next()).value.seq, 2);
     assert.equal((await reader.next()).value.seq, 2);
+  },
+
+  async resumed() {
+    await fill("again", "a");
+    const quick = await connect({ servers, reconnectTimeWait: 50, maxReconnectAttempts: -1 });
+    const consumer = await jetstream(quick, { timeout: PATIENCE }).consumers.get("again");
+    const messages = await consumer.consume({ expires: 600_000 });
+    const reader = messages[Symbol.asyncIterator]();
+    void (async () => {
+      for await (const { type } of messages.status()) assert.notEqual(type, "heartbeats_missed");
+    })();
+    assert.equal((await reader.next()).value.seq, 1);
+    // other connections cannot pull from it, so they must not find it
+    const { name } = await consumer.info();
+    await assert.rejects(jsm.consumers.info("again", name), { code: 10014 });
+    await quick.reconnect();
+    for (const seq of [2, 3, 4]) {
+      await js.publish("again.a");
+      assert.equal((await reader.next()).value.seq, seq);
+    }
   },
 
   async ordered() {

@@ -100,5 +100,9 @@ def test_consumers_continue_after_a_crash_of_logd(node: Node) -> None:
     node.javascript("jetstream.mjs", "restart")
 
 
+def test_an_ordered_consumer_continues_at_once_after_a_reconnect(node: Node) -> None:
+    node.javascript("jetstream.mjs", "resumed")
+
+
 if __name__ == "__main__":
     main(globals(), "--nats-port", "0")
