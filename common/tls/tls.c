@@ -450,3 +450,8 @@ int tls_receive(struct tls *self, void *out, size_t room, size_t *ret_size)
     }
     return result != 0 ? result : ERR_AGAIN;
 }
+
+const char *tls_asked_name(const struct tls *self)
+{
+    return SSL_get_servername(self->ssl, TLSEXT_NAMETYPE_host_name);
+}

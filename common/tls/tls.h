@@ -82,4 +82,7 @@ void tls_finish(struct tls *self);
 /* Why the connection failed, for people; "" if there is nothing to say. */
 const char *tls_problem(const struct tls *self);
 
+/* In a server: the host name that the client has asked for (SNI), or NULL. */
+const char *tls_asked_name(const struct tls *self);
+
 #endif

@@ -119,6 +119,7 @@ enum conn_state conn_state(const struct conn *self);
 void *conn_ud(const struct conn *self);
 int conn_fd(const struct conn *self); /* only for getsockname and the like */
 bool conn_is_encrypted(const struct conn *self);
+const char *conn_asked_name(const struct conn *self); /* the host name given in TLS, or NULL */
 
 /* From now on, this protocol gets the input. A protocol that is replaced gets no more calls. */
 void conn_use_protocol(struct conn *self, const struct conn_protocol *protocol, void *ud);

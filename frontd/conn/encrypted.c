@@ -17,6 +17,11 @@ bool conn_is_encrypted(const struct conn *self)
     return self->tls != NULL;
 }
 
+const char *conn_asked_name(const struct conn *self)
+{
+    return self->tls != NULL ? tls_asked_name(self->tls) : NULL;
+}
+
 /* --- handshakes --- */
 
 /* The newest connection comes first. When too many wait, the oldest are closed, so work on them

@@ -54,7 +54,12 @@ static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
         reached.in = in;
     }
     address_format(&reached, text, sizeof(text));
-    return broker_at(call, own_id(call->frontd), text);
+    struct kafka_broker broker = broker_at(call, own_id(call->frontd), text);
+    const char *name = conn_asked_name(call->session->conn);
+    if (name != NULL) { /* it compares this with the certificate, which may lack the address */
+        broker.host = kafka_keep(call, span_of(name));
+    }
+    return broker;
 }
 
 static bool is_live(const struct frontd *frontd, uint32_t node)

@@ -13,7 +13,7 @@ import urllib.request
 from contextlib import closing
 from typing import Any
 
-from gateway_node import HERE, PATIENCE, Node, main, wait_for
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from kafka import admin  # type: ignore[import]
 from kafka_groups_test import administrator, commit, consumer, offsets, refused, user
 from kafka_test import kcat, kcat_fails, login
@@ -143,6 +143,13 @@ def test_the_certificate_has_every_name_by_which_clients_come(_: Node) -> None:
         for name in "n.test", "k.test", "a.test", "10.0.0.1":
             with socket.create_connection((host, int(port)), PATIENCE) as raw:
                 context.wrap_socket(raw, server_hostname=name).close()
+
+
+def test_a_kafka_client_with_tls_is_sent_to_the_name_that_it_has_used(node: Node) -> None:
+    address = node.address("kafka").replace("127.0.0.1", "localhost")
+    (node.dir / "ca.pem").write_text(node.adminctl("cert", "ca"))
+    settings = "-Xsecurity.protocol=ssl", f"-Xssl.ca.location={node.dir}/ca.pem"
+    assert f"broker 1 at {address}" in run("kcat", "-b", address, *settings, "-L")
 
 
 def check_restored(node: Node) -> None:
