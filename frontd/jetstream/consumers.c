@@ -247,9 +247,8 @@ static void create(struct jet_call *call, struct span json, struct span action, 
     if (!jet_group_spec(&spec, buf_span(&name), json, may_update ? group->spec : span_of(""),
                         &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
-    } else if (group == NULL && is_local && member->is_new &&
-               jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
-                                buf_span(&member->spec))) {
+    } else if (group == NULL && is_local && member->is_new) {
+        buf_append(&call->spec, buf_span(&spec));
         jet_member_create_too(call, member);
     } else if (group != NULL || is_local) {
         if (jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),

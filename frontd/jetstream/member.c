@@ -118,7 +118,9 @@ static struct jet_member *member_new(struct jet *jet, struct span stream, struct
     struct jet_member *self = MEM_NEW(struct jet_member);
     self->jet = jet;
     self->used_ms = now_of(self);
-    self->since_us = found != NULL ? found->created_us : 0;
+    if (found != NULL && pb_find_varint(found->spec, STREAM_SPEC__EPOCHS_ABOVE) == 0) {
+        self->since_us = found->created_us; /* a restored stream has older records */
+    }
     buf_append(&self->stream, stream);
     buf_append(&self->group, group);
     key_append(&self->key, stream, group);
@@ -412,11 +414,18 @@ void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memor
     attach(self, call);
 }
 
+/* Even a refusal waits for the group, because clients then ask for its settings. */
 static void created_too(struct jet_call *call, const struct jet_answer *answer)
 {
-    if (!jet_has_failed(call, answer)) {
-        jet_tell(call->jet, call->channel, ++call->jet->last_corr, BODY(CANCEL), (struct span){0});
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    jet_tell(call->jet, call->channel, ++call->jet->last_corr, BODY(CANCEL), (struct span){0});
+    if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
+                         pb_find_bytes(answer->body, CONSUME_OK__SPEC))) {
         jet_consumer_info(call, (struct span){0});
+    } else {
+        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
     }
 }
 

@@ -107,7 +107,7 @@ struct jet_call {
     struct buf items; /* what is left of a list, or the records' reply subjects */
     struct buf data;  /* records, or the part of the answer that is known */
     struct buf info;  /* a GroupInfo */
-    struct buf spec;  /* a GroupSpec that waits to be stored */
+    struct buf spec;  /* the GroupSpec that the client wants */
     uint32_t count;
     uint32_t channel; /* of the member that waits for the end of this call */
     bool is_list;
@@ -312,7 +312,7 @@ bool jet_member_is_attached(struct jet_member *self);
 uint64_t jet_member_pause_ms(const struct jet_member *self);
 /* Create the call's group, and answer with its information. */
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
-/* The same for a group that another request of this connection is creating. */
+/* The same for a group that another request of this connection is creating. Set call->spec. */
 void jet_member_create_too(struct jet_call *call, const struct jet_member *member);
 /* Do what is due. This may free the member. */
 void jet_member_run(struct jet_member *self);

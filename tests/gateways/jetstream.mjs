@@ -358,6 +358,15 @@ const tests = {
     await Promise.all(Array.from({ length: 1500 }, () => js.publish("jobs.a")));
     const config = { durable_name: "w", ack_policy: /** @type {const} */ ("explicit") };
     await Promise.all([jsm.consumers.add("jobs", config), jsm.consumers.add("jobs", config)]);
+    await fill("race");
+    /** @param {string} to */
+    const racer = (to) =>
+      jsm.consumers
+        .add("race", { durable_name: "p", ack_policy: "none", deliver_subject: to })
+        .catch(() => jsm.consumers.info("race", "p"));
+    for (const info of await Promise.all([racer("first"), racer("second")])) {
+      assert.equal(info.config.deliver_subject, "first");
+    }
     const seen = new Set();
     for await (const message of await (await js.consumers.get("jobs", "w")).consume()) {
       message.ack();
