@@ -110,6 +110,9 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
     to_logd_learn(self->logd, changes);
     if (peers_learn(self->peers, changes, self->node)) {
         conn_set_each(self->conns, tell_peers, self);
+        if (self->settings->nats.is_enabled) {
+            certificates_renew(self->certificates); /* it names the other nodes */
+        }
     }
 }
 

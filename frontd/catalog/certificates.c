@@ -19,6 +19,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/advertise.h"
 #include "frontd/conn/conn.h"
@@ -223,10 +224,18 @@ void certificates_renew(struct certificates *self)
                            nats.host,   kafka.host};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(names[i]));
+        if (names[i][0] != '\0') {
+            pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(names[i]));
+        }
     }
     for (struct span rest = span_of(frontd->settings->tls_names); rest.size != 0;) {
         pb_append_bytes(&meta, CATALOG_SIGN__NAMES, str_trim(str_take(&rest, ',')));
+    }
+    /* NATS clients check a numeric address that they have learnt against their first server's. */
+    for (size_t i = 0; frontd->settings->nats.is_enabled && i < frontd->peers->count; i++) {
+        if (advertise_parse(frontd->peers->nats[i], &nats) == NULL && nats.host[0] != '\0') {
+            pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(nats.host));
+        }
     }
     pb_append_varint(&meta, CATALOG_SIGN__LIFE_MS, frontd->settings->tls_life_ms);
     struct request *request = request_take(frontd->requests);

@@ -2,6 +2,8 @@
 
 import json
 import signal
+import socket
+import ssl
 import subprocess
 import threading
 from contextlib import ExitStack
@@ -22,6 +24,18 @@ def count_messages(members: list[Raw], total: int) -> list[int]:
     wait_for(is_complete)
     assert sum(counts) == total
     return counts
+
+
+def has_certificate_for(node: Node, name: str) -> bool:
+    context = ssl.create_default_context(cadata=node.adminctl("cert", "ca"))
+    host, port = node.address("nats").split(":")
+    with socket.create_connection((host, int(port)), PATIENCE) as plain:
+        plain.makefile("rb").readline()
+        try:
+            context.wrap_socket(plain, server_hostname=name).close()
+        except ssl.SSLCertVerificationError:
+            return False
+    return True
 
 
 def check_a_queue_group_spreads_over_all_nodes(nodes: list[Node]) -> None:
@@ -99,12 +113,13 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
     token = first.adminctl("cluster", "token").split()[0]
     with ExitStack() as stack:
         nodes = [first]
-        for port in "22100", "22200":
+        for port, host in ("22100", "127.0.0.2"), ("22200", "127.0.0.3"):
             options = ("--nats-port", "0", "--cluster-port", port, "--join", token)
-            nodes.append(stack.enter_context(Node(*options)))
+            nodes.append(stack.enter_context(Node(*options, "--listen", host)))
         wait_for(lambda: nodes[2].address("nats") in early.line())
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in nodes))
         first.adminctl("cluster", "status", "--wait")
+        wait_for(lambda: has_certificate_for(first, "127.0.0.3"))  # nats.py checks for that
         check_requests_cross_nodes(nodes[1], nodes[2])
         check_a_queue_group_spreads_over_all_nodes(nodes)
         check_a_new_stream_takes_messages_on_another_node(first, nodes[1])
