@@ -102,6 +102,10 @@ static void send_info(struct nats_client *self)
                self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
                listener_port(ports_listener(frontd, nats_module.name)));
     json_string(&line, span_of(frontd->settings->listen_address));
+    const char *from = session->address_text; /* IPv6 has brackets */
+    buf_append_text(&line, ",\"client_ip\":");
+    json_string(&line, span_make(from + (from[0] == '['),
+                                 from[0] == '[' ? strcspn(from + 1, "]") : strcspn(from, ":")));
     buf_append_text(&line, gateway_needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
     buf_append_text(&line, needs_tls(self) ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");

@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/responses/reply_to.h"
+#include "frontd/routes/routes.h"
 #include "frontd/session/auth.h"
 
 enum {
@@ -70,9 +71,8 @@ static const char *subject_problem(const struct nats_client *self, struct span s
     if (problem == NULL && key.size > es_limits_default().key_bytes_max) {
         return "more than 128 bytes after the ID of the inbox";
     }
-    if (problem == NULL && catalog_mode(self->nats->frontd->catalog)->level < 3 &&
-        !topic_is_plain(topic)) {
-        return "only letters, digits, '_' and '-' before level 3";
+    if (problem == NULL && catalog_mode(self->nats->frontd->catalog)->level < 3) {
+        problem = routes_topic_problem(self->nats->frontd, topic);
     }
     if (problem == NULL && !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
         return "no role or rule allows it";

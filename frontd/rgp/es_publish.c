@@ -132,10 +132,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_wait(self, message);
         return 0;
     case ROUTES_BAD_TOPIC:
-        publish_bad(self, ERR_BAD_REQUEST,
-                    topic_check(message->topic) != NULL
-                        ? topic_check(message->topic)
-                        : "only letters, digits, '_' and '-' before level 3");
+        publish_bad(self, ERR_BAD_REQUEST, routes_topic_problem(frontd, message->topic));
         return 0;
     case ROUTES_FOUND:
         if (route->error != 0 && !is_from_nats(self)) {

@@ -18,6 +18,7 @@
 #include "common/wire/es.h"
 
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/peers.h"
 
 enum {
     SWEEP_MS = 250,
@@ -414,13 +415,21 @@ static bool routes_is_still_good(const struct routes *self, struct route_entry *
     return true;
 }
 
+const char *routes_topic_problem(const struct frontd *frontd, struct span topic)
+{
+    const char *problem = topic_check(topic);
+    if (problem == NULL && catalog_is_known(frontd->catalog) &&
+        catalog_mode(frontd->catalog)->level < 3 && frontd->peers->node_count > 1 &&
+        !topic_is_plain(topic)) { /* older daemons and their clients would refuse it */
+        return "only letters, digits, '_' and '-' before level 3";
+    }
+    return problem;
+}
+
 static enum routes_result routes_miss(struct routes *self, struct exchange *exchange,
                                       struct span topic, uint64_t hash)
 {
-    const struct catalog *catalog = self->frontd->catalog;
-    bool is_early = catalog_is_known(catalog) && catalog_mode(catalog)->level < 3;
-    /* an older routerd would end its session for a topic that is not plain */
-    if (topic_check(topic) != NULL || (is_early && !topic_is_plain(topic))) {
+    if (routes_topic_problem(self->frontd, topic) != NULL) {
         return ROUTES_BAD_TOPIC;
     }
     if (self->is_trusted && !routes_is_full(self)) {

@@ -71,11 +71,14 @@ struct routes *routes_new(struct frontd *frontd, const struct routes_events *eve
 void routes_destroy(struct routes **self);
 
 /* Find the subscribers of a topic. ROUTES_FOUND: *ret_route is valid until the end of the loop's
- * turn. ROUTES_BAD_TOPIC: see topic_check. There may be any number of topics: the least recently
+ * turn. ROUTES_BAD_TOPIC: see below. There may be any number of topics: the least recently
  * used are evicted. A new route is not evicted before the end of the turn in which it arrived. The
  * frames that wait for it are retried before this. */
 enum routes_result routes_find(struct routes *self, struct exchange *exchange, struct span topic,
                                const struct route **ret_route);
+
+/* Like topic_check, and also for the level of the cluster. */
+const char *routes_topic_problem(const struct frontd *frontd, struct span topic);
 
 /* Start looking up the routes of messages (as read by es_next) that will be needed soon. Stops
  * after a large number of them. */

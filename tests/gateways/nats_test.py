@@ -286,7 +286,7 @@ def test_tls_follows_info_and_a_stopping_node_says_so(_: Node) -> None:
     with Node("--nats-port", "0", env={"RAILGUN_FRONTD_NATS_TLS": "true"}) as node:
         assert "TLS Required" in Raw(node).ask()
         client = Raw(node, ca=node.adminctl("cert", "ca"))
-        assert client.info["tls_required"]
+        assert client.info["tls_required"] and client.info["client_ip"] == "127.0.0.1"
         assert client.ask("SUB t 1\r\nPUB t 0\r\n\r\n") == "MSG t 1 0\r\n\r\n"
     assert '"ldm":true' in client.line()
 

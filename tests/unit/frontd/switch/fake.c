@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/topic.h"
 #include "common/wire/es.h"
 #include "common/wire/pb.h"
 #include "frontd/rgp/frames.h"
@@ -365,6 +366,12 @@ void exchanges_unref(struct exchanges *self, struct exchange **exchange)
 }
 
 /* --- routes --- */
+
+const char *routes_topic_problem(const struct frontd *frontd, struct span topic)
+{
+    (void) frontd;
+    return topic_check(topic);
+}
 
 enum routes_result routes_find(struct routes *self, struct exchange *exchange, struct span topic,
                                const struct route **ret_route)
