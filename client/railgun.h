@@ -574,8 +574,8 @@ enum rg_slow_policy {
     RG_DROP_NEW,
     RG_CONFLATE,   /* all but the newest message of each topic */
     RG_DISCONNECT, /* the connection is closed; the library makes a new one */
-    /* nothing: up to 64 MiB wait, and publishers on the same frontd are slowed down. Beyond that,
-     * or after 10 s without progress, like RG_DISCONNECT. Not together with credit. */
+    /* nothing: up to 64 MiB wait, and its publishers are slowed down. Beyond that, or after 10 s
+     * without progress, like RG_DISCONNECT. Not together with credit. */
     RG_WAIT,
     RG_NO_ECHO = 0x100 /* add it with `|`: leave out what this client publishes itself */
 };
