@@ -53,12 +53,12 @@ def on_one_node(settings: Settings) -> Section:
         Step("to a subscriber, 1 KiB", "ephemeral", "e", work(1_500_000, 1024)),
         Step("to a subscriber, a new subject each", "ephemeral", "e",
              subjects | {"topics": subjects["count"]}),
-        Step("requests, 64 at a time", "request", "r", work(300_000, clients=64)),
+        Step("requests, 64 at a time", "request", "r", work(200_000, clients=64)),
         Step(f"JetStream: {PUBLISH}", "publish", "s", work(500_000)),
         Step(f"JetStream: {CONSUME}", "consume", "s", work(500_000))])
     single = beside_nats(settings, [Step("one request at a time", "request", "r", work(20_000))])
-    steps = [Step(PUBLISH, "publish", "s", work(6_000_000)),
-             Step(READ, "read", "s", work(6_000_000))]
+    steps = [Step(PUBLISH, "publish", "s", work(4_000_000)),
+             Step(READ, "read", "s", work(4_000_000))]
     kafka = compare(settings, gateway_sides(settings, "kafka", steps), lambda: [
         Side("with librailgun", lambda: Railgun(settings, settings.programs), steps)])
     return Section("With nats.go:\n\n" + report.rates(many) + report.processor_times(many)
