@@ -141,6 +141,15 @@ static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
               buf_span(body), on_answer, wanted);
 }
 
+/* Is the topic just being created, or was only its first stream deleted? A new topic with one
+ * partition would hide the others. */
+static bool has_second_partition(const struct kafka_call *call, struct span topic)
+{
+    char room[NAME_SIZE_MAX];
+    return catalog_find_stream(call->frontd->catalog, call->session->namespace_,
+                               kafka_partition_name(topic, 1, room)) != NULL;
+}
+
 void kafka_metadata(struct kafka_call *call)
 {
     struct metadata *self = call->state = KAFKA_NEW(call, 1, struct metadata);
@@ -170,6 +179,7 @@ void kafka_metadata(struct kafka_call *call)
         if (wanted->is_to_create && settings->kafka_partitions > 1) {
             has_partitions = true;
         } else {
+            wanted->is_to_create &= !has_second_partition(call, wanted->name);
             ask_for(call, wanted);
         }
     }

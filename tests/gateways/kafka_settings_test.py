@@ -42,6 +42,15 @@ def test_a_topic_that_creates_itself_has_the_configured_partitions(node: Node) -
         assert partitions(strict, "fresh") == (errors.UnknownTopicOrPartitionError.errno, 0)
 
 
+def test_a_topic_without_its_first_stream_does_not_create_itself(_: Node) -> None:
+    with Node("--kafka-port", "0") as node:
+        create(node, "wide", 2, {})
+        node.adminctl("stream", "delete", "wide", "--yes", "wide")
+        assert partitions(node, "wide") == (errors.UnknownTopicOrPartitionError.errno, 0)
+        node.adminctl("stream", "undelete", "wide")
+        assert partitions(node, "wide") == (0, 2)
+
+
 def test_the_search_by_time_uses_the_timestamps(node: Node) -> None:
     future = 1 << 43
     part = kafka.TopicPartition("times", 0)
