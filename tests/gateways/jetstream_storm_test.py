@@ -22,10 +22,14 @@ from gateway_node import HERE
 def storm(cluster: Cluster, ask: Callable[[str], str]) -> None:
     def leader() -> int:
         info = json.loads(cluster.nodes[0].adminctl("stream", "info", "s", "-o", "json"))
-        return next(int(each["node"]) for each in info["replicas"] if each["role"] == "leader") - 1
+        leaders = (int(each["node"]) for each in info["replicas"] if each["role"] == "leader")
+        return next(leaders, 1) - 1
+
+    def server() -> int:
+        return int(dice.choice(ask("nodes").split())) - 1
 
     dice = random.Random(int(os.environ.get("JETSTREAM_SEED", 1)))
-    roles = {"leader": leader, "server": lambda: int(dice.choice(ask("nodes").split())) - 1}
+    roles = {"leader": leader, "server": server}
     faults: dict[str, Callable[[int], Any]] = {
         "kill": cluster.kill,
         "hang": cluster.hang,
