@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import Any
 
 import kafka  # type: ignore[import]
-from gateway_node import Node, main
+from gateway_node import Node, main, wait_for
 from kafka import admin, errors
 from kafka.protocol import metadata  # type: ignore[import]
 from kafka_groups_test import administrator, commit, consumer, fill, offsets, options, refused
@@ -43,12 +43,13 @@ def test_a_topic_that_creates_itself_has_the_configured_partitions(node: Node) -
 
 
 def test_a_topic_without_its_first_stream_does_not_create_itself(_: Node) -> None:
-    with Node("--kafka-port", "0") as node:
+    with Node("--kafka-port", "0", env={"RAILGUN_FRONTD_KAFKA_PARTITIONS": "1"}) as node:
         create(node, "wide", 2, {})
         node.adminctl("stream", "delete", "wide", "--yes", "wide")
+        wait_for(lambda: partitions(node, "wide") != (0, 2))  # until the gateway knows
         assert partitions(node, "wide") == (errors.UnknownTopicOrPartitionError.errno, 0)
         node.adminctl("stream", "undelete", "wide")
-        assert partitions(node, "wide") == (0, 2)
+        wait_for(lambda: partitions(node, "wide") == (0, 2))
 
 
 def test_the_search_by_time_uses_the_timestamps(node: Node) -> None:
