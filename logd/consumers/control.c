@@ -111,6 +111,17 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
     return 0;
 }
 
+/* A note may give its reader another position than the floor, so a seek must not leave it. */
+static void control_empty_note(struct hosted *hosted)
+{
+    struct buf note = {0};
+    if (group_replicated(hosted->group)->note.size != 0) {
+        pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
+        group_set_note(hosted->group, buf_span(&note));
+    }
+    buf_release(&note);
+}
+
 static int control_set_floor(struct groups *self, struct hosted *hosted,
                              const struct control *control, bool *ret_changed)
 {
@@ -175,6 +186,9 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         break;
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
         error = control_seek(self, hosted, control);
+        if (error == 0) {
+            control_empty_note(hosted);
+        }
         break;
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         error = control_set_floor(self, hosted, control, ret_changed);

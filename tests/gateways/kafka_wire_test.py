@@ -203,6 +203,9 @@ def test_a_group_may_go_back_and_learns_of_records_that_it_has_lost(node: Node) 
     assert client.ask_records(0, lost=2).records() == [(1, -1, [])]
     assert client.commit("g", "lost", 1).error() == 0
     assert client.position("g", "lost") == (1, "note", 0)
+    node.adminctl("group", "seek", "lost", "g", "--to", "first", "--yes", "g")
+    assert client.position("g", "lost") == (4, "", 0)
+    assert client.commit("g", "lost", 1).error() == 0
     node.adminctl("consume", "lost", "-g", "g", "-n", "1", "--prefetch", "1")
     node.adminctl("stream", "purge", "lost", "--keep", "4", "--yes", "lost")
     assert client.position("g", "lost") == (5, "", 0)
