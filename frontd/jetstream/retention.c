@@ -83,7 +83,8 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     } else {
         is_allowed = true;
     }
-    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0) {
+    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0 &&
+        !span_is(jet_text(&config, "ack_policy"), "none")) { /* ordered consumers may set both */
         dead_letters_append(spec, stream->name);
     }
     buf_release(&settings.bytes);
