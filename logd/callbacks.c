@@ -32,6 +32,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_cut = groups_cut,
     .groups_settled_upto = groups_settled_upto,
     .groups_matched_upto = groups_matched_upto,
+    .groups_apply_filters = groups_apply_filters,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
     .outputs_append_info = outputs_append_info,

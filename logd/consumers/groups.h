@@ -56,6 +56,10 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset);
 /* Lower *offset to before the first record that the filter of no durable group matches. Returns
  * false if it is lower only because not all records could be read now. */
 bool groups_matched_upto(const struct groups *self, uint64_t *offset);
+/* Let groups with a filter go past the next records that they do not want, although no member asks
+ * for messages: up to the highest floor of all groups, or to the end. Returns false if a later call
+ * may get further. */
+bool groups_apply_filters(struct groups *self, bool is_to_end);
 size_t groups_count(const struct groups *self);
 /* Append lag, messages in flight and members of a group, as fields of a ListItem. */
 void groups_append_counts(const struct groups *self, uint64_t group_id, struct buf *item);

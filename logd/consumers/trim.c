@@ -57,6 +57,11 @@ void groups_trim(struct groups *self, uint64_t first_offset)
     }
 }
 
+static bool is_durable(const struct groups *self, const struct hosted *hosted)
+{
+    return !hosted->is_in_memory && !groups_is_dropped(self, group_replicated(hosted->group)->id);
+}
+
 size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
 {
     uint64_t lowest = UINT64_MAX;
@@ -65,8 +70,7 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
     struct hosted *hosted;
     while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
         uint64_t floor = group_state_floor(group_replicated(hosted->group));
-        if (!hosted->is_in_memory &&
-            !groups_is_dropped(self, group_replicated(hosted->group)->id)) {
+        if (is_durable(self, hosted)) {
             uint64_t dying = groups_dying_first(hosted);
             lowest = floor < lowest ? floor : lowest;
             /* dying messages still have to be read */
@@ -78,59 +82,103 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
     return count;
 }
 
-/* Collect the filters of the durable groups. Returns how many; 0 if a group has none. */
-static size_t filters_collect(const struct groups *self, const struct key_filter **ret_filters)
-{
-    size_t count = 0;
+/* A group's filter, for the records from `first` on. */
+struct want {
     struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
-        const struct group_state *state = group_replicated(hosted->group);
-        if (hosted->is_in_memory || groups_is_dropped(self, state->id)) {
-            continue;
-        }
-        if (state->filter == NULL) {
-            return 0;
-        }
-        ret_filters[count++] = state->filter;
-    }
-    return count;
-}
+    const struct key_filter *filter;
+    uint64_t first;
+};
 
-bool groups_matched_upto(const struct groups *self, uint64_t *offset)
+/* Move *at over the records up to `last` that some group wants, or with `are_wanted` false, that
+ * none wants. Returns false if it has stopped only because not all could be read now. */
+static bool walk_over(const struct groups *self, const struct want *wants, size_t count,
+                      bool are_wanted, uint64_t *at, uint64_t last)
 {
-    const struct key_filter **filters =
-        mem_new_array(hash64_count(self->hosted) + 1, sizeof(const struct key_filter *));
-    size_t count = filters_collect(self, filters);
-    uint64_t last = min_u64(*offset, stream_next_offset(self->stream) - 1);
-    uint64_t at = count != 0 ? stream_first_offset(self->stream) : last + 1;
     uint64_t tries = 0;
-    bool is_matched = true;
-    for (unsigned i = 0; i < MATCH_PAGES_MAX && tries < MATCH_TRIES_MAX && is_matched && at <= last;
+    bool goes_on = true;
+    for (unsigned i = 0; i < MATCH_PAGES_MAX && tries < MATCH_TRIES_MAX && goes_on && *at <= last;
          i++) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
-        int error = stream_scan(self->stream, at, (uint32_t) min_u64(last - at + 1, UINT32_MAX),
+        int error = stream_scan(self->stream, *at, (uint32_t) min_u64(last - *at + 1, UINT32_MAX),
                                 GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
-        if (error == ERR_CORRUPT) { /* no later group could get these records */
-            at = corrupt_last + 1;
+        if (error == ERR_CORRUPT) { /* no later group could get them, but today's must be told */
+            goes_on = are_wanted;
+            *at = goes_on ? corrupt_last + 1 : *at;
             continue;
         }
         if (error != 0) {
             break;
         }
         struct page_walk walk = page_walk_begin(&read);
-        while (is_matched && tries < MATCH_TRIES_MAX && page_walk_next(&walk)) {
-            is_matched = false;
-            for (size_t n = 0; n < count && !is_matched; n++, tries++) {
-                is_matched = key_filter_matches(filters[n], walk.key);
+        while (goes_on && tries < MATCH_TRIES_MAX && page_walk_next(&walk)) {
+            bool is_wanted = false;
+            for (size_t n = 0; n < count && !is_wanted; n++, tries++) {
+                is_wanted = wants[n].first <= *at && key_filter_matches(wants[n].filter, walk.key);
             }
-            at += is_matched;
+            goes_on = is_wanted == are_wanted;
+            *at += goes_on;
         }
         stream_page_release(&read);
     }
-    mem_free(filters);
+    return !goes_on || *at > last;
+}
+
+bool groups_matched_upto(const struct groups *self, uint64_t *offset)
+{
+    struct want *wants = mem_new_array(hash64_count(self->hosted) + 1, sizeof(*wants));
+    size_t count = 0;
+    uint64_t last = min_u64(*offset, stream_next_offset(self->stream) - 1);
+    uint64_t at = stream_first_offset(self->stream);
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        if (is_durable(self, hosted)) {
+            wants[count].filter = group_replicated(hosted->group)->filter;
+            at = wants[count++].filter == NULL ? last + 1 : at; /* it wants all */
+        }
+    }
+    bool is_complete = walk_over(self, wants, count, true, &at, last);
+    mem_free(wants);
     *offset = min_u64(last, at - 1);
-    return !is_matched || at > last;
+    return is_complete;
+}
+
+bool groups_apply_filters(struct groups *self, bool is_to_end)
+{
+    if (self->is_settling || logd_lacks_change(self->stream)) {
+        return false;
+    }
+    struct want *wants = mem_new_array(hash64_count(self->hosted) + 1, sizeof(*wants));
+    size_t count = 0;
+    uint64_t last = is_to_end ? UINT64_MAX : 0;
+    uint64_t at = UINT64_MAX;
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        const struct group_state *state = group_replicated(hosted->group);
+        uint64_t first = group_cursor(hosted->group);
+        if (!is_durable(self, hosted)) {
+            continue;
+        }
+        last = max_u64(last, state->floor);
+        if (state->filter != NULL && !state->limits.is_keyed && !state->limits.is_exclusive &&
+            !group_is_paused(hosted->group) && hosted->configs == 0 &&
+            first >= stream_first_offset(self->stream)) {
+            wants[count++] = (struct want){hosted, state->filter, first};
+            at = min_u64(at, first);
+        }
+    }
+    last = min_u64(last, stream_next_offset(self->stream) - 1);
+    bool is_complete = walk_over(self, wants, count, false, &at, last);
+    for (const struct want *want = wants; want < wants + count; want++) {
+        if (want->first < at) {
+            groups_tick(self, want->hosted);
+            group_filter_out(want->hosted->group, want->first, at - 1);
+            *self->count.filtered += at - want->first;
+            groups_touched(self, want->hosted);
+        }
+    }
+    mem_free(wants);
+    return is_complete;
 }
 
 /* --- all groups of a stream --- */

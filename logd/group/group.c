@@ -378,11 +378,12 @@ bool group_ready_from(const struct group *self, const struct group_page *page, u
 
 uint64_t group_cursor(const struct group *self)
 {
-    return self->cursor;
+    return self->is_started ? self->cursor : self->state.delivered + 1;
 }
 
 void group_filter_out(struct group *self, uint64_t first, uint64_t last)
 {
+    group_start(self);
     if (first == self->cursor) {
         self->cursor = last + 1;
     } else {

@@ -192,15 +192,20 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     size_t count =
         stream->logd->listeners->groups_settled_upto(stream->groups, &facts->settled_upto);
     facts->has_groups = count != 0 && stream->groups_known <= count;
-    if (!facts->has_groups || stream->retained->limits.interest) {
+    if (!facts->has_groups) {
         return true;
+    }
+    bool is_interest = stream->retained->limits.interest;
+    bool are_applied = logd->listeners->groups_apply_filters(stream->groups, is_interest);
+    if (is_interest) {
+        return are_applied;
     }
     uint64_t settled = min_u64(facts->settled_upto, stream->next_offset - 1);
     bool is_complete = logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
     stream->retained->has_more = !is_complete && facts->settled_upto >= stream->first_offset;
     stream->retained->unmatched =
         is_complete && facts->settled_upto < settled ? facts->settled_upto + 1 : 0;
-    return is_complete;
+    return is_complete && are_applied;
 }
 
 static uint64_t age_late_ms(uint64_t max_age_ms)

@@ -388,13 +388,15 @@ const tests = {
     for (const word of ["a.x", "a.x", "c"]) await js.publish(`wq.${word}`, word);
     const worker = await js.consumers.get("wq", "a");
     for (const message of await take(worker, 2)) message[message.seq === 1 ? "nak" : "ack"]();
-    for (const name of ["a", "b"]) await pull(`wq.${name}`, { no_wait: true });
+    await pull("wq.a", { no_wait: true }); // "b" never asks, and must not keep the others' jobs
     await until(async () => /unmatched_offset +3/.test(adminctl("stream", "info", "wq")));
     assert.equal(adminctl("read", "wq-dead", "-f", "%p"), "a.x");
 
     await jsm.streams.add({ name: "int", subjects: ["int.*"], retention: "interest" });
     const interested = await durable("int", "a", { filter_subject: "int.a" });
     for (const word of ["b", "a"]) await js.publish(`int.${word}`);
+    assert.ok(await (await js.consumers.get("int")).next({ expires: PATIENCE }));
+    await durable("int", "idle", { filter_subject: "int.c" });
     (await take(interested, 1))[0].ack();
     await until(async () => (await jsm.streams.info("int")).state.messages === 0);
 
