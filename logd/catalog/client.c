@@ -623,6 +623,19 @@ static bool catalog_enforce_level(struct logd *logd)
     return error == 0;
 }
 
+/* Remove what groups have acknowledged before they are deleted, or their successors would get it
+ * again. This comes before all other changes: they are complete only together. */
+static void trim_before_deleting(struct logd *logd, struct span changes)
+{
+    for (struct pb_field field; !logd->draining && pb_next(&changes, &field) == 1;) {
+        bool is_deletion = field.number == CATALOG_CHANGES__GROUPS_DELETED;
+        struct stream *stream = is_deletion ? group_index_find(logd->groups, field.value) : NULL;
+        if (stream != NULL) {
+            retention_look(stream);
+        }
+    }
+}
+
 void catalog_client_on_changes(struct catalog_client *self, struct bus_link *link,
                                struct span changes)
 {
@@ -635,6 +648,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         log_error("the catalogue's changes cannot be read", "action=\"ignored\"");
         return;
     }
+    trim_before_deleting(logd, changes);
     if (head.reset) {
         catalog_begin_snapshot(self);
     }

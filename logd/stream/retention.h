@@ -65,7 +65,7 @@ void retention_resume(struct retention *self);
 /* The offset of the record at which ACKED has stopped because no filter matches it; 0: none. */
 uint64_t retention_unmatched(const struct stream *stream);
 
-/* Check now; for tests. */
+/* Check now. */
 void retention_look(struct stream *stream);
 
 /* --- the decision of a check, for tests --- */

@@ -399,6 +399,11 @@ const tests = {
     await durable("int", "idle", { filter_subject: "int.c" });
     (await take(interested, 1))[0].ack();
     await until(async () => (await jsm.streams.info("int")).state.messages === 0);
+    await jsm.consumers.delete("int", "idle");
+    await js.publish("int.a");
+    await (await take(interested, 1))[0].ackAck();
+    await interested.delete(); // its successor must not get that message again
+    await until(async () => (await jsm.streams.info("int")).state.messages === 0);
 
     await fill("history", "a");
     for (const retention of ["workqueue", "interest"]) {
