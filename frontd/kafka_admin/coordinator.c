@@ -13,6 +13,7 @@
 #include "frontd/kafka/errors.h"
 
 enum { MEMBER_COST = 2048 }; /* more than the structs of a member and of its group take */
+enum { POSITION_COST = 64 };
 
 struct coordinator {
     struct hash *groups;
@@ -166,6 +167,12 @@ static void group_remove(struct kafka_group *group)
     LIST_FOREACH (&group->members, node) {
         member_remove(MEMBER_OF(node), KAFKA_NOT_COORDINATOR);
     }
+    size_t cursor = 0;
+    for (struct group_position *each; (each = hash64_next(group->positions, &cursor)) != NULL;) {
+        group->coordinator->bytes -= POSITION_COST;
+        mem_free(each);
+    }
+    hash64_destroy(&group->positions);
     (void) hash_remove(group->coordinator->groups, buf_span(&group->name));
     buf_release(&group->name);
     buf_release(&group->protocol);
@@ -330,6 +337,7 @@ static struct kafka_member *member_add(struct coordinator *self, struct span nam
     if (group == NULL) {
         group = MEM_NEW(struct kafka_group);
         group->coordinator = self;
+        group->positions = hash64_new();
         group->deadline_ms = now_ms + (uint64_t) join->rebalance_ms;
         buf_append(&group->name, name);
         list_init(&group->members);
@@ -473,6 +481,20 @@ int coordinator_check_commit(struct coordinator *self, const struct group_caller
     int error = member_touch(self, who, now_ms, &member);
     return error == 0 && member->group->state == GROUP_COMPLETING ? KAFKA_REBALANCE_IN_PROGRESS
                                                                   : error;
+}
+
+struct group_position *coordinator_position(struct coordinator *self, struct span group,
+                                            struct span stream)
+{
+    const struct kafka_group *found = coordinator_find(self, group);
+    uint64_t key = hash_bytes(stream, 0);
+    struct group_position *position = found != NULL ? hash64_get(found->positions, key) : NULL;
+    if (found != NULL && position == NULL && self->bytes < COORDINATOR_BYTES_MAX / 2) {
+        position = MEM_NEW(struct group_position);
+        (void) hash64_put(found->positions, key, position); /* the key is new */
+        self->bytes += POSITION_COST;
+    }
+    return position;
 }
 
 void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms)

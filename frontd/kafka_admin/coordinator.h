@@ -75,6 +75,13 @@ struct kafka_member {
     bool knows_id;
 };
 
+/* What the members of a group have last read or committed for a partition. See offsets.c. */
+struct group_position {
+    uint64_t log_group; /* of the stream */
+    uint64_t floor;
+    uint64_t settled; /* the floor without removed records, when they read it */
+};
+
 enum group_state { GROUP_PREPARING, GROUP_COMPLETING, GROUP_STABLE };
 
 /* A group exists while it has members. */
@@ -86,6 +93,7 @@ struct kafka_group {
     int32_t generation;
     struct list members; /* the oldest first: the leader */
     size_t member_count;
+    struct hash64 *positions; /* by the hash of the stream's name */
     uint64_t gather_until_ms;
     uint64_t deadline_ms; /* of a state other than stable */
 };
@@ -108,9 +116,12 @@ int coordinator_leave(struct coordinator *self, const struct group_caller *who, 
 /* May the caller commit offsets? Without members, anybody may who names no generation. */
 int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
                              uint64_t now_ms);
+/* A new one is zeroed. NULL if the group has no members, or if there is no room. */
+struct group_position *coordinator_position(struct coordinator *self, struct span group,
+                                            struct span stream);
 /* The client of a waiter is gone. `done` is not called. */
 void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms);
-/* Another broker has the group now: forget it. Those who wait get NOT_COORDINATOR. */
+/* Forget the group: its members must join again. Those who wait get NOT_COORDINATOR. */
 void coordinator_drop(struct coordinator *self, struct span group);
 /* Apply the timeouts; call it several times a second. Returns false if nothing is left. */
 bool coordinator_tick(struct coordinator *self, uint64_t now_ms);

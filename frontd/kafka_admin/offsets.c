@@ -12,9 +12,50 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#define KEEP_FLOOR UINT64_MAX
+#include "frontd/gateway/gateway.h"
 
-enum { METADATA_SIZE_MAX = 4096 };
+#define KEEP_FLOOR UINT64_MAX
+/* in a group_position */
+#define UNKNOWN  ((uint64_t) 1 << 63)
+#define UNREAD   (UNKNOWN + 1) /* the members have not asked for it */
+#define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream */
+
+enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4 };
+
+/* --- what the members know --- */
+
+/* Members read their position only when they join. If a seek has moved it since, or the stream is a
+ * new one of the same name, they must not commit, but join again. Returns NULL without members. */
+static struct group_position *position_of(struct kafka_call *call,
+                                          const struct partition *partition)
+{
+    const struct catalog_stream *stream =
+        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
+    if (stream == NULL) {
+        return NULL;
+    }
+    struct buf name = {0};
+    gateway_foreign_name(&name, partition->group);
+    struct group_position *position =
+        coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
+    buf_release(&name);
+    if (position != NULL && position->log_group == 0) {
+        *position = (struct group_position){stream->log_group, UNREAD, UNKNOWN};
+    } else if (position != NULL && position->log_group != stream->log_group) {
+        position->floor = REPLACED;
+    }
+    return position;
+}
+
+/* From the answer to a Describe. UNKNOWN if the group has no position. */
+static void position_read(struct span answer, struct group_position *position)
+{
+    struct span info = pb_find_bytes(answer, DESCRIBE_OK__GROUP);
+    uint64_t floor = pb_find_varint(info, GROUP_INFO__FLOOR);
+    bool is_used = floor != 0 || pb_find_varint(info, GROUP_INFO__NEXT_OFFSET) != 0;
+    position->floor = is_used ? floor : UNKNOWN;
+    position->settled = is_used ? floor - pb_find_varint(info, GROUP_INFO__GAP_RECORDS) : UNKNOWN;
+}
 
 /* --- OffsetCommit --- */
 
@@ -32,19 +73,20 @@ static void commit_read(struct kafka_in *in, struct partition *partition)
     }
 }
 
-/* The floor is only set if it is at most `floor_max` now. */
+/* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. */
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
-                       uint64_t floor_max, kafka_answer_fn *answer)
+                       uint64_t floor, kafka_answer_fn *answer)
 {
     struct buf body = {0};
     pb_append_bytes(&body, GROUP_CONTROL__STREAM, partition->stream);
     pb_append_bytes(&body, GROUP_CONTROL__GROUP, partition->group);
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
-    if (floor_max != KEEP_FLOOR) {
+    if (floor != KEEP_FLOOR) {
         pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
         size_t range = pb_begin(&body, GROUP_CONTROL__RANGE);
-        pb_append_varint(&body, OFFSET_RANGE__FIRST, 1);
-        pb_append_varint(&body, OFFSET_RANGE__LAST, floor_max + 1);
+        pb_append_varint(&body, OFFSET_RANGE__FIRST, floor == UNKNOWN ? 1 : floor + 1);
+        pb_append_varint(&body, OFFSET_RANGE__LAST,
+                         (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1);
         pb_end(&body, range);
     }
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
@@ -55,10 +97,12 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
 static void commit_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
-    (void) call;
-    bool is_late = answer->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED);
-    partition->error =
-        is_late ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : groups_error_of(answer->error);
+    struct group_position *position = position_of(call, partition);
+    partition->error = groups_error_of(answer->error);
+    if (partition->error == 0 && position != NULL && position->floor != REPLACED) {
+        position->floor = pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR);
+        position->settled = UNKNOWN;
+    }
 }
 
 /* An offset may be beyond the end, and kafkajs commits -1 for "latest" and -2 for "earliest". The
@@ -87,20 +131,83 @@ static int commit_check(struct kafka_call *call, struct span *ret_native)
                                                  loop_now_ms(call->frontd->loop));
 }
 
-/* The first attempt cannot lower the floor: while it was under way, the partition may have got
- * another owner. If the caller is still a member, it means to go back. */
-static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static kafka_answer_fn commit_tried;
+
+static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
+{
+    if (partition->number >= 0) {
+        commit_ask(call, partition, partition->note, floor, commit_tried);
+    } else {
+        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
+    }
+}
+
+static void commit_refuse(struct kafka_call *call, struct partition *partition)
+{
+    const struct commit *self = call->state;
+    coordinator_drop(admin_coordinator(call), self->who.group);
+    partition->error = KAFKA_UNKNOWN_MEMBER_ID;
+}
+
+/* The floor is not the expected one. Commits and the removal of records may have moved it. And
+ * meanwhile, the partition may have got another owner. */
+static void commit_described(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
-    partition->error = groups_error_of(answer->error);
+    bool has_failed = answer->error != 0 && answer->error != ERR_NOT_FOUND;
+    partition->error =
+        has_failed ? groups_error_of(answer->error) : commit_check(call, &partition->group);
+    if (partition->error != 0) {
+        return;
+    }
+    const struct group_position *known = position_of(call, partition);
+    struct group_position now;
+    struct span body = answer->error == 0 ? answer->body : span_of("");
+    struct span note = {0};
+    uint64_t noted = UNKNOWN;
+    bool holds = false;
+    position_read(body, &now);
+    (void) PB_READ(pb_find_bytes(body, DESCRIBE_OK__GROUP), PB_TO(GROUP_INFO__NOTE, &note),
+                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
+    bool is_committed = holds || (noted == UNKNOWN && note.size != 0); /* see commit_outside */
+    if (known != NULL && known->floor != UNREAD &&
+        (known->floor == REPLACED || (!is_committed && now.settled != known->settled))) {
+        commit_refuse(call, partition);
+    } else {
+        commit_try(call, partition, now.floor);
+    }
+}
+
+static void commit_describe(struct kafka_call *call, struct partition *partition)
+{
+    if (++partition->tries > TRIES_MAX) {
+        partition->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    } else {
+        admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, partition->stream, partition->group,
+                        commit_described, partition);
+    }
+}
+
+static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
     if (answer->error == ERR_OUT_OF_RANGE) {
-        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
-    } else if (partition->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
-        partition->error = commit_check(call, &partition->group);
-        if (partition->error == 0) {
-            commit_ask(call, partition, partition->note,
-                       pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR), commit_done);
-        }
+        commit_ask(call, ud, span_of(""), KEEP_FLOOR, commit_outside);
+    } else if (answer->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
+        commit_describe(call, ud);
+    } else {
+        commit_done(call, ud, answer);
+    }
+}
+
+static void commit_begin(struct kafka_call *call, struct partition *partition)
+{
+    const struct group_position *known = position_of(call, partition);
+    if (known == NULL || known->floor == UNREAD) {
+        commit_try(call, partition, UNKNOWN);
+    } else if (known->floor < UNKNOWN && partition->number >= 0) {
+        commit_try(call, partition, known->floor);
+    } else {
+        commit_describe(call, partition);
     }
 }
 
@@ -125,10 +232,8 @@ void admin_offset_commit(struct kafka_call *call)
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;
-        if (each->error == 0 && each->number >= 0) {
-            commit_ask(call, each, each->note, (uint64_t) each->number, commit_tried);
-        } else if (each->error == 0) {
-            commit_ask(call, each, span_of(""), KEEP_FLOOR, commit_outside);
+        if (each->error == 0) {
+            commit_begin(call, each);
         }
     }
     kafka_then(call, commit_reply);
@@ -159,6 +264,12 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_ans
     uint64_t noted = UINT64_MAX;
     uint64_t next = 0; /* stays 0 if the group has never been used */
     bool holds = false;
+    struct group_position *known = position_of(call, partition);
+    /* Only the first answer counts: a later one may go to a console, not to a member. */
+    if (known != NULL && known->floor == UNREAD &&
+        (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
+        position_read(answer->error == 0 ? answer->body : span_of(""), known);
+    }
     if (answer->error == ERR_NOT_FOUND) {
         partition->error = is_in_catalog(call, partition) ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
         return;

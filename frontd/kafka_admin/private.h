@@ -36,6 +36,7 @@ struct partition {
     int64_t number;     /* an offset or a size */
     struct span note;
     int error;
+    int tries; /* of a commit */
 };
 struct partitions {
     struct partition *first;

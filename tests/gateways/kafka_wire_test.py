@@ -230,6 +230,40 @@ def test_a_commit_does_not_go_back_if_its_member_has_left_meanwhile(node: Node) 
     assert client.position("g", "left") == (9, "note", 0)
 
 
+def test_members_join_again_when_their_topic_is_a_new_one(node: Node) -> None:
+    client = Client(node)
+    node.adminctl("stream", "ensure", "anew")
+    member = client.join("anew")
+    assert client.position("anew", "anew") == (-1, "", 0)
+    node.adminctl("stream", "delete", "anew", "--yes", "anew")
+    node.adminctl("stream", "ensure", "anew")
+    node.adminctl("pub", "anew", stdin="x\n" * 9)
+    assert client.commit("anew", "anew", 5, member).error() == 25
+    member = client.join("anew")
+    assert client.position("anew", "anew") == (-1, "", 0)
+    assert client.commit("anew", "anew", 5, member).error() == 0
+
+
+def test_members_join_again_after_a_seek_but_not_after_a_purge(node: Node) -> None:
+    node.adminctl("stream", "ensure", "seek")
+    node.adminctl("pub", "seek", stdin="x\n" * 9)
+    client = Client(node)
+    member = client.join("s")
+    assert client.position("s", "seek") == (-1, "", 0)
+    node.adminctl("group", "ensure", "seek", "s")
+    for to, offset, commits in ("first", 0, [5, 3]), ("latest", 9, []), ("first", 0, []):
+        node.adminctl("group", "seek", "seek", "s", "--to", to, "--yes", "s")
+        assert Client(node).position("s", "seek") == (offset, "", 0)  # as a console does
+        assert client.commit("s", "seek", 7, member).error() == 25
+        member = client.join("s")
+        assert client.position("s", "seek") == (offset, "", 0)
+        assert all(client.commit("s", "seek", each, member).error() == 0 for each in commits)
+    for keep, offset in ("7", 4), ("2", 8):
+        node.adminctl("stream", "purge", "seek", "--keep", keep, "--yes", "seek")
+        assert client.commit("s", "seek", offset, member).error() == 0
+    assert client.position("s", "seek") == (8, "note", 0)
+
+
 def test_a_failure_gives_no_false_offset_and_no_final_error(_: Node) -> None:
     env = {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "1s"}
     with Node("--kafka-port", "0", env=env) as node:
