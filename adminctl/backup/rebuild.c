@@ -161,7 +161,8 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
                                &field, &answer, &size);
     rg_free(answer);
     buf_release(&request);
-    if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE) {
+    if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||
+        error == ERR_FENCED) { /* a consumer has joined already */
         ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
                  stream, rg_last_error(ctl->client));
         return 0;
