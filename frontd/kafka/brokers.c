@@ -18,7 +18,7 @@
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/stream/to_logd.h"
 
-enum { TURN_MS = 2000, ELECTION_MS = 2000 };
+enum { TURN_MS = 2000, ELECTION_MS = 2000, FORGET_MS = 10000 };
 
 static int64_t own_id(const struct frontd *frontd)
 {
@@ -85,10 +85,13 @@ bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_str
     }
     reach_stream(to_logd_reach(frontd->logd), stream); /* a large cluster connects on demand */
     uintptr_t since_ms = (uintptr_t) hash64_get(missed, stream->log_group);
-    if (since_ms == 0) {
-        (void) hash64_put(missed, stream->log_group, (void *) now_ms); /* the key is new */
+    if (since_ms == 0 || now_ms > since_ms + ELECTION_MS + FORGET_MS) {
+        since_ms = now_ms; /* while nobody asked, there may have been a leader */
     }
-    return since_ms != 0 && now_ms >= since_ms + ELECTION_MS;
+    bool is_missed = now_ms >= since_ms + ELECTION_MS;
+    since_ms = is_missed ? now_ms - ELECTION_MS : since_ms;
+    (void) hash64_put(missed, stream->log_group, (void *) since_ms); /* returns a number */
+    return is_missed;
 }
 
 static int compare_brokers(const void *a, const void *b)

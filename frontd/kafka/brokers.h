@@ -18,7 +18,7 @@ struct kafka_broker {
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
 bool kafka_is_in_cluster(const struct frontd *frontd);
 /* Has this node of a cluster missed the stream's leader for longer than an election takes? The time
- * counts from the first call that finds none. */
+ * counts from the first call that finds none, and again after 10 s without a call. */
 bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream);
 /* The broker that clients should use for a stream: the node that leads it, if that is one of these;
  * else this one, or one out of reach if the leader is. Every broker serves every stream. -1: it
