@@ -28,6 +28,7 @@ enum {
     FILE_BYTES_MAX = 64 << 10,
     CHAINS_MAX = 8,
     HOST_SIZE = 254,
+    NAMES_MAX = 16, /* raftd signs no more */
     DAY_S = 24 * 3600,
     WARN_DAYS = 14,
     LOOK_MS = 5000,   /* time between checks of the operator's files, and of the wall clock */
@@ -196,6 +197,24 @@ const char *certificates_pin(const struct certificates *self)
     return tls_server_pin(self->tls);
 }
 
+static void warn_of_names(struct span request)
+{
+    struct buf left_out = {0};
+    struct span name;
+    for (size_t i = 0; pb_next_bytes(&request, CATALOG_SIGN__NAMES, &name); i++) {
+        if (i >= NAMES_MAX) {
+            buf_append_text(&left_out, i > NAMES_MAX ? "," : "");
+            buf_append(&left_out, name);
+        }
+    }
+    if (left_out.size != 0) {
+        log_warn("the certificate has no room for all names",
+                 "left_out=\"%s\" remedy=\"shorten tls.names, or set tls.certificate\"",
+                 buf_text(&left_out));
+    }
+    buf_release(&left_out);
+}
+
 void certificates_renew(struct certificates *self)
 {
     struct frontd *frontd = self->frontd;
@@ -237,6 +256,7 @@ void certificates_renew(struct certificates *self)
             pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(nats.host));
         }
     }
+    warn_of_names(buf_span(&meta));
     pb_append_varint(&meta, CATALOG_SIGN__LIFE_MS, frontd->settings->tls_life_ms);
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
