@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/credit.h"
@@ -220,6 +221,7 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     }
     for (size_t i = 0; result == 0 && i < subscribe->n_matchers; i++) {
         if (!topic_is_plain(span_of(subscribe->matchers[i])) &&
+            self->frontd->peers->node_count > 1 && /* a typo must not raise a lone node's level */
             catalog_is_known(self->frontd->catalog)) { /* older routerds would refuse it */
             result = session_need_level(self, view, "a matcher with such characters");
         }
