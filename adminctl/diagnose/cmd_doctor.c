@@ -330,6 +330,12 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     } else {
         check_certificate(&doctor, &place);
     }
+    struct buf failing = {0};
+    if (!has_finding(&doctor, "daemon") && place_put_failing(&place, &failing)) {
+        doctor_add(&doctor, "daemon", "read its log; it is started again every few seconds", "%s",
+                   buf_text(&failing));
+    }
+    buf_release(&failing);
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
     result = print(ctl, &doctor);
     doctor_release(&doctor);

@@ -12,6 +12,7 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/options.h"
+#include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
 
 static void put_daemon(struct output *out, const Railgun__DaemonInfo *daemon, bool counters)
@@ -92,6 +93,24 @@ bool ctl_node_is_up(struct ctl *ctl)
     return is_up;
 }
 
+/* frontd does not know of a daemon that has never started. Returns whether there is one. */
+static bool tell_failing(const struct ctl *ctl, const Railgun__NodeInfo *node)
+{
+    struct place place;
+    struct buf why = {0};
+    bool is_here = false;
+    bool is_found = place_find(ctl, &place) == 0 && place.pid != 0;
+    for (size_t i = 0; is_found && i < node->n_daemons; i++) {
+        is_here = is_here || node->daemons[i]->pid == (uint64_t) place.pid;
+    }
+    bool is_failing = is_here && place_put_failing(&place, &why);
+    if (is_failing) {
+        ctl_note("%s", buf_text(&why));
+    }
+    buf_release(&why);
+    return is_failing;
+}
+
 int cmd_status(struct ctl *ctl, int argc, char **argv)
 {
     bool counters = false;
@@ -158,6 +177,7 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
         put_counters(out, node);
     }
     result = health_finish(ctl, &out, cluster_state);
+    all_up = !tell_failing(ctl, node) && all_up;
     uint32_t refusing = all_up ? removed_by(cluster_state) : 0;
     SCAN_FREE(&answer);
     SCAN_FREE(&cluster_state);

@@ -80,6 +80,15 @@ int place_find(const struct ctl *ctl, struct place *ret_place)
     return result;
 }
 
+bool place_put_failing(const struct place *self, struct buf *out)
+{
+    struct scale_state state;
+    bool is_failing = self->dir[0] != '\0' && scale_state_read(self->dir, &state) == 0 &&
+                      state.pid == node_owner(self->dir) && state.failing[0] != '\0';
+    buf_append_text(out, is_failing ? state.failing : "");
+    return is_failing;
+}
+
 void place_put_pids(const struct place *self, const char *name, struct buf *out)
 {
     struct bus_dir dir;

@@ -28,6 +28,9 @@ struct place {
  * ERR_TOO_LARGE or ERR_IO. */
 int place_find(const struct ctl *ctl, struct place *ret_place);
 
+/* Append which daemon `adminctl up` cannot start, and why. Returns false if there is none. */
+bool place_put_failing(const struct place *self, struct buf *out);
+
 /* Append " (pid 12)" for a daemon such as "logd-0", or " (pid 12, 13)" for all of a kind such as
  * "frontd". Appends nothing if none runs. */
 void place_put_pids(const struct place *self, const char *name, struct buf *out);

@@ -209,6 +209,12 @@ def test_a_gateway_that_hangs_or_cannot_start_again_is_reported(_: Node) -> None
             node.adminctl("down")
             assert says(1, "7691.*--kafka-port.*runs without it", "up", "--detach")
             node.adminctl("down")
+            assert says(1, "7691.*runs without it", "up", "--detach", "--nats-port", "off")
+            assert says(5, "frontd-15.*port is in use.*7691", "status")
+            assert says(1, "frontd-15.*port is in use.*7691", "doctor")
+            node.adminctl("down")
+        node.adminctl("up", "--detach", "--nats-port", "7690")
+        node.adminctl("down")
         assert says(0, "nats +127.0.0.1:7690\n+kafka +127.0.0.1:7691", "up", "--detach")
         node.adminctl("down")
         assert says(0, "7690\nfrontd", "up", "--detach", "--kafka-port", "off")
@@ -228,7 +234,13 @@ def test_a_lone_node_with_old_data_raises_its_level_only_when_a_client_needs_it(
         kcat(node, "-P", "-t", "old", "-X", "retries=0", stdin="b\n")
         assert level(node) == 3 and node.adminctl("read", "old") == "a\nb\n"
     with with_old_data() as node:
-        assert nats(node, "core", "ann@example:80") == "x" and level(node) == 3
+        assert nats(node, "core", "ann@example:80") == "x" and level(node) == 2
+
+
+def test_names_that_do_not_fit_into_the_certificate_are_logged(_: Node) -> None:
+    names = ",".join(f"n{i}.example" for i in range(20))
+    with Node("--nats-port", "0", env={"RAILGUN_FRONTD_TLS_NAMES": names}) as node:
+        wait_for(lambda: re.search(r'left_out="n1\d.*,n19.example"', node.log()))
 
 
 def test_a_cluster_with_old_data_says_what_to_run(_: Node) -> None:
