@@ -251,13 +251,13 @@ def test_members_join_again_after_a_seek_but_not_after_a_purge(node: Node) -> No
     member = client.join("s")
     assert client.position("s", "seek") == (-1, "", 0)
     node.adminctl("group", "ensure", "seek", "s")
-    for to, offset, commits in ("first", 0, [5, 3]), ("latest", 9, []), ("first", 0, []):
+    for to, offset, commits in ("first", 0, "53"), ("latest", 9, ""), ("first", 0, ""):
         node.adminctl("group", "seek", "seek", "s", "--to", to, "--yes", "s")
         assert Client(node).position("s", "seek") == (offset, "", 0)  # as a console does
         assert client.commit("s", "seek", 7, member).error() == 25
         member = client.join("s")
         assert client.position("s", "seek") == (offset, "", 0)
-        assert all(client.commit("s", "seek", each, member).error() == 0 for each in commits)
+        assert all(client.commit("s", "seek", int(n), member).error() == 0 for n in commits)
     for keep, offset in ("7", 4), ("2", 8):
         node.adminctl("stream", "purge", "seek", "--keep", keep, "--yes", "seek")
         assert client.commit("s", "seek", offset, member).error() == 0
