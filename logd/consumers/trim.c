@@ -10,6 +10,7 @@
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
 
 enum { MATCH_PAGES_MAX = 64, MATCH_TRIES_MAX = 1000000 }; /* in one call */
@@ -62,6 +63,11 @@ static bool is_durable(const struct groups *self, const struct hosted *hosted)
     return !hosted->is_in_memory && !groups_is_dropped(self, group_replicated(hosted->group)->id);
 }
 
+static bool keeps_records(const struct groups *self, const struct hosted *hosted)
+{
+    return hosted->is_in_memory ? retention_is_interest(self->stream) : is_durable(self, hosted);
+}
+
 size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
 {
     uint64_t lowest = UINT64_MAX;
@@ -70,12 +76,12 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
     struct hosted *hosted;
     while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
         uint64_t floor = group_state_floor(group_replicated(hosted->group));
-        if (is_durable(self, hosted)) {
+        if (keeps_records(self, hosted)) {
             uint64_t dying = groups_dying_first(hosted);
             lowest = floor < lowest ? floor : lowest;
             /* dying messages still have to be read */
             lowest = dying <= lowest ? dying - 1 : lowest;
-            count++;
+            count += !hosted->is_in_memory;
         }
     }
     *ret_offset = lowest;
@@ -152,13 +158,15 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
     size_t count = 0;
     uint64_t last = is_to_end ? UINT64_MAX : 0;
     uint64_t at = UINT64_MAX;
+    bool has_in_memory = false;
     struct hosted *hosted;
     for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
         const struct group_state *state = group_replicated(hosted->group);
         uint64_t first = group_cursor(hosted->group);
-        if (!is_durable(self, hosted)) {
+        if (!keeps_records(self, hosted)) {
             continue;
         }
+        has_in_memory |= hosted->is_in_memory; /* retention is not told of its progress or end */
         last = max_u64(last, state->floor);
         if (state->filter != NULL && !state->limits.is_keyed && !state->limits.is_exclusive &&
             !group_is_paused(hosted->group) && hosted->configs == 0 &&
@@ -178,7 +186,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         }
     }
     mem_free(wants);
-    return is_complete;
+    return is_complete && !has_in_memory;
 }
 
 /* --- all groups of a stream --- */

@@ -267,6 +267,11 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     return is_complete ? again_ms : retained->has_more ? RETENTION_SOON_MS : step_ms;
 }
 
+bool retention_is_interest(const struct stream *stream)
+{
+    return stream->retained != NULL && stream->retained->limits.interest;
+}
+
 uint64_t retention_unmatched(const struct stream *stream)
 {
     const struct retained *retained = stream->retained;

@@ -12,7 +12,7 @@
  *                by 1 s if that is longer, but never by more than 60 s
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
  *                forces its other limits. It stops at a record that no group's filter matches
- *   INTEREST     the same, but it does not stop there
+ *   INTEREST     the same, but it does not stop there, and also waits for in-memory groups
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
  * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease
@@ -55,6 +55,8 @@ void retention_configure(struct retention *self, struct stream *stream,
 void retention_forget(struct retention *self, struct stream *stream);
 /* Something was added or acknowledged. Only for a stream with limits (stream->retained). */
 void retention_touch(struct stream *stream);
+
+bool retention_is_interest(const struct stream *stream);
 
 /* This replica leads from now on: forget what was proposed before, and check. */
 void retention_lead(struct stream *stream);

@@ -12,6 +12,7 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/consumers/outputs.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/read_index.h"
 #include "tests/lib/test.h"
@@ -171,6 +172,12 @@ struct logd *stream_logd(const struct stream *self)
 {
     (void) self;
     return NULL;
+}
+
+bool retention_is_interest(const struct stream *stream)
+{
+    (void) stream;
+    return false;
 }
 
 uint64_t stream_first_offset(const struct stream *self)
