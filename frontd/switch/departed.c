@@ -19,6 +19,8 @@ enum {
 
 struct leaver {
     struct list of_all;
+    struct list of_waiting;
+    struct buf blocks; /* as in EsForward; the messages of a block have one topic */
     uint64_t id;
     uint64_t until_ms;
     struct exchange *exchange;
@@ -30,9 +32,16 @@ struct departed {
     struct frontd *frontd;
     struct list all; /* oldest first */
     struct hash64 *by_id;
-    struct buf blocks; /* as in EsForward; the messages of a block have one topic */
+    struct list waiting; /* those with blocks */
+    size_t waiting_bytes;
     struct wheel_timer timer;
 };
+
+static void count_dropped(const struct leaver *leaver, uint32_t count)
+{
+    leaver->exchange->counts.matched += count;
+    leaver->exchange->counts.dropped += count;
+}
 
 static void forget_until(struct departed *self, uint64_t now_ms)
 {
@@ -41,6 +50,13 @@ static void forget_until(struct departed *self, uint64_t now_ms)
         if (leaver->until_ms > now_ms) {
             return;
         }
+        struct es_block block;
+        for (struct span rest = buf_span(&leaver->blocks); es_block_next(&rest, &block) == 1;) {
+            count_dropped(leaver, block.count);
+        }
+        self->waiting_bytes -= leaver->blocks.size;
+        buf_release(&leaver->blocks);
+        list_remove(&leaver->of_waiting);
         list_remove(node);
         (void) hash64_remove(self->by_id, leaver->id);
         exchanges_unref(self->frontd->exchanges, &leaver->exchange);
@@ -49,43 +65,51 @@ static void forget_until(struct departed *self, uint64_t now_ms)
 }
 
 /* Returns false if the block must wait. */
-static bool pass_on(struct departed *self, const struct es_block *block)
+static bool pass_on(struct frontd *frontd, const struct leaver *leaver,
+                    const struct es_block *block)
 {
-    struct frontd *frontd = self->frontd;
-    const struct leaver *leaver = hash64_get(self->by_id, es_block_id(block, 0));
     const struct route *route = NULL;
     struct switch_result result;
-    if (leaver == NULL) {
-        return true;
-    }
     enum routes_result found =
         routes_find(frontd->routes, leaver->exchange, messages_topic(block->messages), &route);
     if (found != ROUTES_FOUND || !switch_has_room(frontd, route)) {
         return found == ROUTES_BAD_TOPIC;
     }
+    struct span group = span_make(leaver->group, leaver->group_size);
     struct run run = {.messages = block->messages, .count = block->count, .origin = ROUTE_LOCAL};
-    switch_to_group(frontd, leaver->exchange, route, span_make(leaver->group, leaver->group_size),
-                    &run, &result);
-    run_release(&run);
+    for (uint32_t i = 0; i < route->group_count; i++) {
+        if (span_equal(route->groups[i].name, group)) {
+            switch_to_group(frontd, leaver->exchange, route, group, &run, &result);
+            run_release(&run);
+            return true;
+        }
+    }
+    count_dropped(leaver, block->count);
     return true;
 }
 
 static void departed_fire(struct wheel_timer *timer, void *ud)
 {
     struct departed *self = ud;
-    struct span rest = buf_span(&self->blocks);
-    size_t left = rest.size;
-    struct es_block block;
-    while (es_block_next(&rest, &block) == 1 && pass_on(self, &block)) {
-        left = rest.size;
+    LIST_FOREACH (&self->waiting, node) {
+        struct leaver *leaver = LIST_ENTRY(node, struct leaver, of_waiting);
+        struct span rest = buf_span(&leaver->blocks);
+        size_t left = rest.size;
+        struct es_block block;
+        while (es_block_next(&rest, &block) == 1 && pass_on(self->frontd, leaver, &block)) {
+            left = rest.size;
+        }
+        self->waiting_bytes -= leaver->blocks.size - left;
+        buf_consume(&leaver->blocks, leaver->blocks.size - left);
+        if (left == 0) {
+            buf_release(&leaver->blocks);
+            list_remove(node);
+        }
     }
-    buf_consume(&self->blocks, self->blocks.size - left);
     forget_until(self, loop_now_ms(self->frontd->loop));
-    if (left == 0) {
-        buf_release(&self->blocks);
-    }
-    if (left != 0 || !list_is_empty(&self->all)) {
-        loop_timer_start(self->frontd->loop, timer, left != 0 ? RETRY_MS : ROUTE_LEASE_MS);
+    if (!list_is_empty(&self->all)) {
+        loop_timer_start(self->frontd->loop, timer,
+                         self->waiting_bytes != 0 ? RETRY_MS : ROUTE_LEASE_MS);
     }
 }
 
@@ -95,6 +119,7 @@ struct departed *departed_new(struct frontd *frontd)
     self->frontd = frontd;
     self->by_id = hash64_new();
     list_init(&self->all);
+    list_init(&self->waiting);
     wheel_timer_init(&self->timer, departed_fire, self);
     return self;
 }
@@ -104,7 +129,6 @@ void departed_destroy(struct departed **self)
     wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
     forget_until(*self, UINT64_MAX);
     hash64_destroy(&(*self)->by_id);
-    buf_release(&(*self)->blocks);
     MEM_FREE(*self);
 }
 
@@ -121,6 +145,7 @@ void departed_add(struct departed *self, const struct registration *member)
     leaver->group_size = member->group.size;
     memcpy(leaver->group, member->group.data, member->group.size);
     list_init(&leaver->of_all);
+    list_init(&leaver->of_waiting);
     list_push_back(&self->all, &leaver->of_all);
     (void) hash64_put(self->by_id, leaver->id, leaver); /* ids are not used again */
     if (!wheel_timer_is_running(&self->timer)) {
@@ -130,12 +155,20 @@ void departed_add(struct departed *self, const struct registration *member)
 
 bool departed_take(struct departed *self, uint64_t id, const struct run *run)
 {
-    if (hash64_get(self->by_id, id) == NULL || self->blocks.size > WAITING_BYTES_MAX) {
+    struct leaver *leaver = hash64_get(self->by_id, id);
+    if (leaver == NULL) {
         return false;
     }
-    if (self->blocks.size == 0) {
+    if (self->waiting_bytes > WAITING_BYTES_MAX) {
+        count_dropped(leaver, run->count);
+        return true;
+    }
+    size_t size = leaver->blocks.size;
+    if (size == 0) {
+        list_push_back(&self->waiting, &leaver->of_waiting);
         loop_timer_start(self->frontd->loop, &self->timer, 0);
     }
-    es_block_append(&self->blocks, &id, 1, run->count, true, 0, 0, run->messages);
+    es_block_append(&leaver->blocks, &id, 1, run->count, true, 0, 0, run->messages);
+    self->waiting_bytes += leaver->blocks.size - size;
     return true;
 }

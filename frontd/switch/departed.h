@@ -11,8 +11,8 @@ struct departed *departed_new(struct frontd *frontd);
 void departed_destroy(struct departed **self);
 
 void departed_add(struct departed *self, const struct registration *member);
-/* Copy a run that was sent to this member, and pass it on soon. Returns false if the member is not
- * known, or too much waits. */
+/* Copy a run that was sent to this member, and pass it on soon. If too much waits, it is counted as
+ * dropped. Returns false if the member is not known. */
 bool departed_take(struct departed *self, uint64_t id, const struct run *run);
 
 #endif
