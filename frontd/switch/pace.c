@@ -7,6 +7,7 @@
 
 #include "frontd/switch/inlet.h"
 #include "frontd/switch/private.h"
+#include "frontd/switch/subscription_private.h"
 
 enum {
     STEP_BYTES = 64 << 10, /* a publisher pauses after so many bytes for a slow subscriber */
@@ -29,6 +30,23 @@ static void slow_down(struct session *publisher, uint64_t cause, uint64_t bytes,
     }
 }
 
+/* Close the subscriber with WAIT that has the most output, which is freed at once. */
+static void close_slowest(const struct session *slowest)
+{
+    const struct subscriptions *all = slowest->frontd->subscriptions;
+    for (uint32_t i = 0; i < all->slot_count; i++) {
+        const struct subscription *each = all->slots[i].subscription;
+        if (each != NULL && each->policy == SUBSCRIPTION_WAIT &&
+            conn_outbound_bytes(each->session->conn) > conn_outbound_bytes(slowest->conn)) {
+            slowest = each->session;
+        }
+    }
+    log_warn("slow subscribers use too much of limits.outbound_total",
+             "client=%s action=\"its connection is closed\"", slowest->address_text);
+    conn_fail(slowest->conn, ERR_OVERLOADED, "too much is unread");
+    conn_abort(slowest->conn);
+}
+
 void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes)
 {
     const struct frontd *frontd = subscriber->frontd;
@@ -44,6 +62,11 @@ void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes
     conn_want_room_below(conn, frontd->settings->es_outbound_bytes / 2);
     if (now_ms >= max_u64(subscriber->slow_since_ms, conn_sent_ms(conn)) + STUCK_MS) {
         conn_fail(conn, ERR_OVERLOADED, "the subscriber has read nothing for 10 s");
+    }
+    /* from 3/4 on, other subscribers would get no room, and from 7/8 on, consumers no credit */
+    if (conn_set_outbound_bytes(frontd->conns) >
+        frontd->settings->outbound_total_bytes_max / 3 * 2) {
+        close_slowest(subscriber);
     }
     if (conn_state(conn) >= CONN_CLOSING) {
         log_warn("a subscriber is too slow", "client=%s action=\"its connection is closed\"",

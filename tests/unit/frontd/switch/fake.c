@@ -126,6 +126,12 @@ static void conn_forget(struct conn *self)
     self->held_count = 0;
 }
 
+void conn_abort(struct conn *self)
+{
+    self->state = CONN_CLOSED;
+    conn_forget(self);
+}
+
 void fake_drain(struct conn *self)
 {
     while (self->outbound != 0 || self->room_below != 0) {

@@ -2,6 +2,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/wire/es.h"
+#include "common/wire/route_lease.h"
 #include "frontd/switch/pace.h"
 #include "tests/unit/frontd/switch/fake.h"
 
@@ -69,6 +70,52 @@ TEST(a_slow_subscriber_slows_down_publishers_on_other_frontds)
     echo_load();
     ck_assert_int_eq(publish(publisher), 0);
     ck_assert_int_eq(publish(publisher), 0);
+}
+
+TEST(the_slowest_subscriber_is_closed_before_others_lose_their_room)
+{
+    struct conn *slowest CLOSED_BY(fake_close) = fake_conn();
+    struct conn *slow CLOSED_BY(fake_close) = fake_conn();
+    struct fake_options options = {.number = 1, .policy = SUBSCRIPTION_WAIT};
+    struct subscription *first = fake_subscribe(slowest, options);
+    fake.settings.outbound_total_bytes_max = 7 << 20;
+    stall(slowest, first);
+    stall(slowest, first);
+    ck_assert_int_eq(slowest->failed, 0);
+    stall(slow, fake_subscribe(slow, options));
+    ck_assert_int_eq(slowest->failed, ERR_OVERLOADED);
+    ck_assert_int_eq(slow->failed, 0);
+}
+
+/* Five messages come for a member of "g" that has left. */
+static void forward_to_leaver(struct conn *conn, const char *topic)
+{
+    struct buf messages CLOSED_BY(buf_release) = {0};
+    struct buf blocks CLOSED_BY(buf_release) = {0};
+    struct subscription *member = fake_subscribe(
+        conn, (struct fake_options){.number = 1, .group = "g", .policy = SUBSCRIPTION_WAIT});
+    uint64_t id = subscription_id(member);
+    subscription_cancel(member);
+    fake_messages(&messages, topic, 5, 10);
+    es_block_append(&blocks, &id, 1, 5, true, 0, 0, buf_span(&messages));
+    switch_on_forward(&fake.frontd, 1, &(struct bus_message){.body.bytes = buf_span(&blocks)});
+    fake_turn(10);
+}
+
+TEST(messages_for_members_that_have_left_wait_separately_and_drops_are_counted)
+{
+    struct conn *conn CLOSED_BY(fake_close) = fake_conn();
+    fake.neighbours[1].is_up = true;
+    fake_route("waits")->is_waiting = true;
+    fake_route_group(fake_route("a"), "g", false, 1, far_ids, 1);
+    (void) fake_route("nobody");
+    forward_to_leaver(conn, "waits");
+    forward_to_leaver(conn, "a");
+    ck_assert_uint_eq(forwarded_to(far_ids[0]), 5);
+    forward_to_leaver(conn, "nobody");
+    ck_assert_uint_eq(fake.exchange.counts.dropped, 5);
+    fake_turn(2 * ROUTE_LEASE_MS);
+    ck_assert_uint_eq(fake.exchange.counts.dropped, 10);
 }
 
 TEST(messages_for_a_waiting_member_that_has_left_go_to_another_frontd)
