@@ -56,14 +56,14 @@ static struct span spec_of(struct jet_call *call)
 }
 
 /* Append members that tell of a pause, and a comma. */
-static void pause_append(struct buf *out, struct span spec)
+static void pause_append(struct buf *out, struct span spec, bool is_group_paused)
 {
     struct jet_object config;
     jet_settings_read(&config, pb_find_bytes(spec, GROUP_SPEC__LABELS));
     uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
     uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
     buf_printf(out, "\"paused\":%s,\"pause_remaining\":%" PRIu64 ",",
-               left_us != 0 ? "true" : "false",
+               left_us != 0 || is_group_paused ? "true" : "false",
                min_u64(left_us, INT64_MAX / JET_NS_PER_US) * JET_NS_PER_US);
     buf_release(&config.bytes);
 }
@@ -79,7 +79,7 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     uint64_t sequence = member != NULL ? member->sequence : 0;
     jet_show_name(&name, buf_span(&call->group), true);
     buf_append_byte(out, '{');
-    pause_append(out, spec_of(call));
+    pause_append(out, spec_of(call), pb_find_varint(info, GROUP_INFO__PAUSED) != 0);
     buf_append_text(out, "\"stream_name\":\"");
     jet_show_name(out, buf_span(&call->stream), false);
     buf_append_text(out, "\",\"name\":");
@@ -316,7 +316,7 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         jet_show_name(&name, group->name, true);
         jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
         buf_append_byte(&call->data, '{');
-        pause_append(&call->data, buf_span(&spec));
+        pause_append(&call->data, buf_span(&spec), false);
         buf_append_text(&call->data, "\"pause_until\":");
         json_string(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
         buf_append_byte(&call->data, '}');

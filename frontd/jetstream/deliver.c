@@ -18,6 +18,7 @@
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
 enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
+enum { HURRY_MS = 30000, HURRIED_ATTACH_MS = 100 }; /* enough for a stream that has a leader */
 
 /* --- acknowledgements for the group --- */
 
@@ -207,6 +208,17 @@ static bool is_replaced(const struct jet_member *self, uint64_t offset)
                     offset_compare) == NULL);
 }
 
+/* The attempt whose failure makes a dead letter must not be returned early. */
+static bool backs_off(const struct jet_member *self, uint64_t attempt)
+{
+    if (self->backoff.size == 0) {
+        return false;
+    }
+    struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
+    uint64_t max = pb_find_varint(dlq, DLQ_SPEC__MAX_FAILED);
+    return pb_find_bytes(dlq, DLQ_SPEC__STREAM).size == 0 || max == 0 || attempt < max;
+}
+
 /* `backoff` is the ack_wait for each attempt; the group knows only the first. A later attempt is
  * therefore returned with its delay at once, and its acknowledgement is a late one. */
 static void back_off(struct jet_member *self, uint64_t offset, uint64_t attempt)
@@ -252,7 +264,7 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
             self->may_hold = true;
             self->since_us = min_u64(self->since_us, walk.ts_us);
         }
-        if (self->policy != ACK_NONE && attempt > 1 && self->backoff.size != 0) {
+        if (self->policy != ACK_NONE && attempt > 1 && backs_off(self, attempt)) {
             back_off(self, walk.offset, attempt);
         }
         flow_check(self);
@@ -348,10 +360,14 @@ static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t 
     }
     self->used_ms = now_ms;
     if (!jet_member_is_attached(self) && self->ack_by_ms == 0) {
-        self->ack_by_ms = now_ms + ATTACH_MS;
+        self->ack_by_ms = now_ms + (now_ms < jet->hurry_until_ms ? HURRIED_ATTACH_MS : ATTACH_MS);
         jet_member_wake(self);
     }
-    return self->state >= MEMBER_OPEN || now_ms < self->ack_by_ms ? self : NULL;
+    if (self->state < MEMBER_OPEN && now_ms >= self->ack_by_ms) {
+        jet->hurry_until_ms = now_ms + HURRY_MS;
+        return NULL;
+    }
+    return self;
 }
 
 bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message)
@@ -374,7 +390,7 @@ bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *me
     if (self->state < MEMBER_OPEN) {
         return false;
     }
-    if (span_is(word, "+WPI") && self->backoff.size == 0) {
+    if (span_is(word, "+WPI") && !backs_off(self, numbers[ATTEMPT])) {
         extend(self, offset, message->reply);
         return true;
     }

@@ -70,6 +70,7 @@ struct jet {
     bool is_waiting;         /* for the answer to a call */
     bool is_silent;          /* the stream that jet_index_stream has found has no_ack */
     bool refuses_ack;        /* the member that it waited for has ended */
+    uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
     uint64_t collected;      /* bytes in `batches` */
     uint64_t pull_count;     /* of all members */
     struct hash64 *calls;    /* by corr */

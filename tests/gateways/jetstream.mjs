@@ -290,6 +290,8 @@ const tests = {
     const waiting = take(consumer, 1);
     assert.equal((await jsm.consumers.resume("set", "c")).paused, false);
     assert.deepEqual(sequences(await waiting), [2]);
+    adminctl("group", "pause", "set", "c");
+    assert.ok((await jsm.consumers.info("set", "c")).paused);
   },
 
   async pulls() {
@@ -393,16 +395,24 @@ const tests = {
     assert.equal(adminctl("read", "wq-dead", "-f", "%p"), "a.x");
 
     await jsm.streams.add({ name: "int", subjects: ["int.*"], retention: "interest" });
+    const earlier = await durable("int", "a", { filter_subject: "int.a" });
+    await js.publish("int.a");
+    await (await take(earlier, 1))[0].ackAck();
+    await earlier.delete(); // its successor must not get that message again
+    await until(async () => (await jsm.streams.info("int")).state.messages === 0);
     const interested = await durable("int", "a", { filter_subject: "int.a" });
-    for (const word of ["b", "a"]) await js.publish(`int.${word}`);
-    assert.ok(await (await js.consumers.get("int")).next({ expires: PATIENCE }));
+    const inMemory = { name: "lags", filter_subject: "int.b", inactive_threshold: 600 * SECOND };
+    await jsm.consumers.add("int", { ack_policy: "none", ...inMemory });
+    const lagging = await js.consumers.get("int", "lags");
+    for (const word of ["b", "b", "o", "a"]) await js.publish(`int.${word}`);
+    const ordered = await js.consumers.get("int", { filter_subjects: ["int.o"] });
+    assert.ok(await ordered.next({ expires: PATIENCE }));
     await durable("int", "idle", { filter_subject: "int.c" });
     (await take(interested, 1))[0].ack();
-    await until(async () => (await jsm.streams.info("int")).state.messages === 0);
-    await jsm.consumers.delete("int", "idle");
-    await js.publish("int.a");
-    await (await take(interested, 1))[0].ackAck();
-    await interested.delete(); // its successor must not get that message again
+    await take(lagging, 1);
+    await until(async () => (await jsm.streams.info("int")).state.first_seq > 2);
+    assert.equal((await jsm.streams.info("int")).state.first_seq, 3);
+    assert.deepEqual(sequences(await take(lagging, 1)), [3]);
     await until(async () => (await jsm.streams.info("int")).state.messages === 0);
 
     await fill("history", "a");
@@ -461,6 +471,16 @@ const tests = {
     for await (const message of next) assert.equal(message.string(), "3");
     await until(async () => adminctl("read", "dead-letters", "-f", "%p") === "1");
     await until(async () => (await jsm.consumers.info("dead", "g")).ack_floor.stream_seq === 2);
+
+    // with backoff, the last attempt does not fail when it is delivered
+    await fill("last", "a");
+    const consumer = await durable("last", "g", { backoff: [600 * SECOND] });
+    adminctl("group", "set", "last", "g", "--dlq", "last-letters", "--dlq-max-failed", "2");
+    (await take(consumer, 1))[0].nak();
+    const [last] = await take(consumer, 1);
+    last.working();
+    assert.deepEqual(await pull("last.g", { no_wait: true }), [404]);
+    assert.equal(JSON.parse(adminctl("group", "info", "last", "g", "-o", "json")).in_flight, 1);
   },
 
   async rights() {

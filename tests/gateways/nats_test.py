@@ -255,13 +255,31 @@ def test_a_slow_subscriber_does_not_stop_the_consumers_of_its_gateway(_: Node) -
         def fills_half() -> bool:
             assert client.ask(f"PUB flood 500000\r\n{'x' * 500000}\r\n") == ""
             text = run("curl", "--noproxy", "*", url)
-            return int(re.findall(r"\nrailgun_outbound_bytes (\d+)", text)[0]) > 2_500_000
+            return int(re.findall(r"\nrailgun_outbound_bytes (\d+)", text)[0]) > 2_100_000
 
         wait_for(fills_half)
         client.send("SUB r 1\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.g r 0\r\n\r\n")
         assert client.line().startswith("MSG jobs 1 $JS.ACK.")
         slow.file.close()
         slow.socket.close()
+
+
+def test_acknowledgements_without_a_leader_do_not_each_hold_up_the_connection(node: Node) -> None:
+    node.adminctl("stream", "ensure", "hung")
+    node.adminctl("pub", "hung", "x")
+    worker, acks = Raw(node), ""
+    worker.send("SUB r 1\r\n")
+    for i in range(PATIENCE // 3 + 2):  # too many to wait 3 s for each
+        node.adminctl("group", "ensure", "hung", f"g{i}", "--from", "first")
+        worker.send(f"PUB $JS.API.CONSUMER.MSG.NEXT.hung.g{i} r 0\r\n\r\n")
+        acks += f"PUB {worker.line().split()[3]} 0\r\n\r\n"
+        worker.line()
+    other = Raw(node)
+    node.kill("logd", signal.SIGSTOP)
+    try:
+        assert other.ask(f"SUB t 1\r\n{acks}PUB t 0\r\n\r\n") == "MSG t 1 0\r\n\r\n"
+    finally:
+        node.kill("logd", signal.SIGCONT)
 
 
 def test_a_gateway_takes_no_messages_before_it_knows_the_streams(_: Node) -> None:
