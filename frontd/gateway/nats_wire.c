@@ -48,7 +48,7 @@ static size_t split(struct span line, struct span words[WORDS_MAX + 1])
 static bool begins(struct span word, const char *op)
 {
     size_t at = 0;
-    while (op[at] != '\0' && at < word.size && (word.data[at] & ~LOWER_CASE_BIT) == op[at]) {
+    while (at < word.size && op[at] != '\0' && (word.data[at] & ~LOWER_CASE_BIT) == op[at]) {
         at++;
     }
     return op[at] == '\0';
