@@ -1,5 +1,6 @@
 """The rows for the Python library. Debian has no client of a peer for Python to put beside it."""
 import os
+import shutil
 import sys
 
 import report
@@ -12,17 +13,18 @@ from settings import Settings
 HERE = os.path.dirname(os.path.abspath(__file__))
 LOAD = os.path.join(HERE, "python_load.py")
 BUILD = os.path.join(HERE, "..", "sdk", "python", "backend", "railgun_build.py")
+PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # Debian's, as for the tests
 
 
 class WithPython(Railgun):
     def run(self, work: str, stream: str, options: Options) -> Run:
-        words = [sys.executable, "-B", LOAD, *work.split(), f"127.0.0.1:{self.port()}", stream,
+        words = [PYTHON, "-B", LOAD, *work.split(), f"127.0.0.1:{self.port()}", stream,
                  str(options["count"])]
         return self.measure(Command(words, {"PYTHONPATH": self.settings.tool("python")}))
 
 
 def on_one_node(settings: Settings) -> Section:
-    output_of([sys.executable, "-B", BUILD, "--package", settings.tool("python"),
+    output_of([PYTHON, "-B", BUILD, "--package", settings.tool("python"),
                "--archives", os.path.join(settings.programs, "..", "lib")])
     many, few = {"count": settings.records(1_000_000)}, {"count": settings.records(2_000)}
     steps = [step for form in ("blocking", "asyncio") for step in (
