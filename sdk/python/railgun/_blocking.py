@@ -186,15 +186,17 @@ class Stream:
     publish = blocking(aio.Stream.publish)
 
     def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
-                      headers: Headers | None = None) -> Receipt:
+                      headers: Headers | None = None, event_ms: int | None = None,
+                      is_null: bool = False) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        receipt = _native.publish(session.link, self.name, payload, key, id, headers)
+        receipt = None if is_null or event_ms is not None else _native.publish(
+            session.link, self.name, payload, key, id, headers)
         if receipt is None:
-            receipt = run(self._inner.publish_async(payload, key=key, id=id,
-                                                    headers=headers))._receipt
+            receipt = run(self._inner.publish_async(payload, key=key, id=id, headers=headers,
+                                                    event_ms=event_ms, is_null=is_null))._receipt
         return Receipt(session, receipt)
 
     publish_batch = blocking(aio.Stream.publish_batch)

@@ -59,13 +59,19 @@ class Stream:
         return offset
 
     async def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
-                            headers: Headers | None = None) -> Receipt:
+                            headers: Headers | None = None, event_ms: int | None = None,
+                            is_null: bool = False) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        receipt = None if session.lanes else _native.publish(session.link, self.name, payload, key,
-                                                             id, headers)
+        if is_null or event_ms is not None:
+            batch = records_of(NewRecord(payload, key, id, headers, event_ms, is_null))
+            receipt: _native.Receipt | None = await session.start(self.name, functools.partial(
+                _native.publish_batch, session.link, self.name, batch))
+        else:
+            receipt = None if session.lanes else _native.publish(session.link, self.name, payload,
+                                                                 key, id, headers)
         if receipt is None:
             receipt = await session.start(self.name, functools.partial(
                 _native.publish, session.link, self.name, payload, key, id, headers))

@@ -309,6 +309,10 @@ def test_a_record_may_have_a_time_of_its_own_and_be_null(stream: Stream) -> None
         (0, False, [("a", b"1")]), (None, True, []), (2**42, False, [])]
     with pytest.raises(railgun.Error, match="no payload"):
         stream.publish("x", is_null=True)
+    receipts = [stream.publish_async("a"), stream.publish_async("b"), stream.publish_async("c"),
+                stream.publish_async(b"", event_ms=7, is_null=True), stream.publish_async("d")]
+    assert [receipt.result() for receipt in receipts] == [4, 5, 6, 7, 8]
+    assert [(each.event_ms, each.is_null) for each in stream.read(7)] == [(7, True), (None, False)]
 
 
 def test_labels_subjects_and_a_floor_with_its_note_are_kept(client: Client) -> None:
