@@ -378,10 +378,20 @@ static bool work_until_killed(struct node *node, struct known *known, unsigned m
     return was_killed;
 }
 
+static bool has_no_member(struct raw *raw)
+{
+    Railgun__DescribeOk *ok = raw_describe(raw, stream, group);
+    size_t count = ok->group->n_members;
+    SCAN_FREE(&ok);
+    return count == 0;
+}
+
 /* Acknowledge everything, durably. */
 static void acknowledge_all(struct node *node, struct known *known)
 {
     struct raw *member CLOSED_BY(raw_close) = raw_open(node);
+    /* While an earlier member holds records, the newest one could come first. */
+    ck_assert(WAIT_FOR(has_no_member(member), LONG));
     raw_consume(member, CHANNEL, stream, group, 100000);
     struct raw_delivery delivery;
     while (known->settled < known->stored && raw_deliver(member, CHANNEL, 1, &delivery)) {
