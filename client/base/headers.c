@@ -90,7 +90,7 @@ int headers_encode_message(struct buf *out, const struct rg_es_message *message)
             plain[count++] = message->headers[i];
         }
     }
-    int result = count != 0 ? headers_encode(out, plain, count) : 0;
+    int result = headers_encode(out, count != 0 ? plain : NULL, count);
     if (result != 0 || reply == NULL) {
         return result;
     }
