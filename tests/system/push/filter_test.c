@@ -17,7 +17,9 @@ TEST_WITH(site, a_filtered_push_leaves_no_gap_between_its_batches)
     RUN("$A stream purge orders --before 7 --yes orders; " PUB("b a"));
     TAKE(6, 9, 1);
     site_answer(site, "200", "");
-    RUN(PUB("a b a"));
+    WAIT_INFO("\"floor\": 8");
+    /* A push that runs could post the first of these records alone. */
+    RUN("$A push pause orders shop; " PUB("a b a") "$A push resume orders shop");
     TAKE(9, 12, 2);
     site_answer(site, "409", "{\"expected\": 7}"); /* the receiver was restored */
     TAKE(7, 12, 3);
