@@ -36,8 +36,8 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
 
 /* Call this before refusing a name as unknown: in a cluster, the object may just have been created
  * through another node. Set `*mark` to 0 before the first call. Returns true when the catalogue
- * here has everything that existed at the first call, or if raftd is away or stuck. While it returns false,
- * let the frame wait: its handler is called again when the catalogue is up to date. */
+ * here has everything that existed at the first call, or if raftd is away or stuck. While it
+ * returns false, let the frame wait: its handler is called again when the catalogue is fresh. */
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
 
 /* Let the raftd of a node that is alone raise its level. Returns ERR_AGAIN: let the frame wait, its

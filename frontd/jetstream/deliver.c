@@ -343,7 +343,7 @@ static bool fits(const struct jet_member *self, uint64_t ns)
            ns / JET_NS_PER_US >= self->since_us;
 }
 
-/* The member that passes an acknowledgement on; NULL: none. It is not attached if that must wait. */
+/* The member that passes an acknowledgement on, or NULL. The caller waits until it is attached. */
 static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t ns)
 {
     struct jet_member *self = hash_get(jet->members, key);

@@ -73,9 +73,9 @@ void nats_batches_free(struct nats_client *self);
 
 void nats_subscribe(struct nats_client *self, const struct nats_command *command);
 void nats_unsubscribe(struct nats_client *self, const struct nats_command *command);
-/* Handle a frame on a subscription's channel. */
 /* As in struct jet_host. */
 bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue);
+/* Handle a frame on a subscription's channel. */
 void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame);
 /* Write a message for this connection's subscriptions that match `to`. Returns false if there is
  * none. If `message` is NULL, it only looks. */

@@ -215,8 +215,8 @@ struct group_nack {
 void group_handle_nack(struct group *self, struct group_member *member,
                        const struct group_nack *nack, uint64_t first, uint64_t last,
                        struct ack_results *results);
-/* Call it before a late report: the member holds the unfinished messages of [first, last] again,
- * whoever has them now. Does nothing unless the group is shared. Never claims a new message. */
+/* Call it before a late report. It gives the member the unfinished messages of [first, last], also
+ * those that others hold, but none that was never delivered. Only a shared group changes. */
 void group_claim(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 /* The same for `up_to` and the messages below it that have failed. Others below it may have been
  * released before any program saw them. */
