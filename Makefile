@@ -12,7 +12,7 @@ JOBS  ?= $(shell nproc)
 # For targets that people type: builds in parallel, without -j on their command line.
 BUILD_NOW = $(MAKE) --no-print-directory -j$(JOBS)
 
-VERSION := 0.2.0
+VERSION := 0.3.0
 PKGS    := libczmq libzmq libprotobuf-c libconfig
 WARN := -Wall -Wextra -Werror -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings

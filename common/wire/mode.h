@@ -16,7 +16,7 @@ enum {
     CLUSTER_LEVEL_OLDEST = 2, /* of data and daemons that do not name their level */
     CLUSTER_LEVEL_REPAIR = 3, /* catalogue and streams can begin again without a majority */
     CLUSTER_LEVEL_PLAN = 3,   /* zones, settings, five replicas; replicas move by themselves */
-    CLUSTER_LEVEL_NEWEST = 3, /* the highest one that this version supports */
+    CLUSTER_LEVEL_NEWEST = 4, /* the highest one that this version supports */
     CLUSTER_SKIPPED_MAX = 64,
 };
 
