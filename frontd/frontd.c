@@ -122,7 +122,7 @@ static void gateway_check_level(const struct frontd *self)
     static const char problem[] = "Kafka and JetStream need level 3. When all nodes have this "
                                   "version: adminctl cluster upgrade";
     bool lacks_level =
-        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_NEWEST && self->peers->node_count > 1;
+        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_GROUPS && self->peers->node_count > 1;
     daemon_warn(self->context, lacks_level ? problem : "");
     if (lacks_level && self->has_new_nodes) {
         log_warn("the cluster has level 2", "problem=\"%s\" action=\"they are refused\"", problem);

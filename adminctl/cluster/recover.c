@@ -12,6 +12,7 @@
 #include "common/base/str.h"
 #include "common/wire/cluster.h"
 #include "common/wire/scan.h"
+#include "common/wire/mode.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/cluster/aftermath.h"
@@ -60,7 +61,10 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     request.op = op;
     int result = 0;
     int error = send_quietly(ctl, &request, &answer, &refusal);
-    if (error == ERR_BAD_REQUEST && op == RAILGUN__CLUSTER__OP__UPGRADE) {
+    /* Version 0.1.0 does not know the request. Later ones go to the highest level that they know. */
+    if (op == RAILGUN__CLUSTER__OP__UPGRADE &&
+        (error == ERR_BAD_REQUEST || (error == 0 && answer->level < CLUSTER_LEVEL_NEWEST))) {
+        SCAN_FREE(&answer);
         SCAN_FREE(&refusal);
         return ctl_refuse(ERR_UNSUPPORTED,
                           "cannot %s: the node that leads the catalogue has an older version. "

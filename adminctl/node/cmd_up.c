@@ -240,7 +240,7 @@ static void tell_level(struct ctl *ctl, const char *dir)
     Railgun__ClusterOk *answer = NULL;
     ctl->is_quiet = true;
     bool is_old = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level &&
-                  answer->level < CLUSTER_LEVEL_NEWEST;
+                  answer->level < CLUSTER_LEVEL_GROUPS;
     ctl->is_quiet = false;
     if (is_old && answer->n_nodes > 1) {
         ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "

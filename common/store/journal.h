@@ -209,10 +209,10 @@ int journal_check_file(int dir_fd, const struct fs_ops *ops, uint64_t seq,
 /* Nothing before this position is needed any more. Files that end before it are reused. */
 void journal_release_before(struct journal *self, uint64_t position);
 
-/* From now on, the journal has a file of version 2. Releases before 0.2.0 refuse to open it, and so
- * never misread what only later ones write into entries. Blocks the first time. Returns 0 when that
- * is on disk, ERR_READ_ONLY, or an error of the file system. */
-int journal_use_version_2(struct journal *self);
+/* From now on, the journal has a file of at least this version. Earlier releases refuse to open it,
+ * and so never misread what only later ones write into entries. Blocks the first time. Returns 0
+ * when that is on disk, ERR_READ_ONLY, or an error of the file system. */
+int journal_raise_version(struct journal *self, uint32_t version);
 
 /* The first position that may not be durable. */
 uint64_t journal_durable_upto(const struct journal *self);
@@ -223,8 +223,8 @@ uint64_t journal_queued_bytes(const struct journal *self);
 bool journal_is_full(const struct journal *self); /* true: data entries are refused */
 /* The disk counts as full unless this many bytes are free in addition to disk_free_min. */
 void journal_keep_free(struct journal *self, uint64_t bytes);
-/* Do older releases refuse this journal? */
-bool journal_is_version_2(const struct journal *self);
+/* 1, until it is raised. */
+uint32_t journal_version(const struct journal *self);
 /* May a payload of this size be appended? */
 bool journal_takes(const struct journal *self, uint64_t payload_bytes);
 bool journal_is_poisoned(const struct journal *self);

@@ -37,7 +37,7 @@ _Static_assert(AT_CRC_HEADER + 4 == JOURNAL_FRAME_BYTES, "the header's crc is it
 static void file_header_copy_put(const struct journal_file_header *self, uint8_t *at)
 {
     bytes_put_u64(at, JOURNAL_FILE_MAGIC);
-    bytes_put_u32(at + 8, self->is_version_2 ? JOURNAL_VERSION_2 : JOURNAL_VERSION);
+    bytes_put_u32(at + 8, self->version != 0 ? self->version : JOURNAL_VERSION);
     bytes_put_u32(at + 12, self->is_fresh ? FILE_FLAG_FRESH : 0);
     bytes_put_u64(at + 16, self->seq);
     bytes_put_u64(at + 24, self->salt);
@@ -61,12 +61,12 @@ static int file_header_copy_get(const uint8_t *at, struct journal_file_header *r
         return ERR_CORRUPT;
     }
     uint32_t version = bytes_get_u32(at + 8);
-    if (version != JOURNAL_VERSION && version != JOURNAL_VERSION_2) {
+    if (version < JOURNAL_VERSION || version > JOURNAL_VERSION_MAX) {
         return ERR_BAD_FORMAT;
     }
     *ret_header = (struct journal_file_header){
         .is_fresh = (bytes_get_u32(at + 12) & FILE_FLAG_FRESH) != 0,
-        .is_version_2 = version == JOURNAL_VERSION_2,
+        .version = version,
         .seq = bytes_get_u64(at + 16),
         .salt = bytes_get_u64(at + 24),
         .file_bytes = bytes_get_u64(at + 32),

@@ -14,7 +14,7 @@
 
 enum {
     JOURNAL_VERSION = 1,
-    JOURNAL_VERSION_2 = 2,    /* only in the header of a file; the layout is the same */
+    JOURNAL_VERSION_MAX = 3,  /* only in the header of a file; the layout is the same */
     JOURNAL_ALIGN = 8,        /* frames begin at multiples of this */
     JOURNAL_FRAME_BYTES = 80, /* a frame's header */
     JOURNAL_FILE_HEADER_BYTES = 4096,
@@ -47,7 +47,7 @@ struct journal_file_header {
     uint64_t file_bytes; /* size of the file */
     uint64_t previous;   /* seq of the file before; 0: none */
     bool is_fresh;       /* every byte after the header was zero when this use of the file began */
-    bool is_version_2;
+    uint32_t version;    /* 0: JOURNAL_VERSION */
 };
 
 /* Write both copies, JOURNAL_FILE_HEADER_BYTES in all. */

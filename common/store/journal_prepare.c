@@ -148,7 +148,7 @@ int journal_prepare_from_reserve(struct journal *self, struct journal_file *ret_
                    .file_bytes = self->reserve_bytes,
                    .previous = self->preparer.next_seq - 1,
                    .is_fresh = true,
-                   .is_version_2 = atomic_load(&self->is_version_2)},
+                   .version = journal_version(self)},
         .fd = fd,
     };
     int error = journal_file_adopt(self->ops, self->dir_fd, JOURNAL_RESERVE_NAME, fd, &file.header);
@@ -210,7 +210,7 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
         .header = {.seq = self->preparer.next_seq,
                    .file_bytes = self->file_bytes,
                    .previous = self->preparer.next_seq - 1,
-                   .is_version_2 = atomic_load(&self->is_version_2)},
+                   .version = journal_version(self)},
     };
     int error = 0;
     if (file.header.seq > UINT32_MAX) {

@@ -268,10 +268,10 @@ struct journal {
     /* any thread may read these: */
     atomic_bool is_full;
     atomic_bool is_poisoned;
-    atomic_bool is_version_2; /* new files get this version */
-    atomic_int system_errno;  /* errno of the write or sync that failed */
-    uint64_t recovered_upto;  /* the end of what recovery has found */
-    uint64_t opened_upto;     /* durable_upto before the first write */
+    atomic_uint version;     /* of new files; read it with journal_version */
+    atomic_int system_errno; /* errno of the write or sync that failed */
+    uint64_t recovered_upto; /* the end of what recovery has found */
+    uint64_t opened_upto;    /* durable_upto before the first write */
     atomic_uint_fast64_t durable_upto;
     atomic_uint slow_rounds; /* > 0: recent syncs were slow */
     /* bytes that are left for frames in the current file; see journal_promise in journal.c */

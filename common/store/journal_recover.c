@@ -109,8 +109,8 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
     }
     if (error == 0) {
         file->header = header;
-        if (header.is_version_2) {
-            atomic_store(&self->journal->is_version_2, true);
+        if (header.version > journal_version(self->journal)) {
+            atomic_store(&self->journal->version, header.version);
         }
         return 0;
     }

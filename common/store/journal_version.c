@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 
 /* The writer never touches a header, and each of its two copies is either old or new. */
 static int rewrite_header(const struct journal *self, const struct journal_file_header *header)
@@ -32,28 +33,34 @@ int journal_raise_last(struct journal *self, uint64_t *ret_seq)
     struct journal_file_header header = self->files[last];
     pthread_mutex_unlock(&self->lock);
     *ret_seq = header.seq;
-    if (header.is_version_2 || !atomic_load(&self->is_version_2)) {
+    if (header.version >= journal_version(self) || journal_version(self) == JOURNAL_VERSION) {
         return 0;
     }
-    header.is_version_2 = true;
+    header.version = journal_version(self);
     int error = rewrite_header(self, &header);
-    pthread_mutex_lock(&self->lock);
-    self->files[last].is_version_2 = error == 0;
-    pthread_mutex_unlock(&self->lock);
+    if (error == 0) {
+        pthread_mutex_lock(&self->lock);
+        self->files[last].version = header.version;
+        pthread_mutex_unlock(&self->lock);
+    }
     return error;
 }
 
-bool journal_is_version_2(const struct journal *self)
+uint32_t journal_version(const struct journal *self)
 {
-    return atomic_load(&self->is_version_2);
+    uint32_t version = atomic_load(&self->version);
+    return version != 0 ? version : JOURNAL_VERSION;
 }
 
-int journal_use_version_2(struct journal *self)
+int journal_raise_version(struct journal *self, uint32_t version)
 {
     uint64_t seq;
+    INVARIANT(version <= JOURNAL_VERSION_MAX);
     if (self->read_only) {
         return ERR_READ_ONLY;
     }
-    atomic_store(&self->is_version_2, true);
+    if (version > journal_version(self)) {
+        atomic_store(&self->version, version);
+    }
     return journal_raise_last(self, &seq);
 }

@@ -16,7 +16,9 @@ enum {
     CLUSTER_LEVEL_OLDEST = 2, /* of data and daemons that do not name their level */
     CLUSTER_LEVEL_REPAIR = 3, /* catalogue and streams can begin again without a majority */
     CLUSTER_LEVEL_PLAN = 3,   /* zones, settings, five replicas; replicas move by themselves */
-    CLUSTER_LEVEL_NEWEST = 4, /* the highest one that this version supports */
+    CLUSTER_LEVEL_GROUPS = 3, /* transactions, keyed groups, pushes, and what the gateways need */
+    CLUSTER_LEVEL_JOBS = 4,   /* all that version 0.2.0 would misread */
+    CLUSTER_LEVEL_NEWEST = 4, /* the highest one of this version; no feature asks for it */
     CLUSTER_SKIPPED_MAX = 64,
 };
 
@@ -64,6 +66,11 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out);
 /* Take the mode from a CatalogChanges. Returns false if these say nothing about it. */
 bool cluster_mode_learn(struct cluster_mode *self, struct span changes);
 
+/* The version that journals have at a level. Releases without this level refuse to open them. */
+static inline uint32_t cluster_journal_version(uint32_t level)
+{
+    return level - 1;
+}
 uint32_t cluster_repair_after_ms(const struct cluster_settings *self);
 uint32_t cluster_leaves(const struct cluster_settings *self);
 /* In a large cluster, daemons connect only to the nodes that they need, not to all. */

@@ -71,7 +71,8 @@ static const char *subject_problem(const struct nats_client *self, struct span s
     if (problem == NULL && key.size > es_limits_default().key_bytes_max) {
         return "more than 128 bytes after the ID of the inbox";
     }
-    if (problem == NULL && catalog_mode(self->nats->frontd->catalog)->level < 3) {
+    if (problem == NULL &&
+        catalog_mode(self->nats->frontd->catalog)->level < CLUSTER_LEVEL_GROUPS) {
         problem = routes_topic_problem(self->nats->frontd, topic);
     }
     if (problem == NULL && !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {

@@ -133,7 +133,7 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
 /* Then a node that is alone lets raftd raise its level, together with the group's Ensure. */
 static bool lacks_level(const struct frontd *frontd, const Railgun__Consume *consume)
 {
-    return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_NEWEST;
+    return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
 }
 
 static void consume_ensure(struct channel *channel, Railgun__Consume *consume)

@@ -53,7 +53,7 @@ static const char *publish_problem(const struct settings *settings,
 static int publish_need_level(struct session *self, const struct frame_view *view,
                               const struct hot_publish *publish)
 {
-    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
+    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS) {
         return 0;
     }
     struct span rest = publish->batch;

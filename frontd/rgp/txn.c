@@ -100,7 +100,7 @@ static int find_channel(struct session *self, const struct frame_view *view,
 
 static bool lacks_level(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_NEWEST;
+    return catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
 }
 
 /* Find the stream of leased messages, and append their group. */

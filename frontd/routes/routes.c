@@ -419,7 +419,8 @@ const char *routes_topic_problem(const struct frontd *frontd, struct span topic)
 {
     const char *problem = topic_check(topic);
     if (problem == NULL && catalog_is_known(frontd->catalog) &&
-        catalog_mode(frontd->catalog)->level < 3 && frontd->peers->node_count > 1 &&
+        catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS &&
+        frontd->peers->node_count > 1 &&
         !topic_is_plain(topic)) { /* older daemons and their clients would refuse it */
         return "only letters, digits, '_' and '-' before level 3";
     }

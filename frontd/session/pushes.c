@@ -103,7 +103,7 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
         return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
     }
     /* A leader of the previous release would make an ordinary group. */
-    if (catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_NEWEST &&
+    if (catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS &&
         frontd->peers->node_count > 1) {
         return session_refuse(session, view, ERR_UNSUPPORTED,
                               "a push needs level 3. When all nodes have this version, run "

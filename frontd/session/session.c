@@ -321,7 +321,7 @@ int session_find_group(struct session *self, const struct frame_view *view,
 int session_need_level(struct session *self, const struct frame_view *view, const char *feature)
 {
     struct frontd *frontd = self->frontd;
-    if (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_NEWEST) {
+    if (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS) {
         return 0;
     }
     int error =

@@ -172,7 +172,7 @@ static bool may_use_level(struct session *session, const struct frame_view *view
     if (frontd->peers->node_count > 1) {
         return session_need_level(session, view, feature) == 0;
     }
-    if (raftd != NULL && bus_link_level(raftd) < CLUSTER_LEVEL_NEWEST) {
+    if (raftd != NULL && bus_link_level(raftd) < CLUSTER_LEVEL_GROUPS) {
         (void) session_refuse(session, view, ERR_UNSUPPORTED, /* returns 0 */
                               "this needs level 3, but raftd has an older version: restart it");
         return false;

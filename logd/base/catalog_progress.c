@@ -31,7 +31,8 @@ bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t re
            hash64_get(progress->log_groups, log_group) == NULL;
 }
 
-bool logd_may_write_txns(const struct logd *self)
+bool logd_has_level(const struct logd *self, uint32_t level)
 {
-    return self->catalog == NULL || journal_is_version_2(self->journal);
+    return self->catalog == NULL ||
+           journal_version(self->journal) >= cluster_journal_version(level);
 }

@@ -41,8 +41,8 @@ bool logd_lacks_change(const struct stream *stream);
 bool logd_catalog_is_stuck(const struct logd *self);
 /* Is the stream, which the catalogue had at `revision`, certainly deleted for good? */
 bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision);
-/* Are older releases, which would ignore transactions, shut out of this data directory? */
-bool logd_may_write_txns(const struct logd *self);
+/* May entries of this level be written? Then older releases are shut out of the data directory. */
+bool logd_has_level(const struct logd *self, uint32_t level);
 
 /* The clock for delays, in ms. Nobody sets it, and it continues over restarts (steady_wait_us).
  * Returns the present time, not that of the turn's start: after a long turn, a delay counted from

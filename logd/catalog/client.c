@@ -615,7 +615,7 @@ static bool catalog_enforce_level(struct logd *logd)
     }
     bus_require_level(logd->bus, logd->mode.level);
     handover_look(logd->handover); /* other nodes may have to lead now */
-    int error = journal_use_version_2(logd->journal);
+    int error = journal_raise_version(logd->journal, cluster_journal_version(logd->mode.level));
     if (error != 0) {
         logd_fail(logd, "the journal failed",
                   "its version cannot be raised; repair the disk, then start again");

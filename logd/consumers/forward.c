@@ -144,7 +144,8 @@ static int forward_check(const struct stream *stream, struct span meta)
     if (logd->draining || !stream_leads(stream)) {
         return ERR_NOT_LEADER;
     }
-    return !logd_may_write_txns(logd) || logd_lacks_change(stream) ? ERR_OVERLOADED : 0;
+    return !logd_has_level(logd, CLUSTER_LEVEL_GROUPS) || logd_lacks_change(stream) ? ERR_OVERLOADED
+                                                                                    : 0;
 }
 
 static void flight_store(struct flight *self, struct stream *stream, struct span meta,

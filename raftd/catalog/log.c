@@ -253,7 +253,9 @@ int catalog_log_create(const struct journal_options *options, struct span hard)
 {
     struct journal *journal = NULL;
     int error = journal_open(options, NULL, NULL, &journal);
-    error = error != 0 ? error : journal_use_version_2(journal);
+    error = error != 0
+                ? error
+                : journal_raise_version(journal, cluster_journal_version(CLUSTER_LEVEL_REPAIR));
     error = error != 0 ? error : catalog_log_write_hard(journal, hard);
     journal_close(&journal);
     return error;
@@ -414,9 +416,9 @@ int catalog_log_fd(const struct catalog_log *self)
     return journal_fd(self->journal);
 }
 
-int catalog_log_use_version_2(struct catalog_log *self)
+int catalog_log_raise_version(struct catalog_log *self, uint32_t version)
 {
-    return journal_use_version_2(self->journal);
+    return journal_raise_version(self->journal, version);
 }
 
 void catalog_log_poll(struct catalog_log *self)

@@ -24,7 +24,7 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
         buf_append_text(problem, detail);
     } else if (catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST &&
                users_decide(users, request, now_us, true, &change, &detail) != 0) {
-        error = level_need(self, detail, problem);
+        error = level_need(self, CLUSTER_LEVEL_GROUPS, detail, problem);
     }
     buf_release(&change);
     return error;

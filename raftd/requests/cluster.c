@@ -99,7 +99,7 @@ static int settings_change(struct raftd *self, const Railgun__Cluster *request, 
         buf_append_text(detail, problem);
         return ERR_BAD_CONFIG;
     }
-    int error = level_need(self, "a setting of the cluster", detail);
+    int error = level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", detail);
     if (error == 0) {
         change.settings = request->settings;
         command.mode = &change;

@@ -114,7 +114,8 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
         ret_founding->founders.count = !grows && !uuid_is_nil(&first->disk);
         return 0;
     }
-    int error = level_need(self, "without node 1, a stream with one replica", problem);
+    int error =
+        level_need(self, CLUSTER_LEVEL_PLAN, "without node 1, a stream with one replica", problem);
     reconciler_found(raftd_reconciler(self), 1, &ret_founding->founders);
     ret_founding->grows = grows && ret_founding->founders.count != 0;
     if (error == 0 && ret_founding->founders.count == 0 && first == NULL) {
@@ -204,7 +205,9 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     size_t count = nodes != NULL ? nodes->node_count : 1;
     if (wanted % 2 == 1 &&
         (wanted <= count || has_replicas(raftd_catalog(self), request, wanted))) {
-        return wanted == CATALOG_REPLICAS_MAX ? level_need(self, "replicas: 5", problem) : 0;
+        return wanted == CATALOG_REPLICAS_MAX
+                   ? level_need(self, CLUSTER_LEVEL_PLAN, "replicas: 5", problem)
+                   : 0;
     }
     buf_printf(problem, "replicas: %" PRIu64 " given; only 1%s possible", wanted,
                count >= CATALOG_REPLICAS_MAX     ? ", 3 or 5 are"
@@ -235,19 +238,24 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
             request->kind == SPEC_STREAM
                 ? decision.action == ENSURE_DO_CREATE || is_pending
                 : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(&decision));
-        error = spec_is_push(&request->wanted) ? level_need(self, "a push", problem) : 0;
+        error = spec_is_push(&request->wanted)
+                    ? level_need(self, CLUSTER_LEVEL_GROUPS, "a push", problem)
+                    : 0;
         if (error == 0 && spec_uses_keys(&request->wanted)) {
-            error = level_need(self, "a keyed or filtered group", problem);
+            error = level_need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
         }
         if (error == 0 && spec_uses_labels(&request->wanted)) {
-            error = level_need(self, "a specification with labels or subjects", problem);
+            error = level_need(self, CLUSTER_LEVEL_GROUPS,
+                               "a specification with labels or subjects", problem);
         }
         if (error == 0 && request->wanted.kind == SPEC_STREAM &&
             request->wanted.numbers[SPEC_STREAM_RETENTION] ==
                 RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
-            error = level_need(self, "the retention interest", problem);
+            error = level_need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
         }
-        error = error == 0 && for_transactions ? level_need(self, "this request", problem) : error;
+        error = error == 0 && for_transactions
+                    ? level_need(self, CLUSTER_LEVEL_GROUPS, "this request", problem)
+                    : error;
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
         }

@@ -24,7 +24,7 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
         return;
     }
     bus_require_level(raftd_bus(raftd), level);
-    int error = catalog_log_use_version_2(log);
+    int error = catalog_log_raise_version(log, cluster_journal_version(level));
     if (error != 0) {
         log_warn("the journal cannot get the version of this level",
                  "level=%" PRIu32 " error=%s action=\"its next file gets it\"", level,
@@ -32,44 +32,44 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
     }
 }
 
-/* Fill in a command that raises the level or ends the hold. */
-static void command_init(bool resumes, Railgun__CatalogModeChange *change,
+/* Fill in a command that raises the level. With level 0, it ends the hold. */
+static void command_init(uint32_t level, Railgun__CatalogModeChange *change,
                          Railgun__CatalogCommand *command)
 {
     railgun__catalog_mode_change__init(change);
     railgun__catalog_command__init(command);
-    change->has_resume = resumes;
-    change->resume = resumes;
-    change->has_level = !resumes;
-    change->level = CLUSTER_LEVEL_NEWEST;
+    change->has_resume = level == 0;
+    change->resume = level == 0;
+    change->has_level = level != 0;
+    change->level = level;
     command->mode = change;
 }
 
-int level_need(struct raftd *raftd, const char *feature, struct buf *detail)
+int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
     const struct bus_link *link;
     Railgun__CatalogModeChange change;
     Railgun__CatalogCommand command;
-    if (catalog_level(raftd_catalog(raftd)) == CLUSTER_LEVEL_NEWEST) {
+    if (catalog_level(raftd_catalog(raftd)) >= level) {
         return 0;
     }
     if (nodes != NULL && nodes->node_count > 1) {
         buf_printf(detail,
-                   "%s needs level %d. When all nodes have version " RAILGUN_VERSION
+                   "%s needs level %" PRIu32 ". When all nodes have version " RAILGUN_VERSION
                    ", run `adminctl cluster upgrade`",
-                   feature, CLUSTER_LEVEL_NEWEST);
+                   feature, level);
         return ERR_UNSUPPORTED;
     }
     for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
-        if (bus_link_level(link) < CLUSTER_LEVEL_NEWEST) {
-            buf_printf(detail, "%s needs level %d, but %s has version %s%s", feature,
-                       CLUSTER_LEVEL_NEWEST, bus_link_name(link), bus_link_version(link), RESTART);
+        if (bus_link_level(link) < level) {
+            buf_printf(detail, "%s needs level %" PRIu32 ", but %s has version %s%s", feature,
+                       level, bus_link_name(link), bus_link_version(link), RESTART);
             return ERR_UNSUPPORTED;
         }
     }
-    log_info("the level is raised", "level=%d for=\"%s\"", CLUSTER_LEVEL_NEWEST, feature);
-    command_init(false, &change, &command);
+    log_info("the level is raised", "level=%" PRIu32 " for=\"%s\"", level, feature);
+    command_init(level, &change, &command);
     return raftd_propose_own(raftd, &command) == 0 ? 0 : ERR_OVERLOADED;
 }
 
@@ -96,7 +96,7 @@ static void propose(struct raftd *raftd, bool resumes, uint64_t ticket)
 {
     Railgun__CatalogModeChange change;
     Railgun__CatalogCommand command;
-    command_init(resumes, &change, &command);
+    command_init(resumes ? 0 : CLUSTER_LEVEL_NEWEST, &change, &command);
     /* if this fails, it has answered with the error */
     (void) raftd_propose(raftd, &command, ticket, span_of("cluster"));
 }

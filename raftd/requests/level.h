@@ -9,11 +9,11 @@
 
 struct raftd;
 
-/* For the leader, before it proposes something that needs the newest level. Returns 0 if the
- * cluster has it, or if this node is alone: then the level is raised first. Otherwise returns an
+/* For the leader, before it proposes something that needs `level`. Returns 0 if the cluster has it,
+ * or if this node is alone: then it goes to that level first, and no higher. Otherwise returns an
  * error, usually ERR_UNSUPPORTED, and `detail` says that `feature` needs `adminctl cluster
  * upgrade`. */
-int level_need(struct raftd *raftd, const char *feature, struct buf *detail);
+int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail);
 
 /* Shut out the releases that do not support the catalogue's level: from the bus, and from the
  * journal. Call it at the start, and when the mode has changed. */

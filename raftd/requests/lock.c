@@ -49,7 +49,7 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
     } else if (*ret_kind == SPEC_GROUP ? mask >> SPEC_GROUP_MAX_WAITING != 0
                                        : mask >> SPEC_STREAM_LABELS != 0) {
-        error = level_need(self, "a lock of this field", problem);
+        error = level_need(self, CLUSTER_LEVEL_GROUPS, "a lock of this field", problem);
     }
     return error;
 }

@@ -117,7 +117,8 @@ int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t 
     bool changes = repair->step == RAILGUN__REPAIR__STEP__CHOOSE;
     /* A lone node raises its level for the change only. In a cluster, older logds cannot report. */
     bool is_alone = catalog_nodes(raftd_catalog(self)) == NULL;
-    int error = changes || !is_alone ? level_need(self, "stream repair", detail) : 0;
+    int error =
+        changes || !is_alone ? level_need(self, CLUSTER_LEVEL_REPAIR, "stream repair", detail) : 0;
     if (error == 0 && changes) {
         error = request->accept_loss ? choose(self, repair->choice, ticket) : ERR_BAD_REQUEST;
     } else if (error == 0) {

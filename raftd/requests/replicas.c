@@ -124,8 +124,9 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
                            "was created with one replica");
         return ERR_BAD_REQUEST;
     }
-    int error =
-        count != CATALOG_REPLICAS_USUAL ? level_need(self, "this number of nodes", detail) : 0;
+    int error = count != CATALOG_REPLICAS_USUAL
+                    ? level_need(self, CLUSTER_LEVEL_PLAN, "this number of nodes", detail)
+                    : 0;
     for (size_t i = 0; i < count && error == 0; i++) {
         error = check_node(self, request->nodes[i], detail);
     }

@@ -290,9 +290,14 @@ TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
     ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
 }
 
-static bool has_version_2(void *logd)
+static bool has_level_3(void *logd)
 {
-    return journal_is_version_2(((const struct logd *) logd)->journal);
+    return logd_has_level(logd, 3);
+}
+
+static bool has_level_4(void *logd)
+{
+    return logd_has_level(logd, 4);
 }
 
 TEST_WITHIN(a_follower_whose_raftd_is_behind_learns_the_level_before_it_stores_entries, 60)
@@ -303,13 +308,16 @@ TEST_WITHIN(a_follower_whose_raftd_is_behind_learns_the_level_before_it_stores_e
     const struct logd *follower = trio.nodes[(leader + 1) % TRIO].node.logd;
     ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
     trio_agree(&trio);
-    ck_assert(!journal_is_version_2(follower->journal));
-    trio.level = CLUSTER_LEVEL_NEWEST;
-    trio_tell(&trio, leader);
-    trio_run_until(&trio, has_version_2, trio.nodes[leader].node.logd);
-    ck_assert_uint_eq(trio_publish(&trio, 2, 1), 2);
-    trio_agree(&trio);
-    ck_assert(journal_is_version_2(follower->journal));
+    ck_assert_uint_eq(journal_version(follower->journal), 1);
+    for (uint32_t version = 2; version <= 3; version++) {
+        trio.level = version + 1;
+        trio_tell(&trio, leader);
+        trio_run_until(&trio, version == 2 ? has_level_3 : has_level_4,
+                       trio.nodes[leader].node.logd);
+        ck_assert_uint_eq(trio_publish(&trio, version, 1), version);
+        trio_agree(&trio);
+        ck_assert_uint_eq(journal_version(follower->journal), version);
+    }
 }
 
 TEST_WITHIN(a_stream_does_not_return_at_once_to_a_node_that_shuts_down, 60)

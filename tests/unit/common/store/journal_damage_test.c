@@ -376,7 +376,7 @@ TEST(a_newer_version_is_refused)
     journal_file_header_put(&header, block);
     ck_assert_int_eq(journal_file_header_get(block, &header), 0);
     /* The header has a newer version, and a correct checksum. */
-    bytes_put_u32(block + 8, JOURNAL_VERSION_2 + 1);
+    bytes_put_u32(block + 8, JOURNAL_VERSION_MAX + 1);
     bytes_put_u32(block + 52, crc32c_extend(0, span_make(block, 52)));
     damage(dir, "0000000001.jnl", 0, block, 2048);
     struct journal_options options = lib_options(dir);

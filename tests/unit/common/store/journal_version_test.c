@@ -1,4 +1,4 @@
-/* Once a journal is told to use version 2, it always has a file that older releases refuse. */
+/* Once a journal is told to raise its version, it always has a file that older releases refuse. */
 #include "tests/lib/test.h"
 
 #include <inttypes.h>
@@ -22,14 +22,14 @@ static uint32_t last_version(const struct journal *journal, const char *dir)
     return version;
 }
 
-TEST(a_journal_gets_version_2_only_when_told_and_keeps_it_after_a_restart)
+TEST(a_journal_gets_a_higher_version_only_when_told_and_keeps_it_after_a_restart)
 {
     const char *dir = test_folder();
     struct seen *seen = MEM_NEW(struct seen);
     struct journal *journal = lib_open(dir, NULL);
     lib_fill(journal, GROUP, 1, 3, ENTRY_BYTES);
     ck_assert_uint_eq(last_version(journal, dir), 1);
-    ck_assert_int_eq(journal_use_version_2(journal), 0);
+    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
     ck_assert_uint_eq(last_version(journal, dir), 2);
     journal_close(&journal);
 
@@ -39,6 +39,13 @@ TEST(a_journal_gets_version_2_only_when_told_and_keeps_it_after_a_restart)
     lib_fill(journal, GROUP, 4, 25, ENTRY_BYTES);
     ck_assert_uint_gt(journal_durable_upto(journal) >> 32, 1);
     ck_assert_uint_eq(last_version(journal, dir), 2);
+    ck_assert_int_eq(journal_raise_version(journal, 3), 0);
+    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
+    ck_assert_uint_eq(last_version(journal, dir), 3);
+    journal_close(&journal);
+
+    journal = lib_open(dir, NULL);
+    ck_assert_uint_eq(journal_version(journal), 3);
     journal_close(&journal);
     mem_free(seen);
 }
@@ -55,7 +62,7 @@ TEST(a_file_that_was_prepared_earlier_gets_version_2_before_the_older_ones_are_r
     struct journal *journal = lib_open(dir, NULL);
     lib_fill(journal, GROUP, 1, 9, ENTRY_BYTES);
     ck_assert(lib_eventually(has_second_file, dir));
-    ck_assert_int_eq(journal_use_version_2(journal), 0);
+    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
     lib_fill(journal, GROUP, 10, 3, ENTRY_BYTES);
     ck_assert_uint_eq(journal_durable_upto(journal) >> 32, 2);
     journal_release_before(journal, journal_durable_upto(journal));
