@@ -122,8 +122,11 @@ int nats_parse(struct span input, uint64_t payload_max, struct nats_command *ret
         self->queue = span_make(words[2].data, count == 4 ? words[2].size : 0);
         self->sid = words[count - 1];
     } else if (is_op(words[0], "UNSUB")) {
-        if (count != 2 && (count != 3 || str_to_u64(words[2], &self->max) != 0)) {
+        if (count != 2 && count != 3) {
             return malformed(self, "Parser Error");
+        }
+        if (count == 3 && str_to_u64(words[2], &self->max) != 0) {
+            self->max = 0; /* such as -1: NATS ends the subscription at once, too */
         }
         self->op = NATS_UNSUB;
         self->sid = words[1];
@@ -258,6 +261,11 @@ void nats_headers_write(struct span message, struct buf *block)
 
 /* --- subjects --- */
 
+bool nats_has_room_for_word(size_t words, size_t size)
+{
+    return words < TOPIC_WORDS_MAX && size + 2 <= TOPIC_SIZE_MAX;
+}
+
 const char *nats_matcher(struct span subject, struct buf *matcher)
 {
     struct span rest = subject;
@@ -277,7 +285,9 @@ const char *nats_matcher(struct span subject, struct buf *matcher)
         buf_append_text(matcher, count > 1 ? "." : "");
         buf_append(matcher, span_is(word, ">") ? span_of("*") : word);
         inbox_size = count == 2 ? matcher->size : inbox_size;
-        buf_append_text(matcher, span_is(word, ">") ? ".#" : "");
+        if (span_is(word, ">") && nats_has_room_for_word(count, subject.size)) {
+            buf_append_text(matcher, ".#");
+        }
     }
     const char *problem = topic_check_matcher(buf_span(matcher));
     matcher->size = is_inbox ? inbox_size : matcher->size;

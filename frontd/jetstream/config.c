@@ -15,10 +15,13 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/gateway/nats_wire.h"
+
 #define AT(name)        RAILGUN__START__AT__AT_##name
 #define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name
 
 enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
+enum { LABEL_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matchers */
 
 /* --- objects --- */
 
@@ -175,10 +178,11 @@ bool jet_matcher_append(struct buf *out, struct span subject)
 {
     size_t start = out->size;
     bool is_valid = subject.size != 0 && subject.data[subject.size - 1] != '.';
-    while (subject.size != 0) {
+    for (size_t count = 1, size = subject.size; subject.size != 0; count++) {
         struct span word = str_take(&subject, '.');
+        struct span rest = span_of(nats_has_room_for_word(count, size) ? "*.#" : "*");
         is_valid = is_valid && !span_is(word, "#");
-        buf_append(out, span_is(word, ">") && subject.size == 0 ? span_of("*.#") : word);
+        buf_append(out, span_is(word, ">") && subject.size == 0 ? rest : word);
         buf_append_text(out, subject.size != 0 ? "." : "");
     }
     return is_valid && topic_check_matcher(span_make(out->data + start, out->size - start)) == NULL;
@@ -525,16 +529,20 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     struct buf given = {0};
     struct buf label = {0};
     struct buf subjects = {0};
+    (void) jet_object_read(&config, json);
+    struct span list = jet_json(&config, "subjects");
+    bool has_subjects = is_absent(list) || matchers_append(&subjects, list, ' ');
     object_begin(&given, json, name);
+    buf_append_text(&given, list.size > LABEL_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
+    buf_release(&config.bytes);
     bool is_valid = object_end(&label, stream_settings, &given, problem);
     (void) jet_object_read(&config, buf_span(&label));
     if (is_valid && span_is(jet_text(&config, "discard"), "new") &&
         (jet_number(&config, "max_msgs") != 0 || jet_number(&config, "max_bytes") != 0)) {
         is_valid = refuse(problem, span_of("discard new with a limit"), JET_UNSUPPORTED);
     }
-    if (is_valid &&
-        (!matchers_append(&subjects, jet_json(&config, "subjects"), ' ') ||
-         (subjects.size == 0 && old.size == 0 && !jet_matcher_append(&subjects, name)))) {
+    if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
+                                       !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
     }
     if (is_valid && strstr(buf_text(&subjects), "$JS.EVENT.") != NULL) {
@@ -558,12 +566,18 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
 {
     struct span label = jet_label(pb_find_bytes(spec, STREAM_SPEC__LABELS), JET_LABEL_CONFIG);
     struct span dedup = pb_find_bytes(spec, STREAM_SPEC__DEDUP);
+    struct span subjects = pb_find_bytes(spec, STREAM_SPEC__SUBJECTS);
     struct jet_object stored;
     struct buf all = {0};
+    struct buf stored_subjects = {0};
     object_begin(&all, jet_object_read(&stored, label) ? label : span_of(""), name);
     buf_append_text(&all, ",\"description\":");
     json_string(&all, pb_find_bytes(spec, STREAM_SPEC__DESCRIPTION));
-    subjects_append(&all, "subjects", pb_find_bytes(spec, STREAM_SPEC__SUBJECTS), ' ');
+    if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
+        !span_equal(buf_span(&stored_subjects), subjects)) {
+        subjects_append(&all, "subjects", subjects, ' ');
+    }
+    buf_release(&stored_subjects);
     buf_printf(&all, ",\"retention\":\"%s\"",
                retention_name(pb_find_varint(spec, STREAM_SPEC__RETENTION)));
     number_append(&all, "num_replicas", pb_find_varint(spec, STREAM_SPEC__REPLICAS));

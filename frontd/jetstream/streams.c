@@ -135,7 +135,13 @@ void jet_stream_delete(struct jet_call *call, struct span json)
 
 static void purged(struct jet_call *call, const struct jet_answer *answer)
 {
-    if (!jet_has_failed(call, answer)) {
+    uint64_t end = pb_find_varint(answer->body, ERROR__NEXT_OFFSET);
+    if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
+        struct buf body = {0};
+        pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
+        pb_append_varint(&body, PURGE__BEFORE, end);
+        jet_ask(call, 0, BODY(PURGE), &body, purged);
+    } else if (!jet_has_failed(call, answer)) {
         buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}",
                    pb_find_varint(answer->body, PURGE_OK__PURGED));
         jet_info_done(call);

@@ -28,7 +28,7 @@ const char *subjects_check(struct span text)
     const char *reason = text.size != 0 && text.data[text.size - 1] == ' ' ? spaces : NULL;
     for (unsigned count = 0; reason == NULL && text.size != 0; count++) {
         struct span matcher = take_matcher(&text);
-        reason = count == SUBJECTS_MAX ? "more than 64 subjects"
+        reason = count == SUBJECTS_MAX ? "more than 1000 subjects"
                  : matcher.size == 0   ? spaces
                                        : topic_check_matcher(matcher);
     }
@@ -58,14 +58,33 @@ static bool matchers_overlap(const struct matcher *a, const struct matcher *b)
     return reached[a->count][b->count];
 }
 
+/* Do they differ before either has a wildcard? It spares most pairs the full comparison. */
+static bool begin_differently(struct span a, struct span b)
+{
+    for (size_t i = 0; i < a.size && i < b.size; i++) {
+        if (a.data[i] == '*' || a.data[i] == '#' || b.data[i] == '*' || b.data[i] == '#') {
+            return false;
+        }
+        if (a.data[i] != b.data[i]) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool subjects_overlap(struct span one, struct span other)
 {
     struct matcher a;
     struct matcher b;
     while (one.size != 0 && other.size != 0) {
-        a.count = topic_split(take_matcher(&one), a.words);
+        struct span first = take_matcher(&one);
+        a.count = topic_split(first, a.words);
         for (struct span rest = other; rest.size != 0;) {
-            b.count = topic_split(take_matcher(&rest), b.words);
+            struct span second = take_matcher(&rest);
+            if (begin_differently(first, second)) {
+                continue;
+            }
+            b.count = topic_split(second, b.words);
             if (matchers_overlap(&a, &b)) {
                 return true;
             }

@@ -3,10 +3,34 @@
 import json
 
 from gateway_node import HERE, Node, build_dir, main, run
+from nats_test import Raw
 
 
 def test_streams_are_created_listed_updated_purged_and_deleted(node: Node) -> None:
     node.javascript("jetstream.mjs", "streams")
+
+
+def test_a_purge_beyond_the_last_sequence_removes_everything(node: Node) -> None:
+    client = Raw(node)
+    client.request("$JS.API.STREAM.CREATE.far")
+    assert [client.request("far")["seq"] for _ in range(3)] == [1, 2, 3]
+    assert client.request("$JS.API.STREAM.PURGE.far", {"seq": 100}).get("purged") == 3
+
+
+def test_a_stream_has_many_subjects_and_long_ones(node: Node) -> None:
+    client = Raw(node)
+    deep = "deep." * 15
+    many = [f"many.customer-{number}.orders.created.>" for number in range(999)]
+    for name, subjects, sent in ("many", many, many[-1][:-1]), ("deep", [deep + ">"], deep):
+        for _ in range(2):
+            info = client.request(f"$JS.API.STREAM.CREATE.{name}", {"subjects": subjects})
+            assert info.get("config", {}).get("subjects") == subjects, info
+        assert client.request(sent + "x") == {"stream": name, "seq": 1}
+        rival = client.request("$JS.API.STREAM.CREATE.rival", {"subjects": ["r", sent + "*"]})
+        assert rival["error"]["err_code"] == 10065
+        config = {"ack_policy": "explicit", "filter_subject": sent + ">"}
+        info = client.request(f"$JS.API.CONSUMER.CREATE.{name}.c", {"config": config})
+        assert (info["config"]["filter_subject"], info["num_pending"]) == (sent + ">", 1)
 
 
 def test_publishes_are_stored_once_and_only_as_expected(node: Node) -> None:

@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import threading
 from pathlib import Path
+from typing import Any
 
 from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
 
@@ -42,6 +43,13 @@ class Raw:
         while (line := self.file.readline()) not in (b"PONG\r\n", b""):
             lines.append(line.decode())
         return "".join(lines)
+
+    def request(self, subject: str, body: object = None) -> Any:
+        """Send a request with JSON, and return its answer. The connection must be idle."""
+        text = json.dumps(body or {})
+        self.send(f"SUB _INBOX.api r\r\nPUB {subject} _INBOX.api {len(text)}\r\n{text}\r\n")
+        assert self.line().startswith("MSG _INBOX.api r ")
+        return json.loads(self.line())
 
     def line(self) -> str:
         """Wait for a line."""
@@ -104,6 +112,17 @@ def test_headers_keep_their_order_and_are_left_out_for_old_clients(node: Node) -
     assert old.ask() == "MSG h 1 r 1\r\nx\r\n"
     node.adminctl("es", "pub", "h", "x", "--header", "k=a\r\nb")
     assert [client.line() for _ in range(3)][2] == "k: a%0D%0Ab\r\n"
+
+
+def test_a_negative_maximum_ends_a_subscription_at_once(node: Node) -> None:
+    text = "SUB u 1\r\nSUB u 2\r\nUNSUB 1 -1\r\nPUB u 0\r\n\r\n"
+    assert Raw(node).ask(text) == "MSG u 2 0\r\n\r\n"
+
+
+def test_the_longest_subjects_may_end_in_a_wildcard(node: Node) -> None:
+    for start in "w." * 15, "w" * 253 + ".":
+        text = f"SUB {start}> 1\r\nPUB {start[:-1]} 0\r\n\r\nPUB {start}x 0\r\n\r\n"
+        assert Raw(node).ask(text) == f"MSG {start}x 1 0\r\n\r\n"
 
 
 def test_an_inbox_gives_each_subscription_only_its_subjects(node: Node) -> None:
