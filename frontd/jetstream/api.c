@@ -109,6 +109,10 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
             buf_append_byte(&names, ',');
         }
     }
+    if (total == 0 && matcher.size != 0 && call->jet->host->is_isolated(call->jet->client)) {
+        jet_refuse(call, JET_NO_STREAM, ""); /* it is sent as "unavailable" */
+        return;
+    }
     buf_printf(&call->data,
                "{\"total\":%" PRIu64 ",\"offset\":%" PRIu64 ",\"limit\":%" PRIu64 ",\"%s\":[%s",
                total, offset, limit, call->lists_groups ? "consumers" : "streams",

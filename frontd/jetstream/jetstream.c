@@ -127,6 +127,11 @@ void jet_send_status(struct jet *self, struct span to, const char *status)
 void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text)
 {
     struct buf out = {0};
+    if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
+        self->host->is_isolated(self->client)) {
+        code = JET_UNAVAILABLE;
+        text = "this node is cut off or outdated, and does not know the name";
+    }
     bool is_missing = code == JET_NO_STREAM || code == JET_NO_CONSUMER || code == JET_NO_MESSAGE;
     int status = code == JET_UNAVAILABLE ? 503 : 400;
     buf_printf(&out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":",
@@ -241,10 +246,12 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
         bool is_pull = take_prefix(&rest, "API.CONSUMER.MSG.NEXT.");
         /* another node may just have created or changed what the request names */
         if ((!is_pull || hash_get(self->members, rest) == NULL) &&
+            !self->host->is_isolated(self->client) &&
             !to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
             conn_block(self->client->conn);
             return JET_AGAIN;
         }
+        self->catalog_mark = 0;
         jet_flush(self);
         if (is_pull) {
             jet_pull_request(self, rest, message->reply, message->payload);

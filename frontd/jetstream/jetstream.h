@@ -21,6 +21,8 @@ struct jet_host {
     bool (*send)(struct gateway_client *client, struct span to, const struct nats_message *message);
     /* Is there a subscription with exactly this subject and queue group (empty: none)? */
     bool (*is_bound)(struct gateway_client *client, struct span subject, struct span queue);
+    /* May this node's catalogue lack streams and consumers, so that waiting does not help? */
+    bool (*is_isolated)(struct gateway_client *client);
     /* Report that a PUB without a reply subject has failed. */
     void (*refuse)(struct gateway_client *client, struct span subject, const char *reason);
 };

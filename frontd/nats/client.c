@@ -302,6 +302,7 @@ static void client_closed(struct gateway_client *gateway)
     jet_destroy(&self->jet);
     nats_batches_free(self);
     nats_subscriptions_free(self);
+    list_remove(&self->link);
     self->nats->connections--;
     mem_free(self);
 }
@@ -319,6 +320,7 @@ static void nats_begin(void *state, struct session *session)
     struct nats_client *self = MEM_NEW(struct nats_client);
     self->nats = state;
     self->nats->connections++;
+    list_push_back(&self->nats->clients, &self->link);
     self->options = (struct nats_options){.is_verbose = true, .has_echo = true};
     self->by_sid = hash_new();
     self->by_subject = hash_new();
@@ -329,7 +331,11 @@ static void nats_begin(void *state, struct session *session)
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(session->frontd->loop, &self->timer,
                      session->frontd->settings->hello_timeout_ms);
-    send_info(self);
+    if (nats_is_turned_away(self)) {
+        conn_finish(self->gateway.conn); /* after an INFO, nats.js would wait for 20 s */
+    } else {
+        send_info(self);
+    }
 }
 
 static uint64_t read_connections(void *ud)
@@ -347,6 +353,9 @@ static void *nats_start(struct frontd *frontd)
     self->jetstream = jetstream_new(frontd);
     self->payload_max = record_max - min_u64(RECORD_OVERHEAD, record_max * 3 / 4);
     uuid_format(&id, self->id);
+    list_init(&self->clients);
+    wheel_timer_init(&self->isolation_timer, nats_isolation_look, self);
+    loop_timer_start(frontd->loop, &self->isolation_timer, 0);
     self->received = metrics_counter(metrics, "railgun_nats_received_total");
     self->refused = metrics_counter(metrics, "railgun_nats_refused_total");
     self->sent = metrics_counter(metrics, "railgun_nats_sent_total");
@@ -357,6 +366,8 @@ static void *nats_start(struct frontd *frontd)
 static void nats_stop(void *state)
 {
     struct nats *self = state;
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->isolation_timer);
+    nats_departures_free(self);
     jetstream_destroy(&self->jetstream);
     buf_release(&self->out);
     buf_release(&self->block);

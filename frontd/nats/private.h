@@ -1,5 +1,5 @@
-/* private: a NATS connection, shared by client.c (commands, login, errors), publish.c and
- * subscribe.c. */
+/* private: a NATS connection, shared by client.c (commands, login, errors), publish.c,
+ * subscribe.c and isolated.c. */
 #ifndef FRONTD_NATS_PRIVATE_H
 #define FRONTD_NATS_PRIVATE_H
 
@@ -20,7 +20,11 @@ struct nats {
     struct buf out;     /* these three are empty between uses */
     struct buf block;   /* headers on their way out */
     struct buf headers; /* headers on their way in */
+    struct list clients;
     uint64_t connections;
+    struct wheel_timer isolation_timer;
+    uint64_t cut_off_ms;       /* since when most nodes are out of reach; 0: they are not */
+    struct hash64 *departures; /* when each client and host was sent away; NULL: none is */
     uint64_t *received;
     uint64_t *sent;
     uint64_t *refused;
@@ -28,13 +32,16 @@ struct nats {
 
 struct nats_client {
     struct gateway_client gateway;
+    struct list link;
     struct nats *nats;
     struct jet *jet;             /* NULL before the login */
     struct nats_options options; /* without its texts */
     bool has_connected;
-    bool is_leaving; /* it was told to use another server */
-    bool is_waiting; /* a command waits for answers */
-    unsigned pings;  /* sent since the last command */
+    bool is_leaving;   /* it was told to use another server */
+    bool is_waiting;   /* a command waits for answers */
+    bool has_had_turn; /* this isolated node has sent it away, or lets it stay */
+    uint64_t warn_ms;  /* no warning about that before this time */
+    unsigned pings;    /* sent since the last command */
     struct wheel_timer timer;
     uint32_t last_number; /* corrs and channels come from one sequence */
 
@@ -58,6 +65,18 @@ uint32_t nats_next_number(struct nats_client *self);
 void nats_refuse(struct nats_client *self, const char *what, struct span subject,
                  struct span reason);
 
+/* --- isolated.c --- */
+
+/* May the catalogue here lack streams, for longer than a moment? */
+bool nats_is_isolated(const struct nats *self);
+/* Must this new connection try the other nodes? */
+bool nats_is_turned_away(const struct nats_client *self);
+/* Call it for a plain publish that no stream has taken. */
+void nats_warn_if_isolated(struct nats_client *self, struct span subject);
+/* The function of `isolation_timer`. */
+void nats_isolation_look(struct wheel_timer *timer, void *ud);
+void nats_departures_free(struct nats *self);
+
 /* --- publish.c --- */
 
 extern const struct jet_host nats_jet_host;
@@ -73,6 +92,8 @@ void nats_batches_free(struct nats_client *self);
 
 void nats_subscribe(struct nats_client *self, const struct nats_command *command);
 void nats_unsubscribe(struct nats_client *self, const struct nats_command *command);
+/* The subject of a subscription; empty: there is none. */
+struct span nats_subject_of(const struct nats_client *self, struct span sid);
 /* As in struct jet_host. */
 bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue);
 /* Handle a frame on a subscription's channel. */

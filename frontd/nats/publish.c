@@ -161,7 +161,17 @@ static void host_refuse(struct gateway_client *client, struct span subject, cons
     nats_refuse((struct nats_client *) client, "Publish", subject, span_of(reason));
 }
 
-const struct jet_host nats_jet_host = {host_send, nats_is_bound, host_refuse};
+static bool host_is_isolated(struct gateway_client *client)
+{
+    return nats_is_isolated(((struct nats_client *) client)->nats);
+}
+
+const struct jet_host nats_jet_host = {
+    .send = host_send,
+    .is_bound = nats_is_bound,
+    .is_isolated = host_is_isolated,
+    .refuse = host_refuse,
+};
 
 /* A subscription must see the messages after it, and what they cause. But JetStream's answers need
  * no route, and a confirmation takes seconds while a node hangs. */
@@ -179,6 +189,9 @@ bool nats_publish(struct nats_client *self, const struct nats_message *message)
     *self->nats->received += result != JET_AGAIN;
     if (result == JET_NONE || (result == JET_STORED && auth_may(self->gateway.session, &wish))) {
         publish(self, message, result == JET_STORED);
+    }
+    if (result == JET_NONE && message->reply.size == 0) {
+        nats_warn_if_isolated(self, message->subject);
     }
     return result != JET_AGAIN;
 }

@@ -193,6 +193,12 @@ void nats_unsubscribe(struct nats_client *self, const struct nats_command *comma
     }
 }
 
+struct span nats_subject_of(const struct nats_client *self, struct span sid)
+{
+    const struct nats_subscription *one = hash_get(self->by_sid, sid);
+    return one != NULL ? one->subject : span_of("");
+}
+
 /* --- messages --- */
 
 static uint8_t *put_word(uint8_t *at, struct span word)

@@ -96,7 +96,9 @@ class Node:
 
     def address(self, protocol: str) -> str:
         """Return host:port for "nats" or "kafka"."""
-        return (self.dir / f"run/frontd-15.{protocol}.address").read_text().strip()
+        address = (self.dir / f"run/frontd-15.{protocol}.address").read_text().strip()
+        host = self.env.get("RAILGUN_FRONTD_LISTEN_ADVERTISE") if self.prefix else None
+        return f"{host}:{address.rpartition(':')[2]}" if host else address
 
     def log(self) -> str:
         """Return the log of the gateway."""

@@ -1,0 +1,150 @@
+/* isolated: sends clients to other nodes while this one would lose their messages. That is so when
+ * its catalogue is outdated, or when it does not reach most nodes.
+ *
+ * An outdated node knows that others are better, so it closes all connections and lets nobody in.
+ * A node that reaches no others cannot tell whether it is cut off or they are down. It closes each
+ * client's connection once. One that comes back after a while has found no other node, and may
+ * stay. Must never let a plain publish pass in silence that a new stream might have stored. */
+#include "frontd/nats/private.h"
+
+#include "common/base/mem.h"
+#include "common/base/topic.h"
+#include "common/daemon/freshness.h"
+#include "common/run/log.h"
+
+#include "frontd/catalog/peers.h"
+#include "frontd/stream/to_logd.h"
+
+enum {
+    LOOK_MS = 250,
+    CUT_OFF_MS = 1000, /* sessions that begin or restart take less */
+    VISIT_MS = 2000,   /* a new client learns the other addresses, and a short program finishes */
+    AWAY_MS = 500,     /* some clients try the same node first */
+    RETURN_MS = 60000, /* a client may wait 20 s for each node that does not answer */
+    WARN_MS = 1000,    /* between two warnings for one client */
+    DEPARTURES_MAX = 1 << 20,
+};
+
+static uint64_t now_of(const struct nats *self)
+{
+    return loop_now_ms(self->frontd->loop);
+}
+
+static bool is_cut_off(const struct nats *self)
+{
+    return self->cut_off_ms != 0 && now_of(self) >= self->cut_off_ms + CUT_OFF_MS;
+}
+
+static bool has_other_gateway(const struct nats *self)
+{
+    const struct peers *peers = self->frontd->peers;
+    size_t i = 0;
+    while (i < peers->count && peers->nats[i][0] == '\0') {
+        i++;
+    }
+    return i < peers->count;
+}
+
+bool nats_is_isolated(const struct nats *self)
+{
+    return is_cut_off(self) || freshness_is_stuck(self->frontd->freshness);
+}
+
+static bool is_closed(const struct nats *self)
+{
+    return freshness_is_stuck(self->frontd->freshness) && self->cut_off_ms == 0 &&
+           has_other_gateway(self);
+}
+
+void nats_warn_if_isolated(struct nats_client *self, struct span subject)
+{
+    if (!nats_is_isolated(self->nats) || now_of(self->nats) < self->warn_ms ||
+        span_begins_with(subject, span_of(TOPIC_INBOX))) {
+        return;
+    }
+    self->warn_ms = now_of(self->nats) + WARN_MS;
+    nats_refuse(self, "Publish", subject,
+                span_of("this node is cut off or outdated, so messages may not reach other nodes "
+                        "and new streams"));
+}
+
+static uint64_t host_of(const struct nats_client *self)
+{
+    const char *address = self->gateway.session->address_text;
+    const char *port = strrchr(address, ':');
+    return hash_bytes(span_make(address, port != NULL ? (size_t) (port - address) : 0), 0);
+}
+
+bool nats_is_turned_away(const struct nats_client *self)
+{
+    const struct nats *nats = self->nats;
+    const uint64_t *left_ms =
+        nats->departures != NULL ? hash64_get(nats->departures, host_of(self)) : NULL;
+    return is_closed(nats) || (left_ms != NULL && now_of(nats) < *left_ms + AWAY_MS);
+}
+
+static void departure_note(struct nats *self, uint64_t key)
+{
+    uint64_t now_ms = now_of(self);
+    if (hash64_count(self->departures) < DEPARTURES_MAX) {
+        mem_free(hash64_put(self->departures, key, mem_copy(&now_ms, sizeof(now_ms))));
+    }
+}
+
+static void send_away_once(struct nats *self, struct nats_client *client)
+{
+    /* its next connection has the same host and the same first subscription */
+    uint64_t key = hash_bytes(nats_subject_of(client, span_of("1")), host_of(client));
+    uint64_t since_ms = client->gateway.session->greeted_ms;
+    const uint64_t *left_ms = hash64_get(self->departures, key);
+    bool is_known = left_ms != NULL && since_ms < *left_ms + RETURN_MS;
+    client->has_had_turn = true;
+    if (!is_known) {
+        departure_note(self, key);
+    }
+    if (!is_known || since_ms < *left_ms) {
+        departure_note(self, host_of(client));
+        conn_finish(client->gateway.conn);
+    }
+}
+
+void nats_departures_free(struct nats *self)
+{
+    uint64_t *left_ms = NULL;
+    size_t cursor = 0;
+    while (self->departures != NULL && (left_ms = hash64_next(self->departures, &cursor)) != NULL) {
+        mem_free(left_ms);
+    }
+    hash64_destroy(&self->departures);
+}
+
+void nats_isolation_look(struct wheel_timer *timer, void *ud)
+{
+    struct nats *self = ud;
+    bool was_isolated = self->departures != NULL;
+    loop_timer_start(self->frontd->loop, timer, LOOK_MS);
+    if (!to_logd_is_cut_off(self->frontd->logd)) {
+        self->cut_off_ms = 0;
+    } else if (self->cut_off_ms == 0) {
+        self->cut_off_ms = now_of(self);
+    }
+    if (!nats_is_isolated(self) || !has_other_gateway(self)) {
+        nats_departures_free(self);
+        return;
+    }
+    if (!was_isolated) {
+        log_warn("NATS clients are sent to other nodes", "reason=\"%s\"",
+                 is_cut_off(self) ? "most nodes are out of reach" : "the catalogue is outdated");
+        self->departures = hash64_new();
+    }
+    LIST_FOREACH (&self->clients, node) {
+        struct nats_client *client = LIST_ENTRY(node, struct nats_client, link);
+        client->has_had_turn &= was_isolated;
+        if (is_closed(self)) {
+            conn_finish(client->gateway.conn);
+        } else if (client->gateway.is_logged_in && !client->has_had_turn &&
+                   now_of(self) >= client->gateway.session->greeted_ms + VISIT_MS) {
+            send_away_once(self, client);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+"""NATS clients of a node whose catalogue is outdated, or that is cut off from the other two."""
+
+import subprocess
+from contextlib import ExitStack, suppress
+
+from gateway_cluster import Cluster, enter_network
+from gateway_node import HERE, Node, wait_for
+from nats_test import Raw
+
+NEWS = "MSG news 1 0\r\n\r\n"
+
+
+def read_to_the_end(client: Raw) -> None:
+    with suppress(ConnectionError):
+        while line := client.line():
+            assert line.startswith(("INFO", "-ERR")), line
+
+
+def is_let_in(node: Node) -> bool:
+    with suppress(ConnectionError, ValueError):  # there is no INFO
+        return NEWS in Raw(node).ask("SUB news 1\r\nPUB news 0\r\n\r\n")
+    return False
+
+
+def subscriber(node: Node, subject: str = "news") -> Raw:
+    client = Raw(node)
+    assert client.ask(f"SUB {subject} 1\r\n") == ""
+    return client
+
+
+def check_an_outdated_node_takes_no_clients(cluster: Cluster) -> None:
+    first, _, third = cluster.nodes
+    client = subscriber(third)
+    with cluster.hang(2, "raftd"):
+        assert client.ask("PUB news 0\r\n\r\n") == NEWS  # it lacks nothing yet
+        wait_for(lambda: "config" in Raw(first).request("$JS.API.STREAM.CREATE.orders"))
+        read_to_the_end(client)
+        assert not is_let_in(third)
+    wait_for(lambda: is_let_in(third))
+    assert Raw(third).request("orders")["seq"] == 1
+
+
+def check_all_serve_without_a_leader_of_the_catalogue(cluster: Cluster) -> None:
+    client = subscriber(cluster.nodes[2])
+    with cluster.hang(0, "raftd"), cluster.hang(1, "raftd"):
+        assert client.request("$JS.API.STREAM.INFO.orders")["state"]["messages"] == 1
+        assert Raw(cluster.nodes[0]).ask("PUB news 0\r\n\r\n") == ""
+        assert client.line() + client.line() == NEWS
+
+
+def check_a_cut_off_node_serves_only_those_who_come_back(cluster: Cluster) -> None:
+    third = cluster.nodes[2]
+    client = subscriber(third)
+    with cluster.cut(2, 0, 1):
+        read_to_the_end(client)
+        wait_for(lambda: is_let_in(third))
+        client = subscriber(third)
+        read_to_the_end(subscriber(third, "other"))  # a later one, so the first had its turn
+        said = client.ask("PUB news 0\r\n\r\n")
+        assert NEWS in said and 'Publish to "news": this node is cut off' in said, said
+        for subject, body in ("INFO.new", {}), ("NAMES", {"subject": "new"}):
+            assert client.request(f"$JS.API.STREAM.{subject}", body)["error"]["code"] == 503
+    wait_for(lambda: is_let_in(third) and Raw(third).ask("PUB nobody 0\r\n\r\n") == "")
+
+
+def check_nats_js_leaves_a_cut_off_node(cluster: Cluster) -> None:
+    command = ["node", str(HERE / "nats_moving.mjs"), cluster.nodes[2].address("nats")]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
+        try:
+            assert client.stdout and client.stdout.readline() == "ready\n"
+            with cluster.cut(2, 0, 1):
+                assert client.stdout.readline().strip() != cluster.nodes[2].address("nats")
+                assert "hi" in cluster.nodes[0].adminctl("req", "echo", "hi", "--timeout", "60s")
+        finally:
+            client.kill()
+
+
+def main() -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(stack, "--nats")
+        wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in cluster.nodes))
+        for check in (
+            check_an_outdated_node_takes_no_clients,
+            check_all_serve_without_a_leader_of_the_catalogue,
+            check_a_cut_off_node_serves_only_those_who_come_back,
+            check_nats_js_leaves_a_cut_off_node,
+        ):
+            check(cluster)
+            cluster.wait_until_healthy()
+    print("4 passed, 0 failed")
+
+
+if __name__ == "__main__" and enter_network():
+    main()
