@@ -87,13 +87,14 @@ class Handler(BaseHTTPRequestHandler):
         if State.fails("lost"):
             self.close_connection = True
             return
+        is_half = State.fails("half")
         self.send_response(status)
         for name, value in (headers or {}).items():
             self.send_header(name, value)
-        self.send_header("Content-Length", str(len(body) + (1 if State.fails("half") else 0)))
+        self.send_header("Content-Length", str(len(body) + (1 if is_half else 0)))
         self.end_headers()
-        self.wfile.write(body[: len(body) // 2] if State.fails("half") else body)
-        self.close_connection = self.close_connection or State.fails("half")
+        self.wfile.write(body[: len(body) // 2] if is_half else body)
+        self.close_connection = self.close_connection or is_half
 
     def refuse(self, status: int, code: str, more: str = "") -> None:
         """Answer with an error."""
@@ -136,10 +137,10 @@ class Handler(BaseHTTPRequestHandler):
         """Answer any request."""
         body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
         if self.path.startswith("/fail/"):
-            State.kind = ""
-            self.answer(200)
+            # The state changes first: the next request may come as soon as the answer is sent.
             _, _, State.kind, left = self.path.split("/")
             State.left = int(left)
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
             return
         if self.path == "/names":
             self.answer(200, "\n".join(sorted(State.objects)).encode())
