@@ -18,7 +18,8 @@
 #include "common/run/address.h"
 
 enum {
-    HTTP_CONNECTIONS_MAX = 64,
+    HTTP_SOCKETS = 2,
+    HTTP_CONNECTIONS_MAX = 64, /* of one socket */
     HTTP_HEADERS_MAX = 8 << 10,
     HTTP_MEMORY = 24 << 10, /* memory of a connection: the headers, and the output being written */
     HTTP_TIME_MS = 10000,
@@ -34,12 +35,16 @@ struct http_path {
     bool is_change;
 };
 
+struct http_socket {
+    struct MHD_Daemon *daemon; /* NULL: it does not listen */
+    struct loop_fd *watch;
+};
+
 struct http {
     struct loop *loop;
-    struct MHD_Daemon *daemon;
-    struct loop_fd *watch;
-    struct wheel_timer timer; /* runs while there are connections */
-    struct list connections;  /* struct http_connection, the oldest deadline first */
+    struct http_socket sockets[HTTP_SOCKETS]; /* at `address`, and at its twin */
+    struct wheel_timer timer;                 /* runs while there are connections */
+    struct list connections; /* struct http_connection, the oldest deadline first */
     union address address;
     char address_text[ADDRESS_TEXT_SIZE];
     struct http_path paths[HTTP_PATHS_MAX];
@@ -87,9 +92,11 @@ static void http_run(void *ud)
     struct http *self = ud;
     MHD_UNSIGNED_LONG_LONG wait_ms = 0;
     self->runs_again = false;
-    (void) MHD_run(self->daemon); /* fails only for a daemon with threads */
-    if (MHD_get_timeout(self->daemon, &wait_ms) == MHD_YES && wait_ms == 0) {
-        http_run_soon(self);
+    for (size_t i = 0; i < HTTP_SOCKETS && self->sockets[i].daemon != NULL; i++) {
+        (void) MHD_run(self->sockets[i].daemon); /* fails only for a daemon with threads */
+        if (MHD_get_timeout(self->sockets[i].daemon, &wait_ms) == MHD_YES && wait_ms == 0) {
+            http_run_soon(self);
+        }
     }
 }
 
@@ -503,17 +510,17 @@ static int http_listen(struct http *self, const struct http_options *options)
     return fd;
 }
 
-static void http_start(struct http *self, int fd)
+static void http_start(struct http *self, int fd, struct http_socket *ret_socket)
 {
-    self->daemon = MHD_start_daemon(
+    ret_socket->daemon = MHD_start_daemon(
         MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, http_on_request, self,
         MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT, (unsigned) HTTP_CONNECTIONS_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t) HTTP_MEMORY, MHD_OPTION_NOTIFY_CONNECTION,
         http_on_connection, self, MHD_OPTION_NOTIFY_COMPLETED, http_on_completed, self,
         MHD_OPTION_END);
-    if (self->daemon != NULL) {
-        int epoll_fd = MHD_get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
-        self->watch = loop_fd_add(self->loop, epoll_fd, LOOP_READ, http_ready, self);
+    if (ret_socket->daemon != NULL) {
+        int epoll_fd = MHD_get_daemon_info(ret_socket->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
+        ret_socket->watch = loop_fd_add(self->loop, epoll_fd, LOOP_READ, http_ready, self);
     } else {
         (void) close(fd); /* a failed close loses nothing: nothing was sent */
     }
@@ -528,11 +535,17 @@ int http_open(struct loop *loop, const struct http_options *options, struct http
     wheel_timer_init(&self->timer, http_cut, self);
     int fd = http_listen(self, options);
     if (fd >= 0) {
-        http_start(self, fd);
+        http_start(self, fd, &self->sockets[0]);
     }
-    if (self->watch == NULL) {
+    if (self->sockets[0].watch == NULL) {
         http_close(&self);
         return fd < 0 ? fd : ERR_IO;
+    }
+    union address twin = self->address;
+    socklen_t size = address_make_twin(&twin);
+    fd = size != 0 ? socket_listen(&twin, size, address_port(&twin)) : -1;
+    if (fd >= 0) { /* else the machine lacks IPv6, or another program has that port */
+        http_start(self, fd, &self->sockets[1]);
     }
     *ret_http = self;
     return 0;
@@ -545,9 +558,9 @@ void http_close(struct http **self)
     if (http == NULL) {
         return;
     }
-    loop_fd_remove(&http->watch);
-    if (http->daemon != NULL) {
-        MHD_stop_daemon(http->daemon); /* also closes the socket */
+    for (size_t i = 0; i < HTTP_SOCKETS && http->sockets[i].daemon != NULL; i++) {
+        loop_fd_remove(&http->sockets[i].watch);
+        MHD_stop_daemon(http->sockets[i].daemon); /* also closes the socket */
     }
     loop_defer_cancel(http->loop, http_run, http);
     wheel_cancel(loop_wheel(http->loop), &http->timer);

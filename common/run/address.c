@@ -82,6 +82,21 @@ void address_make_local(union address *address)
     }
 }
 
+socklen_t address_make_twin(union address *address)
+{
+    uint16_t port = address_port(address);
+    uint32_t ipv4 = ntohl(address->in.sin_addr.s_addr);
+    socklen_t size = 0;
+    /* parsing these addresses cannot fail */
+    if (address->any.sa_family == AF_INET && (ipv4 == INADDR_LOOPBACK || ipv4 == INADDR_ANY)) {
+        (void) address_parse("::1", port, address, &size);
+    } else if (address->any.sa_family == AF_INET6 &&
+               IN6_IS_ADDR_LOOPBACK(&address->in6.sin6_addr)) {
+        (void) address_parse("127.0.0.1", port, address, &size);
+    }
+    return size;
+}
+
 void address_format(const union address *address, char *out, size_t capacity)
 {
     char host[INET6_ADDRSTRLEN] = "?";

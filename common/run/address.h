@@ -25,6 +25,10 @@ bool address_is_loopback(const union address *address);
 /* If the address means "all interfaces", change it to loopback, where programs on this host can
  * connect. */
 void address_make_local(union address *address);
+/* The name localhost stands for both 127.0.0.1 and ::1, and some clients try only one. Change an
+ * address that takes only one of them to the other, with the same port. Returns its size; or 0 for
+ * other addresses, which stay as they are. */
+socklen_t address_make_twin(union address *address);
 enum { ADDRESS_TEXT_SIZE = 64 }; /* holds "127.0.0.1:40312" or any other address, and its NUL */
 /* Write "127.0.0.1:7470" or "[::1]:7470". */
 void address_format(const union address *address, char *out, size_t capacity);

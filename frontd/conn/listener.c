@@ -44,7 +44,8 @@ struct listener {
     uint64_t wanted_port;
     int fd;
     struct loop_fd *watch;
-    uint16_t port;                         /* 0 until it listens */
+    struct listener *twin; /* accepts at the other address of localhost; owned; may be NULL */
+    uint16_t port;         /* 0 until it listens */
     char address[ADVERTISE_HOST_SIZE + 8]; /* the address for connection strings */
     char *path;                            /* path of a Unix socket; owned; NULL: a TCP socket */
     bool is_open;                          /* other hosts may connect */
@@ -323,6 +324,41 @@ static void listener_readable(void *ud, unsigned events)
     (void) listener_accept(ud); /* the other connections follow in the next turn */
 }
 
+static bool listener_listen(struct listener *self, const union address *address, socklen_t size)
+{
+    if (socket_bind(address, size, &self->fd) == 0 && listen(self->fd, BACKLOG) == 0) {
+        self->watch = loop_fd_add(self->frontd->loop, self->fd, LOOP_READ, listener_readable, self);
+    }
+    return self->watch != NULL;
+}
+
+/* Also listen at the twin of this address, unless the machine lacks it. */
+static void twin_open(struct listener *self, const union address *address)
+{
+    union address other = *address;
+    socklen_t size = address_make_twin(&other);
+    if (size == 0) {
+        return;
+    }
+    if (port_is_taken(&other, size) && !port_is_ours(self)) {
+        char text[ADDRESS_TEXT_SIZE];
+        address_format(&other, text, sizeof(text));
+        log_warn("another program has this port at the other address of localhost",
+                 "address=%s action=\"not listening there\"", text);
+        return;
+    }
+    struct listener *twin = MEM_NEW(struct listener);
+    *twin = (struct listener){.frontd = self->frontd,
+                              .on_accepted = self->on_accepted,
+                              .gateway = self->gateway,
+                              .fd = -1};
+    wheel_timer_init(&twin->pause_timer, listener_resume, twin);
+    if (!listener_listen(twin, &other, size)) {
+        listener_close(&twin);
+    }
+    self->twin = twin;
+}
+
 bool listener_set_closed(struct listener *self, bool is_closed)
 {
     if (self == NULL || is_closed == (self->fd < 0)) {
@@ -332,12 +368,11 @@ bool listener_set_closed(struct listener *self, bool is_closed)
     socklen_t size = 0;
     if (!is_closed &&
         address_parse(self->frontd->settings->listen_address, self->port, &address, &size) == 0 &&
-        socket_bind(&address, size, &self->fd) == 0 && listen(self->fd, BACKLOG) == 0) {
-        self->watch = loop_fd_add(self->frontd->loop, self->fd, LOOP_READ, listener_readable, self);
-        if (self->watch != NULL) {
-            return true;
-        }
+        listener_listen(self, &address, size)) {
+        twin_open(self, &address);
+        return true;
     }
+    listener_close(&self->twin);
     wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
     loop_fd_remove(&self->watch);
     if (self->fd >= 0) {
@@ -361,7 +396,7 @@ void listener_ignore_new(struct listener *self)
         BPF_STMT(BPF_RET | BPF_K, UINT32_MAX), /* accept the whole packet */
     };
     struct sock_fprog filter = {.len = sizeof(steps) / sizeof(steps[0]), .filter = steps};
-    if (self != NULL) {
+    for (; self != NULL; self = self->twin) {
         /* if this fails, clients that connect at the last moment are reset */
         (void) setsockopt(self->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter));
     }
@@ -369,9 +404,9 @@ void listener_ignore_new(struct listener *self)
 
 void listener_take_waiting(struct listener *self)
 {
-    for (unsigned i = 0;
-         i < BACKLOG / ACCEPTS_PER_TURN && self != NULL && self->fd >= 0 && listener_accept(self);
-         i++) {
+    for (; self != NULL && self->fd >= 0; self = self->twin) {
+        for (unsigned i = 0; i < BACKLOG / ACCEPTS_PER_TURN && listener_accept(self); i++) {
+        }
     }
 }
 
@@ -432,6 +467,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     if (result == 0 && getsockname(self->fd, &address.any, &size) < 0) {
         result = err_from_errno(errno);
     }
+    const union address bound = address;
     if (result == 0) {
         self->port = address_port(&address);
         address_make_local(&address);
@@ -444,6 +480,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         result = err_from_errno(errno);
     }
     if (result == 0) {
+        twin_open(self, &bound);
         result = port_file_write(self);
     }
     if (result == 0) {
@@ -543,6 +580,7 @@ void listener_close(struct listener **self)
     if (listener == NULL) {
         return;
     }
+    listener_close(&listener->twin);
     wheel_cancel(loop_wheel(listener->frontd->loop), &listener->pause_timer);
     loop_fd_remove(&listener->watch);
     if (listener->fd >= 0) {

@@ -1,4 +1,5 @@
-/* listener: accepts client connections on one port. Several frontds may share it (SO_REUSEPORT). */
+/* listener: accepts client connections on one port. Several frontds may share it (SO_REUSEPORT).
+ * A port for loopback listens on both 127.0.0.1 and ::1. */
 #ifndef FRONTD_CONN_LISTENER_H
 #define FRONTD_CONN_LISTENER_H
 

@@ -43,15 +43,15 @@ static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
     bool is_set = settings->listen_advertise[0] != '\0' || settings->kafka.advertise[0] != '\0';
     char text[ADDRESS_TEXT_SIZE];
     union address reached = {0};
+    union address own;
     socklen_t size = sizeof(reached);
     if (listener != NULL && (is_set || !is_alone)) {
         return broker_at(call, own_id(call->frontd), listener_address(listener));
     }
     (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
-    if (reached.any.sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&reached.in6.sin6_addr)) {
-        struct sockaddr_in in = {.sin_family = AF_INET, .sin_port = reached.in6.sin6_port};
-        memcpy(&in.sin_addr, &reached.in6.sin6_addr.s6_addr[12], sizeof(in.sin_addr));
-        reached.in = in;
+    if (address_parse(settings->listen_address, 0, &own, &size) == 0 &&
+        own.any.sa_family != reached.any.sa_family) {
+        (void) address_make_twin(&reached); /* both addresses of localhost give the same answer */
     }
     address_format(&reached, text, sizeof(text));
     struct kafka_broker broker = broker_at(call, own_id(call->frontd), text);
