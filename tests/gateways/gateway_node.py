@@ -27,6 +27,17 @@ HERE = Path(__file__).resolve().parent
 PATIENCE = 90  # seconds for one step
 
 
+class Skipped(Exception):
+    """This machine lacks what the test needs."""
+
+
+def node_command(file: str) -> list[str]:
+    """Return the command for a JavaScript file of this folder. Raise Skipped if it cannot run."""
+    if not (HERE / "node_modules").exists():
+        raise Skipped("its packages are missing: npm ci --prefix tests/gateways")
+    return ["node", str(HERE / file)]
+
+
 def build_dir() -> Path:
     """Return the folder of the build under test."""
     return Path(sys.argv[1]).resolve()
@@ -123,20 +134,23 @@ class Node:
         for protocol in "nats", "kafka":
             if f"--{protocol}-port" in self.options:
                 env[protocol.upper()] = self.address(protocol)
-        return run("node", HERE / file, *words, env=env)
+        return run(*node_command(file), *words, env=env)
 
 
 def main(names: Mapping[str, Any], *options: str) -> None:
     """Run the functions test_*, all with the same node, and exit."""
     word = sys.argv[2] if len(sys.argv) > 2 else ""
     tests = [name for name in names if name.startswith("test_") and word in name]
-    failed = 0
+    failed = skipped = 0
     with Node(*options) as node:
         for name in tests:
             start = time.monotonic()
             try:
                 names[name](node)
                 print(f"ok {name} {time.monotonic() - start:.2f} s", flush=True)
+            except Skipped as reason:
+                skipped += 1
+                print(f"skipped {name}: {reason}", flush=True)
             except Exception:
                 failed += 1
                 traceback.print_exc()
@@ -145,5 +159,5 @@ def main(names: Mapping[str, Any], *options: str) -> None:
     if failed or 'event="starting"' in log.partition('event="starting"')[2]:
         print(log[-3000:], "ERROR: a test failed, or the gateway was restarted", sep="\n")
         failed = failed or 1
-    print(f"{len(tests) - failed} passed, {failed} failed")
+    print(f"{len(tests) - failed - skipped} passed, {failed} failed")
     sys.exit(failed != 0)

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from gateway_cluster import Cluster, enter_network
-from gateway_node import HERE
+from gateway_node import Skipped, node_command
 
 
 def storm(cluster: Cluster, ask: Callable[[str], str]) -> None:
@@ -62,9 +62,13 @@ def main() -> None:
         assert answer, "the checker has ended"
         return answer
 
+    try:
+        program = node_command("jetstream_storm.mjs")
+    except Skipped as reason:
+        print(f"skipped jetstream_storm_test: {reason}")
+        return
     with ExitStack() as stack:
         cluster = Cluster(stack, "--nats")
-        program = ["node", str(HERE / "jetstream_storm.mjs")]
         load = subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         stack.callback(load.kill)
         storm(cluster, ask)

@@ -8,7 +8,7 @@ import subprocess
 import threading
 from contextlib import ExitStack
 
-from gateway_node import HERE, PATIENCE, Node, main, wait_for
+from gateway_node import PATIENCE, Node, main, node_command, wait_for
 from nats_test import Raw
 
 
@@ -94,7 +94,7 @@ def check_a_far_subscriber_slows_down_a_burst(near: Node, far: Node) -> None:
 
 def check_a_client_moves_on(nodes: list[Node]) -> None:
     """It knows only the third node, which stops while the gateway of the second one hangs."""
-    command = ["node", str(HERE / "nats_moving.mjs"), nodes[2].address("nats")]
+    command = [*node_command("nats_moving.mjs"), nodes[2].address("nats")]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         try:
             assert client.stdout and client.stdout.readline() == "ready\n"

@@ -289,7 +289,7 @@ def count_passed(job: Job) -> int:
     if job.tests:
         return len(job.results().keys() - set(SKIPPED.findall(job.output)))
     counts = [int(one or other) for one, other in CHECKS.findall(job.output)]
-    return 0 if job.status != 0 else sum(counts) or 1
+    return 0 if job.status != 0 else sum(counts) or int(not SKIPPED.search(job.output))
 
 
 def print_slowest(jobs: list[Job]) -> None:

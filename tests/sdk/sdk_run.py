@@ -124,7 +124,8 @@ def main(build: Path, part: str, words: list[str]) -> int:
     words = words or (LIBRARIES if part == "faults" else ["c", "python", "js"])
     javascript = {"js", "node", "chromium"} & set(words)
     if javascript and not (build / "sdk/node_modules").exists():
-        print("skipped javascript: npm could not install what sdk/js needs")
+        name = "_".join([part, *sorted(javascript)])
+        print(f"skipped {name}: npm could not install what sdk/js needs")
         if words[0] in javascript:
             return 0
         words = [word for word in words if word not in javascript]
