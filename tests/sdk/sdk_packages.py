@@ -5,6 +5,7 @@ Each test gets the folder with the built packages, and an empty one. RAILGUN_SER
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -13,6 +14,14 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 # Tests have no network. npm finds its packages in the cache that deps.sh has filled.
 NPM = {"npm_config_offline": "true", "npm_config_cache": str(ROOT / "build/npm")}
+# Loads the package as Jest does, which cannot `require` an ES module. Then with Node's own loader,
+# where `require` and `import` must give the same classes if it can.
+REQUIRE = """
+const option = process.features.require_module ? ["--no-experimental-require-module"] : [];
+const use = "require('railgun/browser'); require('railgun').connect().then((client) => client.close())";
+child_process.execFileSync(process.execPath, [...option, "-e", use]);
+if (option.length) import("railgun").then((it) => assert.equal(it.RailgunError, require("railgun").RailgunError));
+"""
 
 
 def call(folder: Path, *command: object, **variables: str) -> str:
@@ -62,6 +71,7 @@ def try_with_npm(folder: Path, source: object) -> None:
     (folder / "package.json").write_text("{}")
     call(folder, "npm", "install", "--no-audit", "--no-fund", source, **NPM)
     run_example(folder, "js", "node", "first.mjs")
+    call(folder, "node", "-e", REQUIRE)
 
 
 def pip_installs_the_wheel(packages: Path, folder: Path) -> None:
@@ -74,6 +84,14 @@ def pip_installs_from_git(_: Path, folder: Path) -> None:
 
 def npm_installs_the_tarball(packages: Path, folder: Path) -> None:
     try_with_npm(folder, max(packages.glob("*.tgz"), key=os.path.getmtime))
+
+
+def npm_pack_builds_what_it_packs(_: Path, folder: Path) -> None:
+    built = shutil.ignore_patterns("node_modules", "dist", "generated")
+    for part in ("sdk/js", "common/wire", "common/base"):
+        shutil.copytree(ROOT / part, folder / "fresh" / part, ignore=built)
+    call(folder / "fresh/sdk/js", "npm", "pack", "--pack-destination", folder, **NPM)
+    try_with_npm(folder, next(folder.glob("*.tgz")))
 
 
 def npm_installs_from_git(_: Path, folder: Path) -> None:
@@ -91,7 +109,7 @@ def the_tests_of_the_javascript_package_pass(_: Path, folder: Path) -> None:
 
 TESTS: dict[tuple[str, str], list[Callable[[Path, Path], None]]] = {
     ("install", "python"): [pip_installs_the_wheel, pip_installs_from_git],
-    ("install", "js"): [npm_installs_the_tarball, npm_installs_from_git],
+    ("install", "js"): [npm_installs_the_tarball, npm_pack_builds_what_it_packs, npm_installs_from_git],
     ("package", "python"): [the_tests_of_the_python_package_pass],
     ("package", "js"): [the_tests_of_the_javascript_package_pass],
 }

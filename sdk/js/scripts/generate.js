@@ -1,5 +1,5 @@
 // Writes src/generated: the types and field tables of common/wire/client.proto, and the errors of
-// common/base/err.h. Fails on a line that it does not understand.
+// common/base/err.h. Fails on a line that it does not understand. Also marks dist/cjs as CommonJS.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 
 /** @typedef {{name: string, type: string, number: number, list: boolean, doc: string}} Field */
@@ -107,3 +107,5 @@ for (const [name, text] of [["wire", wire()], ["codes", errors()]]) {
   const file = new URL(`../src/generated/${name}.ts`, import.meta.url);
   writeFileSync(file, `// Written by generate.js. Do not edit.\n${text}`);
 }
+mkdirSync(new URL("../dist/cjs", import.meta.url), { recursive: true });
+writeFileSync(new URL("../dist/cjs/package.json", import.meta.url), '{ "type": "commonjs" }\n');

@@ -93,7 +93,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Subscribes, and answers requests in the background with what the handler returns, up to 64 at a
-   * time. The client's `onError` gets its exceptions, and the reason if the server ends it.
+   * time. The client's `onError` gets its exceptions, and the reason if the server ends it. To
+   * stop without losing a request, await `drain` of the result.
    */
   async respond(
     matchers: string | string[], handler: Responder, options: SubscribeOptions & RunOptions = {},

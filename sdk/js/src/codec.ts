@@ -18,6 +18,9 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export const textOf = (bytes: Uint8Array): string => decoder.decode(bytes);
 /** The bytes that a 32-bit number takes. */
 export const uintSize = (value: number): number => Math.ceil((32 - Math.clz32(value | 1)) / 7);
+/** Unlike `instanceof`, this also holds in the sandbox of a test runner. */
+const isArrayBuffer = (value: unknown): value is ArrayBuffer =>
+  (value as ArrayBuffer | undefined)?.[Symbol.toStringTag] === "ArrayBuffer";
 
 export class Writer {
   bytes = new Uint8Array(64);
@@ -66,7 +69,7 @@ export class Writer {
     if (typeof value === "string") return this.#text(number, value);
     let bytes: Uint8Array;
     if (value instanceof Uint8Array) bytes = value;
-    else if (value instanceof ArrayBuffer) bytes = new Uint8Array(value);
+    else if (isArrayBuffer(value)) bytes = new Uint8Array(value);
     else if (!ArrayBuffer.isView(value)) throw usage(`${what} must be a string or bytes`);
     else bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
     this.uint(number * 8 + BYTES);

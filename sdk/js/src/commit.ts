@@ -44,6 +44,20 @@ function nackAfter(error: RailgunError): wire.Nack {
   return { reason: `the commit failed: ${error.codeName}` };
 }
 
+/** The usual remedy of these errors is to repeat the call. */
+function withAdvice(error: RailgunError): RailgunError {
+  if (!error.outcomeUnknown && !error.temporary) return error;
+  const outcome = error.outcomeUnknown ? "either the transaction has happened or its" : "its";
+  return new RailgunError(error.code, error.cause, error.details,
+    `never repeat a commit: take the next message; ${outcome} messages come again`);
+}
+
+/** Gives back the messages of a commit that cannot be sent, so that nothing acknowledges them. */
+export function refuse(messages: Message[], error: unknown): void {
+  const { delayMs, noCount, reason } = nackAfter(error instanceof RailgunError ? error : usage(""));
+  for (const message of messages) message.nack({ delayMs, uncounted: noCount, reason });
+}
+
 export class Committer {
   readonly #queue = new Set<Commit>();
   readonly #open = new Set<Promise<void>>();
@@ -86,7 +100,7 @@ export class Committer {
         else this.owner.done(held);
         this.owner.changed();
         this.session.clock.later(this.pump);
-        return error ? reject(error) : resolve();
+        return error ? reject(withAdvice(error)) : resolve();
       };
     });
     this.#open.add(result);

@@ -1,7 +1,7 @@
 // A member of a group. Must never show a message that the server has taken back, or acknowledge
 // one: it may belong to another consumer by now.
 import { Channel } from "./channel.js";
-import { Committer, type Output } from "./commit.js";
+import { Committer, type Output, refuse } from "./commit.js";
 import {
   Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
 } from "./errors.js";
@@ -30,8 +30,11 @@ export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
 }
 
 export interface ConsumerEvent {
-  /** "up" and "down": it is attached, or no longer. The others: docs/reference/protocol.md. */
-  type: "up" | "down" | Exclude<wire.GroupEvent["type"], undefined>;
+  /**
+   * "up" and "down": it is attached, or no longer. "differs": the group has another mode or filter
+   * than you have asked for. The others: docs/reference/protocol.md.
+   */
+  type: "up" | "down" | "differs" | Exclude<wire.GroupEvent["type"], undefined>;
   range?: wire.OffsetRange;
   epoch?: bigint;
   detail?: string;
@@ -40,7 +43,10 @@ export interface ConsumerEvent {
 export interface ConsumeOptions extends Abortable {
   /** It is created if it does not exist. Without a name, the group exists only in memory. */
   group?: string;
-  /** These three are only for a new group. With `strict`, another mode or filter is an error. */
+  /**
+   * These three are only for a new group. If the group has another mode or filter, you get the
+   * event "differs", or a warning if there is no `onEvent`. With `strict`, it is an error.
+   */
   mode?: GroupMode;
   filter?: string;
   start?: Start;
@@ -64,6 +70,8 @@ export interface ConsumeOptions extends Abortable {
 }
 
 const RANGES_IN_FRAME = 1024;
+/** A pull waits at least so long for its turn, since the one before it may end at once. */
+const TURN_MS = 250;
 const ALL = 1n << 64n;
 const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
@@ -94,6 +102,9 @@ export class Consumer extends Channel<Message> {
   #isMoving = false;
   #extendAt = 0;
   #seeks = 0;
+  /** When the pull began that has its turn. The server takes one at a time. */
+  #pullBegan: number | undefined;
+  #differences = "";
   #highest = 0n;
   /** The queue may have a copy of a message that the program has. */
   #hasCopies = false;
@@ -153,10 +164,31 @@ export class Consumer extends Channel<Message> {
     }, this.#isStrict ? {} : options);
   }
 
-  /** With `onDemand`: resolves to `count` messages, or to those that came within `waitMs`. */
+  /**
+   * With `onDemand`: resolves to `count` messages, or to those that came within `waitMs`. Pulls
+   * that wait at once are served in the order of the calls.
+   */
   async pull(count: number, { waitMs = 0 }: { waitMs?: number } = {}): Promise<Message[]> {
     if (this.grantsCredit) throw usage("pull needs the option onDemand");
     if (!(count >= 1 && count <= this.prefetch.messages)) throw usage("count is 1 to `prefetch`");
+    if (!(waitMs >= 0)) throw usage("waitMs must be a number, and not negative");
+    const called = performance.now();
+    const leftMs = () => Math.max(Math.ceil(called + waitMs - performance.now()), 0);
+    while (this.#pullBegan !== undefined) {
+      const turnMs = Math.max(this.#pullBegan, called) + TURN_MS - performance.now();
+      if (turnMs <= 0 && leftMs() === 0) return [];
+      await this.change(Math.max(turnMs, leftMs()));
+    }
+    this.#pullBegan = performance.now();
+    try {
+      return await this.#pull(count, leftMs());
+    } finally {
+      this.#pullBegan = undefined;
+      this.changed();
+    }
+  }
+
+  async #pull(count: number, waitMs: number): Promise<Message[]> {
     const { session, number: channel } = this;
     const link = this.end || this.#draining ? undefined : this.link;
     this.#flush();
@@ -184,12 +216,17 @@ export class Consumer extends Channel<Message> {
    */
   async commit(messages: Message | Iterable<Message>, outputs: Iterable<Output> = []) {
     const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
-    if (!this.#options.transactional) throw usage("commit needs the option transactional");
-    if (inputs.length === 0 || inputs.some((input) => input?.consumer !== this)) {
-      throw usage("commit needs at least one message, and only messages of this consumer");
+    try {
+      if (!this.#options.transactional) throw usage("commit needs the option transactional");
+      if (inputs.length === 0 || inputs.some((input) => input?.consumer !== this)) {
+        throw usage("commit needs at least one message, and only messages of this consumer");
+      }
+      this.session.checkOpen();
+      return this.#committer.commit(inputs.sort(byOffset), outputs);
+    } catch (error) {
+      refuse(inputs.filter((input) => input instanceof Message).sort(byOffset), error);
+      throw error;
     }
-    this.session.checkOpen();
-    await this.#committer.commit(inputs.sort(byOffset), outputs);
   }
 
   /**
@@ -278,6 +315,12 @@ export class Consumer extends Channel<Message> {
     this.#group ??= ok.group;
     this.#resumeAfter(ok.floor ?? 0n);
     notify(this.#options.onEvent, { type: "up" });
+    const detail = ok.differs?.length ? errorOf({ diff: ok.differs }).cause : "";
+    if (detail && detail !== this.#differences) {
+      const warning = `railgun: the group ${this.group} of ${this.#stream} differs: ${detail}`;
+      notify(this.#options.onEvent ?? (() => console.warn(warning)), { type: "differs", detail });
+    }
+    this.#differences = detail;
   }
 
   /** @internal */

@@ -24,11 +24,11 @@ export class RailgunError extends Error {
   /** More facts from the server, such as `nextOffset` with WRONG_OFFSET. */
   readonly details: wire.Error;
 
-  constructor(code: number, cause?: string, details: wire.Error = {}) {
+  constructor(code: number, cause?: string, details: wire.Error = {}, advice?: string) {
     const [name, , meaning, usual] = errors[code] ?? ["UNKNOWN", "", `error ${code}`, ""];
     const why = cause || details.text || meaning;
     const remedy = code === Code.CLOSED && why.endsWith(" is closed") ? "open a new one"
-      : remedies[code] ?? (usual || `see \`adminctl explain ${code}\``);
+      : advice ?? remedies[code] ?? (usual || `see \`adminctl explain ${code}\``);
     super(`${name}: ${why} (${remedy})`);
     this.code = code;
     this.codeName = name as RailgunError["codeName"];
@@ -69,10 +69,11 @@ export function checkName(what: string, name: string): string {
 }
 
 /** A misspelt option would be ignored: `groupId` would read without a group's position. */
-export function checkOptions<T>(options: T, names: Record<keyof T, 1>): void {
+export function checkOptions<T>(options: T, names: Record<Exclude<keyof T, "rawHeaders">, 1>) {
   const isObject = typeof options === "object" && options !== null;
   if (!isObject) throw usage(`the options must be an object with: ${listOf(names)}`);
-  if (options.constructor !== Object) return; // such as a message, whose key and ID are passed on
+  // A message passes on its key and ID, also if it is spread.
+  if (options.constructor !== Object || "rawHeaders" in options) return;
   for (const name in options) {
     if (!(name in names)) throw usage(`the option "${name}" is not one of: ${listOf(names)}`);
   }

@@ -4,7 +4,7 @@ import { type Data, Writer, encodeFrame } from "./codec.js";
 import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { type NewRecord, type RecordOptions, encodeRecord } from "./records.js";
+import { type NewRecord, type RecordOptions, encodeRecord, idOf } from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */
@@ -133,7 +133,7 @@ export class Publisher implements Part {
       throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
     }
     batch.count++;
-    if (options?.id != null) batch.withId++;
+    if (options && idOf(options) != null) batch.withId++;
   }
 
   /** `streamId` is that of the stream when it was ensured. */
@@ -151,7 +151,7 @@ export class Publisher implements Part {
         if (batch && !batch.isFull) { // a large record gets a batch of its own
           batch.records.size = before;
           batch.count--;
-          batch.withId -= Number(options?.id != null);
+          batch.withId -= Number(options != null && idOf(options) != null);
           batch.isFull = true;
         }
         this.#add(batch = this.#newBatch(streamId), payload, options);

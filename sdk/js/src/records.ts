@@ -4,16 +4,17 @@ import { malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 
 /** An object, or pairs of name and value, in which a name may be repeated. */
-export type HeadersInput = Record<string, Data> | Iterable<readonly [string, Data]>;
+export type HeadersInput = Record<string, Data | undefined> | Iterable<readonly [string, Data]>;
 
+/** A received record fits here, also if it is spread. It passes on its exact bytes. */
 export interface RecordOptions {
   /** For filters, keyed groups and `get`. */
-  key?: Data;
+  key?: Data | undefined;
   /** A stream with `dedup` stores only one record with this message ID. At most 128 bytes. */
-  id?: Data;
-  headers?: HeadersInput;
+  id?: Data | undefined;
+  headers?: HeadersInput | undefined;
   /** A time of the publisher's own, in milliseconds since 1970. */
-  eventMs?: number;
+  eventMs?: number | undefined;
   /** It has no payload, not even an empty one: give "". */
   isNull?: boolean;
 }
@@ -37,9 +38,27 @@ export function wireStart(start: Start | undefined): wire.Start | undefined {
   throw usage('start must be "first", "latest", an offset, a Date or { last: n }');
 }
 
-export function wireHeaders(headers: HeadersInput | undefined): wire.Header[] | undefined {
-  if (headers === undefined) return undefined;
-  if (typeof headers !== "object" || headers === null) throw usage("headers must be an object");
+/** A spread record has only the bytes, so a `key`, `id` or `headers` there is the program's own. */
+function givesBytes(options: RecordOptions, name: string): options is StoredRecord {
+  return "rawHeaders" in options && !Object.hasOwn(options, name);
+}
+
+export const keyOf = (options: RecordOptions): Data | undefined =>
+  givesBytes(options, "key") ? options.keyBytes : options.key;
+export const idOf = (options: RecordOptions): Data | undefined =>
+  givesBytes(options, "id") ? options.idBytes : options.id;
+
+/** For each result of `Content.headers`: what it was made from. */
+const headerSources = new WeakMap<object, Content["rawHeaders"]>();
+const headersAsText = (raw: Content["rawHeaders"]) =>
+  Object.fromEntries(raw.map(([name, value]) => [name, textOf(value)]));
+
+export function wireHeaders(options: RecordOptions): wire.Header[] | undefined {
+  let headers = givesBytes(options, "headers") ? options.rawHeaders : options.headers;
+  if (headers == null || headers === NO_HEADERS) return undefined;
+  if (typeof headers !== "object") throw usage("headers must be an object");
+  const source = headerSources.get(headers);
+  if (source && JSON.stringify(headers) === JSON.stringify(headersAsText(source))) headers = source;
   const pairs = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
   return pairs.map(([name, value]) => {
     if (value === undefined) throw usage(`the header ${name} must be a string or bytes`);
@@ -57,14 +76,17 @@ export function encodeRecord(out: Writer, payload: Data, options: RecordOptions 
   try {
     const start = out.begin(1);
     out.data(1, payload, "the payload (JSON.stringify makes one of an object)");
-    if (options?.id != null) out.data(2, options.id, "the ID");
-    if (options?.key != null) out.data(3, options.key, "the key");
-    if (options?.headers != null) encode(out, "Record", { headers: wireHeaders(options.headers) });
+    if (options) {
+      const id = idOf(options), key = keyOf(options), headers = wireHeaders(options);
+      if (id != null) out.data(2, id, "the ID");
+      if (key != null) out.data(3, key, "the key");
+      if (headers) encode(out, "Record", { headers });
+    }
     if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
     if (options?.isNull) {
       if (payload === "" || (payload as Uint8Array).byteLength === 0) {
         encode(out, "Record", { isNull: true });
-      } else if (!(options instanceof StoredRecord)) throw usage("a null record has no payload");
+      } else if (!("rawHeaders" in options)) throw usage("a null record has no payload");
     }
     out.end(start);
   } catch (error) {
@@ -95,7 +117,9 @@ export class Content {
 
   /** The headers as text. If a name is repeated, the last value counts. */
   get headers(): Record<string, string | undefined> {
-    return Object.fromEntries(this.rawHeaders.map(([name, value]) => [name, textOf(value)]));
+    const headers = headersAsText(this.rawHeaders);
+    if (this.rawHeaders.length > 0) headerSources.set(headers, this.rawHeaders);
+    return headers;
   }
 
   /** For logs: text in place of bytes, and no `bigint`, which `JSON.stringify` refuses. */

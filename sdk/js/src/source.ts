@@ -134,11 +134,12 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
       if (this.end && "error" in this.end) throw this.end.error;
       const leftMs = until - performance.now();
       if (this.end || leftMs <= 0) return undefined;
-      await this.#change(leftMs, signal);
+      await this.change(leftMs, signal);
     }
   }
 
-  #change(waitMs: number, signal: AbortSignal | undefined): Promise<void> {
+  /** @internal Waits for `changed`. */
+  protected change(waitMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
         this.#waiters.delete(wake);

@@ -6,7 +6,7 @@ import {
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { Content, type HeadersInput, headerPair, wireHeaders } from "./records.js";
+import { Content, type HeadersInput, headerPair, keyOf, wireHeaders } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type RunOptions, Source } from "./source.js";
 
@@ -14,8 +14,10 @@ export interface SendOptions {
   /** Default: that of the namespace. */
   exchange?: string;
   /** For groups with `stickyByKey`. */
-  key?: Data;
-  headers?: HeadersInput;
+  key?: Data | undefined;
+  headers?: HeadersInput | undefined;
+  /** A received message fits here, also if it is spread. It passes on its exact bytes. */
+  rawHeaders?: Content["rawHeaders"];
 }
 
 export interface PostOptions extends SendOptions {
@@ -88,8 +90,9 @@ function checkTopic(topic: string): string {
 function wireMessage(link: Link, topic: string, payload: Data, options: PostOptions) {
   if (topic !== "") checkTopic(topic);
   if (payload === undefined) throw usage("the payload must be a string or bytes");
-  const { key, replyTopic } = options;
-  const headers = wireHeaders(options.headers);
+  const { replyTopic } = options;
+  const key = keyOf(options);
+  const headers = wireHeaders(options);
   const replyTo = (replyTopic == null ? undefined : `>${checkTopic(replyTopic)}`) as Data;
   const message = {
     topic, payload: payload as Uint8Array, key: key as Uint8Array, headers,
@@ -182,6 +185,9 @@ export class Subscription extends Channel<TopicMessage> {
   readonly #options: SubscribeOptions;
   #queuedBytes = 0;
   #isReleased = false;
+  #isDraining = false;
+  /** The calls of `run` that have not ended. */
+  #runs = 0;
 
   /** @internal */
   constructor(session: Session, matchers: string | string[], options: SubscribeOptions) {
@@ -200,6 +206,7 @@ export class Subscription extends Channel<TopicMessage> {
    */
   async run(handler: Responder, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
+    this.#runs++;
     return this.work(async (message) => {
       try {
         const reply = await handler(message);
@@ -207,7 +214,25 @@ export class Subscription extends Channel<TopicMessage> {
       } catch (error) {
         this.session.report(error);
       }
-    }, options);
+    }, options).finally(() => {
+      this.#runs--;
+      this.changed();
+    });
+  }
+
+  /**
+   * Stops gently: nothing new comes, and loops end after the messages that are here. Resolves when
+   * the handlers of `run` or `respond` have answered these, or after `timeoutMs` (default: 30 s).
+   */
+  async drain(timeoutMs?: number): Promise<void> {
+    const until = performance.now() + positive("timeoutMs", timeoutMs, 30000);
+    this.#isDraining = true;
+    await this.cancel({});
+    this.finish({});
+    while (this.#runs > 0 && performance.now() < until) {
+      await this.change(until - performance.now());
+    }
+    if (this.#runs > 0 || this.queued === 0) await this.close();
   }
 
   /** @internal */
@@ -233,7 +258,8 @@ export class Subscription extends Channel<TopicMessage> {
 
   /** @internal */
   protected detached(error: RailgunError): void {
-    if (!this.end) notify(this.#options.onEvent, { type: "down", detail: error.cause });
+    if (this.end || this.#isDraining) return;
+    notify(this.#options.onEvent, { type: "down", detail: error.cause });
   }
 
   /** @internal */

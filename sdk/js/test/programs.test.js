@@ -393,7 +393,115 @@ test("a record can be logged, and passed on as the options of a publish", async 
   const record = await stream.get("fruit");
   assert.match(JSON.stringify(record), /"offset":1,.*"key":"fruit".*"text":"pear"/);
   assert.match(inspect(record), /text: 'pear'/);
-  assert.equal(await stream.publish("copy", /** @type {object} */ (record)), 2n);
+  assert.equal(await stream.publish("copy", record), 2n);
+});
+
+test("a copy has the bytes of key, ID and headers, however a record is passed on", async (t) => {
+  const { client, stream } = await filled(t, 0);
+  const bytes = Uint8Array.of(0, 255, 200);
+  await stream.publish("x", { key: bytes, id: bytes, headers: [["via", "a"], ["via", bytes]] });
+  const consumer = await stream.consume({ group: "g", transactional: true });
+  const message = await consumer.next();
+  assert.ok(message);
+  const { keyBytes, idBytes, rawHeaders, headers } = message;
+  /** @type {((to: Stream) => Promise<unknown>)[]} */
+  const ways = [
+    (to) => to.publishAll(stream.read()),
+    (to) => to.publish("y", message),
+    (to) => to.publish("y", { ...message, expect: { nextOffset: 1n } }),
+    (to) => to.publishBatch([{ ...message, payload: "y" }]),
+    (to) => to.publish("y", { key: keyBytes, id: idBytes, headers }),
+    (to) => consumer.commit(message, [{ ...message, stream: to.name }]),
+  ];
+  for (const way of ways) {
+    const to = (await filled(t, 0)).stream;
+    await way(to);
+    const copy = await to.get(bytes);
+    assert.deepEqual([copy?.idBytes, copy?.rawHeaders], [idBytes, rawHeaders], String(way));
+  }
+  const subscription = await client.subscribe("copies");
+  await client.send("copies", "y", { ...message });
+  const sent = await subscription.next();
+  assert.deepEqual([sent?.keyBytes, sent?.rawHeaders], [keyBytes, rawHeaders]);
+  headers.via = "b";
+  await stream.publish("y", { ...message, key: "own", id: undefined, headers });
+  const changed = await stream.get("own");
+  assert.deepEqual([changed?.id, changed?.headers], [undefined, { via: "b" }]);
+});
+
+test("a commit that the library refuses counts as a failure, never as an ack", async (t) => {
+  const { client, stream } = await filled(t, 4);
+  const dlq = { stream: `${stream.name}.dead`, maxFailed: 1 };
+  await stream.ensureGroup("g", { dlq });
+  const consumer = await stream.consume({ group: "g", transactional: true });
+  /** @type {any[]} */
+  const wrong = [[{ stream: "a b", payload: "" }], [{ stream: "a", payload: 7 }], 7, [null]];
+  void consumer.run((message) => assert.rejects(consumer.commit(message, wrong.pop())));
+  await until(async () => (await client.stream(dlq.stream).info()).records === 4);
+});
+
+test("a commit without an answer says that it must not be repeated", async (t) => {
+  const proxy = await proxyTo(t, node.port);
+  const { stream } = await filled(t, 1, {}, proxy.address);
+  const consumer = await stream.consume({ group: "g", transactional: true });
+  const message = await consumer.next();
+  assert.ok(message);
+  proxy.dropsAnswers = true;
+  const failed = assert.rejects(consumer.commit(message),
+    { code: Code.TIMEOUT, remedy: /never repeat a commit: take the next message/ });
+  const direct = (await clientFor(t, node.address)).stream(stream.name);
+  await until(async () => (await direct.groupInfo("g")).floor === 1n);
+  proxy.cut();
+  proxy.dropsAnswers = false;
+  await failed;
+});
+
+test("joining a group with another mode or filter is never silent", async (t) => {
+  const { stream } = await filled(t, 0);
+  await stream.ensureGroup("g", { filter: "a" });
+  const warn = t.mock.method(console, "warn", () => {});
+  await stream.consume({ group: "g", mode: "shared", filter: "a" });
+  await stream.consume({ group: "g", mode: "keyed" });
+  /** @type {unknown[]} */
+  const details = [];
+  await stream.consume({ group: "g", filter: "b",
+    onEvent: ({ type, detail }) => type === "differs" && details.push(detail) });
+  assert.equal(warn.mock.callCount(), 1);
+  assert.match(String(warn.mock.calls[0].arguments), /group g .*mode: is shared, wanted keyed/);
+  assert.match(String(details), /^filter: /);
+});
+
+test("several pulls may wait at once, each for its own time", async (t) => {
+  const { stream } = await filled(t, 0);
+  const consumer = await stream.consume({ group: "g", onDemand: true });
+  const pulls = Promise.all([2, 1, 2].map((count) => consumer.pull(count, { waitMs: 60000 })));
+  assert.deepEqual(await consumer.pull(1, { waitMs: 10 }), []);
+  await stream.publishAll(["1", "2", "3", "4", "5"]);
+  assert.deepEqual((await pulls).map((batch) => batch.map(({ text }) => text).join("")),
+    ["12", "3", "45"]);
+});
+
+test("a responder that is drained answers all that it has received", async (t) => {
+  const [server, client] = [await clientFor(t, node.address), await clientFor(t, node.address)];
+  let begun = 0;
+  let mayAnswer = false;
+  const responder = await server.respond("slow", async ({ text }) => {
+    begun++;
+    await until(() => mayAnswer);
+    return text;
+  }, { concurrency: 2 });
+  const witness = await server.subscribe("sent");
+  const replies = Promise.all([..."123"].map(
+    async (text) => (await client.request("slow", text, { timeoutMs: 60000 })).text));
+  await until(() => begun === 2);
+  await client.send("sent", "");
+  await witness.next();
+  const stopped = responder.drain().then(() => server.close());
+  await until(() => client.request("slow", "", { timeoutMs: 50 })
+    .catch((error) => error.code === Code.NO_RESPONDERS));
+  mayAnswer = true;
+  assert.deepEqual(await replies, [..."123"]);
+  await stopped;
 });
 
 test("a record may have a time of its own, and be null", async (t) => {
