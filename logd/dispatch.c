@@ -18,6 +18,8 @@
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/replicas.h"
+#include "logd/consumers/dead_move.h"
+#include "logd/consumers/elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/read_index.h"
@@ -223,6 +225,10 @@ static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_m
          message->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) &&
         message->is_request) {
         forward_answer(self->forwarder, message);
+        return true;
+    }
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_PASS && message->is_request) {
+        elsewhere_pass(deadletter_elsewheres(self->deadletter), bus_link_node(link), message);
         return true;
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FITNESS && message->is_request) {

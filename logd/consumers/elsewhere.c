@@ -1,15 +1,27 @@
-/* elsewhere: see the header. Owns the table and the requests under way. */
+/* elsewhere: see the header. Owns the table and the requests under way. Must never repeat a
+ * request whose outcome is unknown: that is up to its first sender. */
 #include "logd/consumers/elsewhere.h"
+
+#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/rand.h"
 #include "common/bus/nodes.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
 
-enum { TIMEOUT_MS = 10000 };
+enum {
+    TIMEOUT_MS = 10000,
+    HOPS_MAX = 2, /* nodes that pass a request on, one after the other */
+    LEVEL_PASS = 4,
+};
+
+static const char PEER[] = "logd-0";
 
 struct elsewheres {
     struct logd *logd;
@@ -158,6 +170,10 @@ struct question {
     struct buf meta;
     struct slice body;
     unsigned tries; /* how many replicas were asked */
+    unsigned hops;  /* how many nodes may still pass it on */
+    uint32_t via;   /* the node that was asked to do so; 0: none */
+    uint32_t from;  /* the node that waits for the answer to `ticket`; 0: call `done` */
+    uint64_t ticket;
     bus_done_fn *done;
     void *ud;
 };
@@ -165,7 +181,17 @@ struct question {
 static void end(struct question *question, enum bus_outcome outcome,
                 const struct bus_message *reply)
 {
-    question->done(question->ud, outcome, reply);
+    struct bus *bus = question->table->logd->bus;
+    if (question->from == 0) {
+        question->done(question->ud, outcome, reply);
+    } else if (bus != NULL && outcome == BUS_OK) {
+        struct bus_outgoing out = {
+            .type = reply->type, .status = reply->status, .meta = reply->meta, .body = reply->body};
+        (void) bus_reply(bus, question->ticket, &out); /* the sender may be gone */
+    } else if (bus != NULL) {
+        int error = outcome == BUS_FAILED ? ERR_NOT_LEADER : ERR_TIMEOUT;
+        (void) bus_reply_error(bus, question->ticket, error, NULL); /* the same */
+    }
     buf_release(&question->meta);
     slice_release(&question->body);
     mem_free(question);
@@ -176,11 +202,63 @@ static void ask_next(struct question *question);
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct question *question = ud;
+    struct elsewhere *stream = elsewhere_find(question->table, question->log_group);
+    if (stream != NULL && question->via != 0) {
+        stream->via = outcome == BUS_OK && reply->status == 0 ? question->via : 0;
+    }
     if (outcome == BUS_OK && (reply->status == ERR_NOT_LEADER || reply->status == ERR_NOT_FOUND)) {
         ask_next(question);
     } else {
         end(question, outcome, reply);
     }
+}
+
+/* The session with the node that was of use last time, or else with a random one. Nobody knows
+ * which links between logds work, so each failure leads to another try. NULL: there is none. */
+static struct bus_link *choose_via(const struct question *question, const struct elsewhere *stream)
+{
+    struct bus_link *chosen = NULL;
+    struct bus_link *link;
+    uint64_t count = 0;
+    for (size_t at = 0; (link = bus_link_next(question->table->logd->bus, &at)) != NULL;) {
+        uint32_t node = bus_link_node(link);
+        if (node == 0 || node == question->from || bus_link_level(link) < LEVEL_PASS ||
+            strcmp(bus_link_name(link), PEER) != 0) {
+            continue;
+        }
+        if (node == stream->via) {
+            return link;
+        }
+        chosen = entropy_u64() % ++count == 0 ? link : chosen;
+    }
+    return chosen;
+}
+
+/* No replica that this node reaches leads. If it does not reach all of them, let another node try,
+ * once. Returns false if nothing was sent. */
+static bool ask_around(struct question *question, const struct elsewhere *stream,
+                       struct bus_outgoing out)
+{
+    struct bus *bus = question->table->logd->bus;
+    struct buf meta = {0};
+    bool is_cut = false;
+    for (unsigned i = 0; i < stream->node_count; i++) {
+        is_cut = is_cut || bus_peer_link(bus_connect_node(bus, stream->nodes[i], PEER)) == NULL;
+    }
+    struct bus_link *link =
+        is_cut && question->hops != 0 && question->via == 0 ? choose_via(question, stream) : NULL;
+    if (link == NULL) {
+        return false;
+    }
+    question->via = bus_link_node(link);
+    pb_append_varint(&meta, LOG_PASS__TYPE, out.type);
+    pb_append_bytes(&meta, LOG_PASS__META, out.meta);
+    pb_append_varint(&meta, LOG_PASS__HOPS, question->hops - 1);
+    out.type = RAILGUN__BUS_TYPE__BUS_LOG_PASS;
+    out.meta = buf_span(&meta);
+    int error = bus_request(link, &out, TIMEOUT_MS, on_answer, question, NULL);
+    buf_release(&meta);
+    return error == 0;
 }
 
 /* Ask the first node of the list. Nodes that cannot answer go to its end. */
@@ -200,12 +278,14 @@ static void ask_next(struct question *question)
             }
             stream->nodes[stream->node_count - 1] = first;
         }
-        struct bus_link *link = bus_peer_link(bus_connect_node(bus, stream->nodes[0], "logd-0"));
+        struct bus_link *link = bus_peer_link(bus_connect_node(bus, stream->nodes[0], PEER));
         if (bus_request(link, &out, TIMEOUT_MS, on_answer, question, NULL) == 0) {
             return;
         }
     }
-    end(question, BUS_FAILED, NULL);
+    if (bus == NULL || stream == NULL || !ask_around(question, stream, out)) {
+        end(question, BUS_FAILED, NULL);
+    }
 }
 
 void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
@@ -216,8 +296,24 @@ void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
                                   .log_group = stream->log_group,
                                   .type = request->type,
                                   .body = slice_ref(&request->body),
+                                  .hops = HOPS_MAX,
                                   .done = done,
                                   .ud = ud};
     buf_append(&question->meta, request->meta);
+    ask_next(question);
+}
+
+void elsewhere_pass(struct elsewheres *self, uint32_t from, const struct bus_message *message)
+{
+    struct question *question = MEM_NEW(struct question);
+    *question = (struct question){
+        .table = self,
+        .log_group = message->subject,
+        .type = (uint16_t) pb_find_varint(message->meta, LOG_PASS__TYPE),
+        .body = slice_ref(&message->body),
+        .hops = (unsigned) min_u64(pb_find_varint(message->meta, LOG_PASS__HOPS), HOPS_MAX),
+        .from = from,
+        .ticket = message->ticket};
+    buf_append(&question->meta, pb_find_bytes(message->meta, LOG_PASS__META));
     ask_next(question);
 }

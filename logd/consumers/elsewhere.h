@@ -23,6 +23,7 @@ struct elsewhere {
     bool is_deleted;                     /* but it can be undeleted */
     uint32_t nodes[ELSEWHERE_NODES_MAX]; /* others with replicas; the first one is asked first */
     unsigned node_count;
+    uint32_t via; /* the node that has passed the last request on with success; 0: none */
 };
 
 struct elsewheres;
@@ -49,9 +50,11 @@ const struct elsewhere *elsewhere_next(const struct elsewheres *self, struct spa
                                        uint64_t log_group);
 bool elsewhere_has_id(const struct elsewheres *self, const struct uuid *id);
 
-/* Send a request to the replica that leads the stream. `done` is called once, maybe inside this
- * call: with BUS_FAILED if no replica could be asked. */
+/* Send a request to the replica that leads the stream; through other nodes if a link is cut. `done`
+ * is called once, maybe inside this call: with BUS_FAILED if no replica could be asked. */
 void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
                    const struct bus_outgoing *request, bus_done_fn *done, void *ud);
+/* Handle BUS_LOG_PASS from the logd of this node. */
+void elsewhere_pass(struct elsewheres *self, uint32_t from, const struct bus_message *message);
 
 #endif
