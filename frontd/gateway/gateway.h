@@ -5,6 +5,7 @@
 #ifndef FRONTD_GATEWAY_GATEWAY_H
 #define FRONTD_GATEWAY_GATEWAY_H
 
+#include "frontd/base/foreign_name.h"
 #include "frontd/rgp/inner.h"
 
 struct gateway_client;
@@ -89,12 +90,6 @@ void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, 
                   struct span first, struct span second);
 /* Call on_turn soon, and on_input if input waits. Allowed everywhere. */
 void gateway_wake(struct gateway_client *self);
-
-/* Append the name here of a foreign group: the same, or "_b64-" and its base64url form. The result
- * may be too long for name_check. */
-void gateway_group_name(struct buf *out, struct span foreign);
-/* The reverse. */
-void gateway_foreign_name(struct buf *out, struct span group);
 
 /* Append one line about an error, for clients that have no field for the detail. */
 void gateway_error_text(struct buf *out, int error, struct span detail);

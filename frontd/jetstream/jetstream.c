@@ -196,7 +196,7 @@ void jet_group_name(struct buf *out, struct span shown)
     struct buf name = {0};
     append_replacing(&name, shown, '~', '.');
     if (name.size != 0) {
-        gateway_group_name(out, buf_span(&name));
+        foreign_name_encode(out, buf_span(&name));
     }
     buf_release(&name);
 }
@@ -205,7 +205,7 @@ void jet_show_name(struct buf *out, struct span name, bool is_group)
 {
     struct buf given = {0};
     if (is_group) {
-        gateway_foreign_name(&given, name);
+        foreign_name_decode(&given, name);
     }
     append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
     buf_release(&given);

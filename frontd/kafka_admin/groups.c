@@ -41,7 +41,7 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
 static struct span native_name(struct kafka_call *call, struct span group)
 {
     struct buf name = {0};
-    gateway_group_name(&name, group);
+    foreign_name_encode(&name, group);
     struct span kept = kafka_keep(call, buf_span(&name));
     buf_release(&name);
     return kept;
@@ -227,7 +227,7 @@ void admin_list_groups(struct kafka_call *call)
     int64_t count = 0;
     for (const struct known_group *group; (group = hash_next(known, &cursor)) != NULL;) {
         struct buf foreign = {0};
-        gateway_foreign_name(&foreign, group->name);
+        foreign_name_decode(&foreign, group->name);
         struct span name = buf_span(&foreign);
         const char *state = state_of(group);
         struct kafka_in filter = states;

@@ -35,7 +35,7 @@ static struct group_position *position_of(struct kafka_call *call,
         return NULL;
     }
     struct buf name = {0};
-    gateway_foreign_name(&name, partition->group);
+    foreign_name_decode(&name, partition->group);
     struct group_position *position =
         coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
     buf_release(&name);

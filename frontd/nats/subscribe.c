@@ -126,18 +126,25 @@ void nats_subscriptions_free(struct nats_client *self)
 
 /* --- commands --- */
 
-/* Members of a group get whole inboxes. So those with other subjects in one must be in another. */
+/* Members of a group get whole inboxes. So those with other subjects in one must be in another.
+ * The switch reads its name, and gives a message to only one of those that overlap. */
 static void name_group(struct buf *out, const struct nats_command *command)
 {
     struct buf name = {0};
     struct span key;
     (void) topic_split_inbox(command->message.subject, &key);
     buf_append(&name, command->queue);
-    if (key.size != 0) {
+    if (span_is(command->message.subject, TOPIC_INBOX ">")) {
+        buf_append_text(&name, " #");
+    } else if (key.size != 0) {
+        struct buf matcher = {0};
+        bool is_valid =
+            nats_matcher(key, &matcher) == NULL && !span_begins_with(key, span_of(TOPIC_INBOX));
         buf_append_byte(&name, ' ');
-        buf_append(&name, key);
+        buf_append(&name, is_valid ? buf_span(&matcher) : key);
+        buf_release(&matcher);
     }
-    gateway_group_name(out, buf_span(&name));
+    foreign_name_encode(out, buf_span(&name));
     buf_release(&name);
 }
 

@@ -3,8 +3,11 @@
 #include "frontd/switch/switch.h"
 
 #include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/base/topic.h"
 #include "common/wire/es.h"
 
+#include "frontd/base/foreign_name.h"
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/pace.h"
@@ -62,6 +65,51 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
     }
 }
 
+/* NATS's queue groups in an inbox are named "QUEUE MATCHER", with a matcher for keys. Those with the
+ * same QUEUE are one group for their members. `served` has those that have the message already. */
+static bool is_repeat(const struct route_group *group, struct span key, struct buf *served)
+{
+    struct buf name = {0};
+    bool is_found = false;
+    foreign_name_decode(&name, group->name);
+    struct span matcher = buf_span(&name);
+    struct span queue = str_take(&matcher, ' ');
+    if (topic_check_matcher(matcher) == NULL && topic_check(key) == NULL &&
+        topic_matches(matcher, key)) {
+        for (struct span rest = buf_span(served); !is_found && rest.size != 0;) {
+            is_found = span_equal(str_take(&rest, ' '), queue);
+        }
+        if (!is_found) {
+            buf_append(served, queue);
+            buf_append_byte(served, ' ');
+        }
+    }
+    buf_release(&name);
+    return is_found;
+}
+
+static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange,
+                                const struct route *route, const struct run *run,
+                                struct switch_result *result)
+{
+    struct buf served = {0};
+    for (struct span rest = run->messages; rest.size != 0;) {
+        struct run one = *run;
+        uint64_t first = prng_below(&frontd->switching->prng, route->group_count);
+        one.messages = messages_first(rest, messages_prefix(rest, 1, UINT64_MAX, &one.count));
+        one.last = NULL;
+        rest = messages_behind(rest, one.messages.size);
+        buf_reset(&served);
+        for (uint32_t i = 0; i < route->group_count; i++) {
+            const struct route_group *group = &route->groups[(first + i) % route->group_count];
+            if (!is_repeat(group, messages_key(one.messages), &served)) {
+                switch_group(frontd, exchange, group, &one, result);
+            }
+        }
+    }
+    buf_release(&served);
+}
+
 void switch_run(struct frontd *frontd, struct exchange *exchange, const struct route *route,
                 struct run *run, struct switch_result *ret_result)
 {
@@ -77,6 +125,10 @@ void switch_run(struct frontd *frontd, struct exchange *exchange, const struct r
         } else {
             switch_remote(frontd, exchange, members, run, ret_result);
         }
+    }
+    if (route->group_count > 1 && topic_is_inbox(messages_topic(run->messages))) {
+        switch_inbox_groups(frontd, exchange, route, run, ret_result);
+        return;
     }
     for (uint32_t i = 0; i < route->group_count; i++) {
         switch_group(frontd, exchange, &route->groups[i], run, ret_result);

@@ -43,8 +43,8 @@ static void check_subscription(const struct nats_command *command)
                   topic_matches(buf_span(&text), topic_split_inbox(subject, &key)));
     }
     buf_reset(&text);
-    gateway_group_name(&text, command->queue);
-    gateway_foreign_name(&back, buf_span(&text));
+    foreign_name_encode(&text, command->queue);
+    foreign_name_decode(&back, buf_span(&text));
     INVARIANT(span_equal(buf_span(&back), command->queue));
     buf_release(&text);
     buf_release(&back);

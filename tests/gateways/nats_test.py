@@ -125,6 +125,20 @@ def test_the_longest_subjects_may_end_in_a_wildcard(node: Node) -> None:
         assert Raw(node).ask(text) == f"MSG {start}x 1 0\r\n\r\n"
 
 
+def test_overlapping_members_of_a_queue_group_share_the_messages_of_an_inbox(node: Node) -> None:
+    client = Raw(node)
+    subjects = "_INBOX.q.a", "_INBOX.q.*", "_INBOX.q.>", "_INBOX.>", "_INBOX.q", "_INBOX.q.other"
+    assert client.ask("".join(f"SUB {each} q {i}\r\n" for i, each in enumerate(subjects))) == ""
+    assert client.ask("SUB _INBOX.q.> second 9\r\n") == ""
+    for rest, members in (".a", "0123"), (".b.c", "23"), ("", "34"):
+        said = client.ask(f"PUB _INBOX.q{rest} 0\r\n\r\n" * 200)
+        sids = re.findall(r"MSG \S+ (\d)", said)
+        assert sids.count("9") == (200 if rest else 0)
+        sids = [sid for sid in sids if sid != "9"]
+        assert (len(sids), set(sids)) == (200, set(members))
+    assert client.ask("UNSUB 3\r\n") == ""
+
+
 def test_an_inbox_gives_each_subscription_only_its_subjects(node: Node) -> None:
     text = "SUB _INBOX.i.a 1\r\nSUB _INBOX.i.*.c 2\r\nSUB _INBOX.i 3\r\n"
     text += "".join(f"PUB _INBOX.i{rest} 0\r\n\r\n" for rest in (".a", ".b", ".b.c", ""))

@@ -1,14 +1,13 @@
-/* names: foreign names of groups, which may have any bytes, and texts of errors; see gateway.h. */
-#include "frontd/gateway/gateway.h"
+/* foreign_name: see the header. */
+#include "frontd/base/foreign_name.h"
 
-#include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/name.h"
 
 static const char PREFIX[] = "_b64-";
 static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-void gateway_group_name(struct buf *out, struct span foreign)
+void foreign_name_encode(struct buf *out, struct span foreign)
 {
     if (name_check(foreign) == NULL && !span_begins_with(foreign, span_of(PREFIX))) {
         buf_append(out, foreign);
@@ -23,7 +22,7 @@ void gateway_group_name(struct buf *out, struct span foreign)
     out->size = at;
 }
 
-void gateway_foreign_name(struct buf *out, struct span group)
+void foreign_name_decode(struct buf *out, struct span group)
 {
     size_t start = out->size;
     uint32_t bits = 0;
@@ -42,18 +41,5 @@ void gateway_foreign_name(struct buf *out, struct span group)
     if (!is_encoded) {
         out->size = start;
         buf_append(out, group);
-    }
-}
-
-void gateway_error_text(struct buf *out, int error, struct span detail)
-{
-    const char *text = err_text(error);
-    bool names_detail = strstr(text, "in the detail") != NULL; /* after a semicolon */
-    buf_append(out, span_make(text, names_detail ? strcspn(text, ";") : strlen(text)));
-    if (detail.size != 0 && !span_is(detail, text)) {
-        buf_append_text(out, ": ");
-        for (size_t i = 0; i < detail.size; i++) {
-            buf_append_byte(out, detail.data[i] < ' ' ? ' ' : detail.data[i]);
-        }
     }
 }
