@@ -367,6 +367,9 @@ enum rg_event_type {
     RG_EVENT_PAUSED,
     RG_EVENT_RESUMED,
     RG_EVENT_SEEK, /* the group's position was set; your messages were taken back */
+    /* The group has another mode or filter than you gave, and keeps it; `detail` says which. A
+     * consumer without on_event prints this on standard error. See `strict`. */
+    RG_EVENT_DIFFERS,
 };
 struct rg_event {
     enum rg_event_type type;

@@ -164,7 +164,7 @@ static int run(struct consuming *self, const char *stream)
     if (result != 0) {
         return result;
     }
-    if (member->command != NULL || member->mode != NULL || self->nack.reject) {
+    if (member->command != NULL || self->nack.reject) {
         member_describe(member, stream);
     }
     if (self->nack.reject && member->lacks_dead_letters) {

@@ -82,8 +82,8 @@ static void on_committed(void *ud, int result)
     } else if (now_ms >= self->next_note_ms) {
         self->next_note_ms = now_ms + NOTE_PAUSE_MS;
         if (result == RG_ERR_TIMEOUT) {
-            ctl_note("a commit has no answer: it is stored, or its messages come again. See "
-                     "`adminctl stream info %s`",
+            ctl_note("a commit has no answer: it is stored, or its messages come again. Do "
+                     "not repeat it. See `adminctl stream info %s`",
                      self->source);
         } else {
             ctl_note("a commit was refused, and its messages come again: %s: %s",
@@ -242,7 +242,7 @@ static int run(struct stage *self)
     if (result != 0) {
         return result;
     }
-    if (member->command != NULL || member->mode != NULL) {
+    if (member->command != NULL) {
         member_describe(member, self->source);
     }
     result = process_all(self);

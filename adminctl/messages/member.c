@@ -35,6 +35,11 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
     if (event->type == RG_EVENT_CLOSED) {
         atomic_store(&self->closed_code, event->code); /* printed once, when the command ends */
     }
+    if (event->type == RG_EVENT_DIFFERS) { /* another filter is refused */
+        ctl_note("warning: group '%s' exists and %s, so --mode %s%s%s has no effect", self->group,
+                 event->detail, self->mode, self->order != NULL ? " --order " : "",
+                 self->order != NULL ? self->order : "");
+    }
     if (event->type == RG_EVENT_UP || (size_t) event->type >= sizeof(names) / sizeof(names[0]) ||
         names[event->type] == NULL) {
         return;
@@ -140,13 +145,6 @@ void member_describe(struct member *self, const char *stream)
     }
     const Railgun__GroupSpec *spec = answer->group->spec;
     if (spec != NULL) {
-        const char *mode = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED  ? "shared"
-                           : spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ? "keyed"
-                                                                                 : "exclusive";
-        if (self->mode != NULL && strcmp(self->mode, mode) != 0) {
-            ctl_note("warning: group '%s' exists and is %s, so --mode %s has no effect",
-                     self->group, mode, self->mode);
-        }
         self->is_ordered = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE &&
                            spec->order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
         self->has_backoff = spec->n_backoff_ms > 0;

@@ -203,7 +203,7 @@ static void frame_give_back(const struct commit_frame *frame)
 
 /* --- results --- */
 
-int commit_frame_result(const struct commit_frame *frame)
+static int note_result(const struct commit_frame *frame)
 {
     const struct call *call = &frame->call;
     struct fault fault = fault_of(frame);
@@ -226,6 +226,20 @@ int commit_frame_result(const struct commit_frame *frame)
     }
     return error_note(call->result, "output to '%s'%s: %.*s", frame->outputs[fault.output].stream,
                       record, (int) detail.size, (const char *) detail.data);
+}
+
+int commit_frame_result(const struct commit_frame *frame)
+{
+    char cause[256];
+    int result = note_result(frame);
+    if (result != ERR_TIMEOUT) {
+        return result;
+    }
+    (void) snprintf(cause, sizeof(cause), "%s", rg_last_error(NULL)); /* a long one is cut */
+    return error_note(result,
+                      "%s. Never repeat a commit: take the next message. Either the transaction "
+                      "has happened, or its messages come again",
+                      cause);
 }
 
 static void frame_reported(struct commit_frame *frame)

@@ -1,6 +1,8 @@
 /* consume: attaches consumers to groups, and handles their deliveries and events. Owns the
  * consumers. Must never keep more deliveries than it has granted credit for, or deliveries of an
  * earlier connection. */
+#include <stdio.h>
+
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
@@ -113,6 +115,7 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
     delivery->head = head;
     delivery->limit = UINT64_MAX;
     list_push_back(&self->deliveries, &delivery->of_queue);
+    consumer_note_copies(self, &head);
     consumer_skip_remembered(self, delivery);
     if (atomic_load(&self->is_draining)) {
         consumer_give_back_queue(self);
@@ -214,6 +217,7 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     }
     self->is_active = false;
     acks_reset(&self->acks);
+    consumer_note_stale(self, 0, UINT64_MAX);
     if (was_attached || is_closed) {
         struct rg_event event = {
             .type = is_closed ? RG_EVENT_CLOSED
@@ -232,6 +236,27 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     }
 }
 
+/* Report the settings of the group that are not those that the program has given. */
+static void consumer_tell_differences(struct rg_consumer *self, struct span answer)
+{
+    struct buf text = {0};
+    struct span diff;
+    while (pb_next_bytes(&answer, CONSUME_OK__DIFFERS, &diff)) {
+        struct span current = pb_find_bytes(diff, DIFF__CURRENT);
+        buf_append_text(&text, text.size == 0 ? "its " : ", and its ");
+        buf_append(&text, pb_find_bytes(diff, DIFF__PATH));
+        buf_append_text(&text, " is ");
+        buf_append(&text, current.size != 0 ? current : span_of("empty"));
+    }
+    if (text.size != 0 && self->options.on_event == NULL) {
+        (void) fprintf(stderr, "railgun: group '%s' of stream '%s' is not as given: %s\n",
+                       self->group, self->stream, buf_text(&text));
+    } else if (text.size != 0) {
+        consumer_tell(self, (struct rg_event){.type = RG_EVENT_DIFFERS}, buf_span(&text));
+    }
+    buf_release(&text);
+}
+
 static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
@@ -243,6 +268,7 @@ static void consumer_attached(struct channel *channel, struct span answer)
         return;
     }
     consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
+    consumer_tell_differences(self, answer);
 }
 
 static void consumer_encode(struct channel *channel, struct buf *out)
@@ -342,6 +368,7 @@ static void consumer_free(struct rg_consumer *self)
     }
     walk_close(&self->walk);
     ranges_destroy(&self->walk_skipped);
+    ranges_destroy(&self->stale);
     ranges_destroy(&self->remembered);
     call_release(&self->drain);
     acks_release(&self->acks);

@@ -116,6 +116,10 @@ struct rg_consumer {
     struct ranges *remembered;
     _Atomic uint64_t restarts, lost_last; /* see struct consumer_losses */
     uint64_t seeks;                       /* how often the position of the group was set */
+    /* For consumer_is_stale. Each time deliveries become stale, the stamp grows. */
+    _Atomic uint64_t stamp;
+    uint64_t walk_stamp;  /* when the current delivery was opened */
+    struct ranges *stale; /* the value: deliveries with a lower stamp are stale; NULL: none */
     uint64_t claim_epoch; /* in which it was active when its attachment ended; 0: it stood by */
     bool has_moved;       /* that attachment ended because its server did so in an orderly way */
 
@@ -165,6 +169,10 @@ void consumer_rewound(struct rg_consumer *self);
 void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last);
 /* This delivery has arrived: acknowledge and skip what a lost in-memory group had settled. */
 void consumer_skip_remembered(struct rg_consumer *self, struct delivery *delivery);
+/* All deliveries of these messages that were opened so far are stale. */
+void consumer_note_stale(struct rg_consumer *self, uint64_t first, uint64_t last);
+/* This delivery has arrived, or is about to be opened: the program's copies of it are stale. */
+void consumer_note_copies(struct rg_consumer *self, const struct hot_delivery *head);
 /* This delivery becomes the current one. */
 void consumer_skip_open(struct rg_consumer *self, struct delivery *delivery);
 /* Must this record of the current delivery not be shown? */

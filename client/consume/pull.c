@@ -75,6 +75,8 @@ static bool consumer_open_next(struct rg_consumer *self)
         self->taken_bytes += head->batch.size;
         delivery_free(delivery);
     }
+    consumer_note_copies(self, head);
+    self->walk_stamp = atomic_load(&self->stamp);
     acks_taken(self, hot_runs_of(head), delivery->limit);
     atomic_store(&self->walk_limit, delivery->limit);
     self->walk_first = head->base_offset;

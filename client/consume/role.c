@@ -59,6 +59,7 @@ void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
 void consumer_void_from(struct rg_consumer *self, uint64_t first)
 {
     consumer_expired(self, first, UINT64_MAX);
+    consumer_note_stale(self, first, UINT64_MAX);
     acks_void_from(&self->acks, first);
     consumer_rewound(self);
 }

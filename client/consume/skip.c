@@ -1,6 +1,7 @@
 /* skip: drops single records of deliveries that wait. A message can be here twice: the
  * program has one copy, and the server has delivered another, because it had taken the first one
- * back. What the program says about its copy settles the other one, which must not be shown. */
+ * back. What the program says about its copy settles the other one, which must not be shown.
+ * Callers that keep their copies apart ask here whether one is stale. */
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -9,6 +10,7 @@
 
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 
 enum { REMEMBERED_RANGES_MAX = 65536 };
 
@@ -67,6 +69,50 @@ void consumer_skip_returned(struct rg_consumer *self, struct span ack)
             consumer_skip(self, nack.range.first, nack.range.last);
         }
     }
+}
+
+/* --- stale deliveries --- */
+
+void consumer_note_stale(struct rg_consumer *self, uint64_t first, uint64_t last)
+{
+    struct range lowest;
+    self->stale = self->stale != NULL ? self->stale : ranges_new();
+    ranges_set(self->stale, first, last, atomic_fetch_add(&self->stamp, 1) + 1);
+    if (ranges_count(self->stale) > REMEMBERED_RANGES_MAX && ranges_lowest(self->stale, &lowest)) {
+        (void) ranges_clear_range(self->stale, lowest.first, lowest.last); /* it is there */
+    }
+}
+
+void consumer_note_copies(struct rg_consumer *self, const struct hot_delivery *head)
+{
+    struct hot_runs runs = hot_runs_of(head);
+    struct hot_range run;
+    struct range held;
+    (void) pthread_mutex_lock(&self->acks.lock); /* cannot fail */
+    bool may_hold = ranges_highest(self->acks.delivered, &held) && held.last >= head->base_offset;
+    while (may_hold && hot_runs_next(&runs, &run)) {
+        if (ranges_find_from(self->acks.delivered, run.first, &held) && held.first <= run.last) {
+            consumer_note_stale(self, run.first, run.last);
+        }
+    }
+    (void) pthread_mutex_unlock(&self->acks.lock);
+}
+
+uint64_t consumer_stamp(const struct rg_consumer *consumer)
+{
+    return consumer->walk_stamp;
+}
+
+bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t stamp)
+{
+    struct range range;
+    if (stamp == atomic_load(&consumer->stamp)) {
+        return false;
+    }
+    client_lock(consumer->client);
+    bool is_stale = ranges_find(consumer->stale, offset, &range) && range.value > stamp;
+    client_unlock(consumer->client);
+    return is_stale;
 }
 
 /* --- in-memory groups, which are created again at the first offset that is not acknowledged --- */

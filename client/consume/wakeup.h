@@ -14,6 +14,12 @@ void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), v
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 
+/* An offset alone does not name a delivery: the message may have come again since. So keep the
+ * stamp of each message, which the thread that has just taken it gets here. Do not settle or commit
+ * a message that is stale: that would hit its newer delivery. */
+uint64_t consumer_stamp(const struct rg_consumer *consumer);
+bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t stamp);
+
 /* What has made the group leave out offsets, other than its filter and its dead letters. It is
  * current for every message that was taken before the call, although events may still be queued. */
 struct consumer_losses {

@@ -1,4 +1,5 @@
 /* A message is delivered again while the program still has its first copy. */
+#include "client/consume/wakeup.h"
 #include "client/railgun.h"
 #include "common/base/err.h"
 #include "common/wire/fields.h"
@@ -37,6 +38,22 @@ static struct rg_consumer *take_one_too_long(struct fake *fake, struct rg_client
     fake_deliver(fake, 1, 3);
     fake_ping(client);
     return consumer;
+}
+
+CLIENT_TEST(a_delivery_is_stale_after_a_newer_one_or_a_new_leader)
+{
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = take_one_too_long(fake, client);
+    uint64_t old = consumer_stamp(consumer);
+    ck_assert(consumer_is_stale(consumer, 1, old));
+    expect_message(consumer, 1);
+    uint64_t fresh = consumer_stamp(consumer);
+    ck_assert(consumer_is_stale(consumer, 1, old) && !consumer_is_stale(consumer, 1, fresh));
+    fake_deliver(fake, 3, 1);
+    fake_ping(client);
+    ck_assert(consumer_is_stale(consumer, 3, fresh) && !consumer_is_stale(consumer, 1, fresh));
+    tell(fake, EVENT(REWOUND), 1, 3);
+    fake_ping(client);
+    ck_assert(consumer_is_stale(consumer, 1, fresh));
 }
 
 CLIENT_TEST(a_sync_acknowledgement_drops_the_copy_that_waits)
