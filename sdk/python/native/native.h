@@ -82,6 +82,7 @@ struct record {
     PyObject ob_base;
     unsigned long long offset, ts_us, epoch;
     uint64_t event_ms;
+    uint64_t stamp; /* of a Message: see consumer_stamp */
     bool has_event_ms, is_null;
     unsigned attempt, failed;
     PyObject *payload, *key, *id;
@@ -172,6 +173,10 @@ PyObject *fields_to(const struct field *fields, const void *data);
 
 /* Returns a Message of this consumer, or a Record if `consumer` is NULL. */
 PyObject *record_new(const struct rg_record *record, struct source_object *consumer);
+/* Is it given back, taken back or delivered again? Its consumer must be open. */
+bool message_is_stale(const struct record *self);
+/* `nack` NULL: acknowledge. Does nothing if it is settled or stale. */
+PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
 /* Returns NULL and sets an exception if it is closed. */
 struct rg_consumer *source_consumer(const struct source_object *self);
 void sources_wake(struct link *link);

@@ -328,6 +328,23 @@ static PyObject *publish_expecting(PyObject *Py_UNUSED(module), PyObject *argume
     return offset;
 }
 
+/* If one of them is not, the others come again, as after any commit that fails. */
+static bool messages_are_held(PyObject *messages)
+{
+    Py_ssize_t count = PyTuple_Size(messages);
+    bool are_held = true;
+    for (Py_ssize_t i = 0; are_held && i < count; i++) {
+        const struct record *message = (struct record *) PyTuple_GetItem(messages, i);
+        are_held = !message->is_settled && !message_is_stale(message);
+    }
+    for (Py_ssize_t i = 0; !are_held && i < count; i++) { /* cannot fail: the consumer is open */
+        Py_XDECREF(
+            message_settle(PyTuple_GetItem(messages, i), &(struct rg_nack){.uncounted = true}));
+    }
+    return are_held ||
+           fail_with(RG_ERR_STALE_DELIVERY, "a message is settled already, or was taken back", 0);
+}
+
 static bool txn_from(struct keep *keep, const struct source_object *source, PyObject *messages,
                      PyObject *outputs, struct rg_txn *ret_txn)
 {
@@ -349,12 +366,9 @@ static bool txn_from(struct keep *keep, const struct source_object *source, PyOb
         if (message->ob_base.ob_type != message_type || message->source != source) {
             return fail_with(RG_ERR_USAGE, "commit: not a message of this consumer", 0);
         }
-        if (message->is_settled) {
-            return fail_with(RG_ERR_STALE_DELIVERY, "it is acknowledged or given back already", 0);
-        }
         offsets[i] = message->offset;
     }
-    return true;
+    return source_consumer(source) != NULL && messages_are_held(messages);
 }
 
 static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *arguments)

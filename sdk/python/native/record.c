@@ -42,7 +42,9 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
     list_init(&self->of_taken);
-    if (consumer != NULL && consumer_is_cumulative(source_consumer(consumer))) {
+    struct rg_consumer *member = consumer != NULL ? source_consumer(consumer) : NULL;
+    self->stamp = member != NULL ? consumer_stamp(member) : 0;
+    if (member != NULL && consumer_is_cumulative(member)) {
         (void) messages_return(consumer, self->offset); /* the server has taken them back */
         list_push_back(&consumer->taken, &self->of_taken);
     }
@@ -96,16 +98,21 @@ static PyObject *record_event_ms(PyObject *object, void *Py_UNUSED(closure))
     return self->has_event_ms ? PyLong_FromUnsignedLongLong(self->event_ms) : Py_NewRef(Py_None);
 }
 
-/* `nack` NULL: acknowledge. Only the first call counts: a later one could hit a new delivery. */
-static PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
+bool message_is_stale(const struct record *self)
+{
+    return self->is_returned ||
+           consumer_is_stale(source_consumer(self->source), self->offset, self->stamp);
+}
+
+PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
 {
     struct record *self = (struct record *) object;
     if (self->is_settled) {
         Py_RETURN_NONE;
     }
     struct rg_consumer *consumer = source_consumer(self->source);
-    if (consumer == NULL) {
-        return NULL;
+    if (consumer == NULL || consumer_is_stale(consumer, self->offset, self->stamp)) {
+        return consumer == NULL ? NULL : Py_NewRef(Py_None);
     }
     int result = nack != NULL ? rg_nack_with(consumer, self->offset, self->offset, nack)
                               : rg_ack(consumer, self->offset, self->offset);
@@ -136,7 +143,11 @@ static PyObject *message_nack(PyObject *object, PyObject *arguments, PyObject *k
         return NULL;
     }
     if (delay != Py_None) {
-        double seconds = PyFloat_AsDouble(delay);
+        PyObject *number = PyObject_HasAttrString(delay, "total_seconds")
+                               ? PyObject_CallMethod(delay, "total_seconds", NULL)
+                               : Py_NewRef(delay);
+        double seconds = number != NULL ? PyFloat_AsDouble(number) : -1;
+        Py_XDECREF(number);
         if (!(seconds >= 0 && seconds <= DELAY_SECONDS_MAX)) {
             return PyErr_Occurred() ? NULL : fail_with(RG_ERR_USAGE, "delay: from 0 to 7 days", 0);
         }
@@ -219,7 +230,8 @@ static PyMethodDef message_methods[] = {
      "ack($self)\n--\n\nAcknowledge it in the background. See also Consumer.ack_sync."},
     {"nack", (PyCFunction) (void (*)(void)) message_nack, METH_VARARGS | METH_KEYWORDS,
      "nack($self, delay=None, *, reason=None, reject=False, count=True)\n--\n\n"
-     "Give it back, to come again after `delay` seconds (None: the group's back-off).\n"
+     "Give it back, to come again after `delay`: seconds, a timedelta, or None for the\n"
+     "group's back-off.\n"
      "`reject` makes it a dead letter at once. With count=False, this is no failure."},
     {"__enter__", message_enter, METH_NOARGS, NULL},
     {"__exit__", message_exit, METH_VARARGS, "Acknowledge it, or nack it after an exception."},

@@ -34,7 +34,7 @@ struct source {
     struct rg_reader *reader;
     struct rg_subscription *subscription;
     /* guarded by the GIL: */
-    bool is_closed, is_member, has_credit;
+    bool is_closed, is_member, has_credit, is_draining;
     size_t credit, recent_size;
     /* guarded by the hub's lock: */
     struct flag flag; /* `take` may have something new */
@@ -377,7 +377,8 @@ static PyObject *source_take(PyObject *object, PyObject *Py_UNUSED(nothing))
     }
     /* Lower the flag and look again, so that nothing can come unnoticed. */
     hub_lock(source->hub);
-    bool has_events = source->flag.is_raised = source->event_count != 0;
+    bool has_events = source->event_count != 0;
+    source->flag.is_raised = has_events || source->is_draining; /* all loops must end */
     hub_unlock(source->hub);
     if (has_events) {
         return item;
@@ -445,6 +446,8 @@ static PyObject *source_drain(PyObject *object, PyObject *Py_UNUSED(nothing))
         /* Neither can fail in a way that matters. The second gives back the current delivery. */
         (void) rg_consumer_drain(self->source->consumer, 0);
         (void) rg_consumer_next(self->source->consumer, 0, &record);
+        self->source->is_draining = true;
+        source_wake(self->source);
     }
     Py_RETURN_NONE;
 }
@@ -459,11 +462,13 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (message->is_returned) {
         return fail_with(RG_ERR_STALE_DELIVERY, "it was given back or taken back", 0);
     }
+    /* librailgun says why a stale one is refused, if it gets an offset that it never had */
+    uint64_t offset = message_is_stale(message) ? UINT64_MAX - 1 : message->offset;
     (void) link_enter(message->source->link); /* cannot fail: it is open */
     struct source *source = message->source->source;
     (void) pthread_rwlock_rdlock(&source->use);
     bool is_open = source->consumer != NULL;
-    int result = is_open ? rg_ack_sync(source->consumer, message->offset, message->offset) : 0;
+    int result = is_open ? rg_ack_sync(source->consumer, offset, offset) : 0;
     (void) pthread_rwlock_unlock(&source->use);
     link_leave();
     if (!is_open) {

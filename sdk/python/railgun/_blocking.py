@@ -133,8 +133,8 @@ class Consumer(Source[Message]):
         return self._inner.group
 
     def drain(self) -> None:
-        """Takes no more messages; loops end when those taken are acknowledged. Does not wait, so
-        a signal handler may call it."""
+        """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
+        committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
         self._inner.drain()
 
     def run(self, handler: Callable[[Message], object]) -> None:

@@ -1,9 +1,10 @@
 """The exceptions. The extension module calls error_of and log_loss."""
 import builtins
 import logging
+import sys
 import threading
 
-from . import _native
+from . import _gevent, _native
 
 log = logging.getLogger("railgun")
 is_exiting = False
@@ -13,6 +14,8 @@ TIMEOUT, CORRUPT, AGAIN, CLOSED, USAGE = 408, 514, 601, 602, 607
 REMEDIES = {400: "correct the call", 401: "check the token and ca= of the connection string",
             CLOSED: "check that a node runs (`adminctl status`), and try again",
             USAGE: "correct the call"}
+COMMIT_ADVICE = ". Never repeat a commit"  # librailgun adds it to the cause
+NO_RESULT = "there is no result yet"
 
 
 class Error(Exception):
@@ -31,6 +34,11 @@ class Error(Exception):
         self.remedy = REMEDIES.get(code, self.remedy)
         if code == CLOSED and (cause.endswith(" is closed") or "fork()" in cause):
             self.remedy = "open a new one"
+        if code == TIMEOUT and COMMIT_ADVICE in cause:
+            cause, _, advice = cause.partition(COMMIT_ADVICE)
+            self.remedy, self.retryable = "never repeat a commit" + advice, False
+        elif code == TIMEOUT and cause == NO_RESULT:
+            self.remedy = "ask the receipt again, and do not repeat the call: it goes on"
         self.cause = (cause or meaning).replace("RG_CONSUME_TRANSACTIONAL", "transactional=True")
 
     def __str__(self) -> str:
@@ -74,7 +82,10 @@ CLASSES: dict[int, type[Error]] = {
 
 def error_of(code: int, cause: str, next_offset: int = 0) -> BaseException:
     if code == CLOSED and is_exiting and threading.current_thread().daemon:
-        return SystemExit()  # the thread ends with the program, without a traceback
+        # The thread or greenlet ends with the program, without a traceback.
+        end: type[BaseException] = (sys.modules["gevent"].GreenletExit if _gevent.is_in_use()
+                                    else SystemExit)
+        return end()
     error = CLASSES.get(code, Error)(code, cause)
     if isinstance(error, WrongOffsetError):
         error.next_offset = next_offset

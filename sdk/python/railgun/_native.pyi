@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from types import TracebackType
 from typing import Any
 
-from ._values import Data, Headers, NewRecord
+from ._values import Data, Headers, NewRecord, Seconds
 
 _Fields = Mapping[str, object]  # members of a struct of railgun.h
 _Records = Iterable[Data | NewRecord]
@@ -32,7 +32,8 @@ class Record:
     def is_null(self) -> bool: ...
 
 class Message(Record):
-    """A record that a group has delivered. Only the first ack or nack counts."""
+    """A record that a group has delivered. Only the first ack or nack counts, and none after
+    it was taken back."""
     @property
     def attempt(self) -> int: ...
     @property
@@ -40,8 +41,8 @@ class Message(Record):
     @property
     def epoch(self) -> int: ...
     def ack(self) -> None: ...
-    def nack(self, delay: float | None = None, *, reason: str | None = None, reject: bool = False,
-             count: bool = True) -> None: ...
+    def nack(self, delay: Seconds | None = None, *, reason: str | None = None,
+             reject: bool = False, count: bool = True) -> None: ...
     def __enter__(self) -> Message: ...
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
                  traceback: TracebackType | None, /) -> None: ...

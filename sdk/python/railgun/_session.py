@@ -1,7 +1,6 @@
 """How a client waits: by blocking its thread, or in an event loop. Also closes the clients that the
 program has not closed. Calls of librailgun that block cannot be interrupted, so workers make them
 for the main thread and for tasks."""
-import _thread
 import asyncio
 import atexit
 import collections
@@ -18,7 +17,7 @@ from collections.abc import Callable, Hashable
 from concurrent import futures
 from typing import Any, TypeVar
 
-from . import _errors, _native
+from . import _errors, _gevent, _native
 from ._errors import AGAIN, TIMEOUT, USAGE, UsageError, error_of
 
 T = TypeVar("T")
@@ -30,8 +29,16 @@ INTERRUPTS = (KeyboardInterrupt, asyncio.CancelledError)
 
 # --- workers. The garbage collector may submit a job at any time, so there is no lock. ---
 
-jobs: "queue.SimpleQueue[tuple[futures.Future[Any], Callable[[], Any]]]" = queue.SimpleQueue()
+# gevent replaces what `queue` and `threading` have, but workers are real threads.
+RealQueue, RealLock = sys.modules["_queue"].SimpleQueue, sys.modules["_thread"].RLock
+jobs: "queue.SimpleQueue[tuple[futures.Future[Any], Callable[[], Any]]]" = RealQueue()
 idle_workers: collections.deque[None] = collections.deque()  # an entry for each
+
+
+class Job(futures.Future[T]):
+    def __init__(self) -> None:
+        super().__init__()
+        self._condition = threading.Condition(RealLock())
 
 
 def do(future: futures.Future[T], job: Callable[[], T], then: Callable[[], object]) -> None:
@@ -52,14 +59,14 @@ def work() -> None:
 
 
 def submit(job: Callable[[], T], future: futures.Future[T] | None = None) -> futures.Future[T]:
-    future = future or futures.Future()
+    future = future or Job()
     try:
         if sys.is_finalizing():
             raise RuntimeError("other threads have stopped")
         try:
             idle_workers.pop()
         except IndexError:
-            _thread.start_new_thread(work, ())
+            _gevent.start_real_thread(work)
         jobs.put((future, job))
     except RuntimeError:  # no thread can be started
         do(future, job, lambda: None)
@@ -71,6 +78,9 @@ def wait_for(awaited: list[futures.Future[Any]], seconds: float | None) -> None:
     end = math.inf if seconds is None else time.monotonic() + seconds
     for future in awaited:
         while not future.done() and time.monotonic() < end:
+            if _gevent.is_in_use():
+                _gevent.wait_for(future, min(end - time.monotonic(), 1))
+                continue
             with contextlib.suppress(futures.TimeoutError):
                 future.exception(0.05)
 
@@ -143,7 +153,7 @@ sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the blocking ones
 
 def forget_parent() -> None:
     global jobs
-    jobs = queue.SimpleQueue()
+    jobs = RealQueue()
     idle_workers.clear()
     links.clear()
     for session in sessions:
@@ -174,6 +184,7 @@ class Session:
         self.timeout = timeout
         self.is_closed = False
         self.lanes: dict[Hashable, asyncio.Lock] = {}  # those in which tasks wait for room
+        self.draining: "weakref.WeakSet[Any]" = weakref.WeakSet()  # `drain` has ended their loops
 
     def connect(self) -> _native.Link:
         try:
@@ -181,9 +192,10 @@ class Session:
         except _errors.ClosedError as error:
             error.remedy = "start a node with `adminctl up`, or check the address (RAILGUN_SERVER)"
             raise
-        links[link] = futures.Future()
+        links[link] = Job()
         weakref.finalize(self, close_forgotten, link).atexit = False
-        vars(self).setdefault("link", link)
+        if vars(self).setdefault("link", link) is not link:  # another thread was faster
+            close_forgotten(link)
         if type(self) is Session:
             sessions.add(self)
         # The children of multiprocessing end without atexit.
@@ -197,8 +209,9 @@ class Session:
     def __reduce__(self) -> str:
         raise TypeError("a Railgun client cannot be pickled: connect in the other process")
 
-    async def call(self, function: Callable[..., T], *arguments: object) -> T:
-        if threading.current_thread() is not threading.main_thread():
+    async def call(self, function: Callable[..., T], *arguments: object, is_long: bool = False) -> T:
+        """`is_long`: it waits for messages, and must not keep other calls from their workers."""
+        if not _gevent.is_in_use() and threading.current_thread() is not threading.main_thread():
             return function(*arguments)
         future = submit(lambda: function(*arguments))
         try:
@@ -209,6 +222,8 @@ class Session:
             raise
 
     async def wait(self, awaited: _native.Receipt | _native.Source, seconds: float) -> bool:
+        if _gevent.is_in_use():
+            return _gevent.wait(self.link, awaited, seconds)
         return awaited.wait(seconds)
 
     async def sleep(self, seconds: float) -> None:
@@ -242,6 +257,8 @@ class Session:
 
     async def close(self, reason: BaseException | None) -> None:
         """`reason`: the exception that is on its way, which no other must hide."""
+        for consumer in list(self.draining) if reason is None else ():
+            await consumer._finish_drain()
         self.is_closed = True
         if "link" not in vars(self):  # not used since a fork
             self.link = self.inherited
@@ -292,9 +309,9 @@ class AsyncSession(Session):
             self.loop, self.waiters, self.workers = loop, {}, asyncio.Semaphore(WORKERS_MAX)
         return loop
 
-    async def call(self, function: Callable[..., T], *arguments: object) -> T:
+    async def call(self, function: Callable[..., T], *arguments: object, is_long: bool = False) -> T:
         self.enter_loop()
-        workers = self.workers
+        workers = asyncio.Semaphore() if is_long else self.workers
         await workers.acquire()
         job = submit(lambda: function(*arguments))
         future = asyncio.wrap_future(job)

@@ -1,4 +1,5 @@
 """Consumers, readers and subscriptions for asyncio. The blocking ones wrap them."""
+import contextlib
 import inspect
 import logging
 import math
@@ -9,9 +10,9 @@ from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from . import _native
-from ._errors import CLOSED, CORRUPT, TIMEOUT, USAGE, Error, UsageError, error_of, log
+from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
 from ._native import Message, Record
-from ._session import Session, patience, submit
+from ._session import Job, Session, patience, submit
 from ._values import (EVENTS, WARNINGS, Data, Event, Headers, Records, Seconds, records_of,
                       seconds_of)
 
@@ -19,6 +20,7 @@ T = TypeVar("T")
 S = TypeVar("S", bound="Source[Any]")
 OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
+DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
 PULL_SECONDS = 1  # closing must wait for an open pull
 
 
@@ -43,7 +45,7 @@ class Receipt(Pending):
 
         If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""
         if not await self._session.wait(self._receipt, seconds_of("timeout", timeout)):
-            raise error_of(TIMEOUT, "there is no result yet")
+            raise error_of(TIMEOUT, NO_RESULT)
         offset: int = self._receipt.result()
         return offset
 
@@ -107,6 +109,7 @@ class Source(Generic[T]):
         self._take: Callable[[], T | None] = source.take
         self._has_ended = False
         self._is_closed = False
+        self._is_draining = False  # then nobody waits for the source: its flag stays raised
 
     def __repr__(self) -> str:
         return f"<railgun.{type(self).__name__} {self._name}>"
@@ -141,6 +144,9 @@ class Source(Generic[T]):
             except Error as error:
                 await self._recover(error)
             if self._has_ended or is_late:
+                return None
+            if self._is_draining:
+                self._session.draining.add(self)
                 return None
             left = end - time.monotonic()
             is_late = left <= 0
@@ -183,9 +189,21 @@ class Source(Generic[T]):
             raise StopAsyncIteration
         return item
 
+    async def _finish_drain(self) -> None:
+        """After `drain` has ended a loop, other threads or tasks may still work on messages."""
+        if self in self._session.draining:
+            with contextlib.suppress(Error):  # it has ended in any case
+                while await self._receive(0) is None and not self._has_ended:
+                    await self._session.sleep(DRAIN_SECONDS)
+
     async def _close(self, reason: BaseException | None) -> None:
-        self._is_closed = True
-        await self._session.finish(submit(self._source.close), patience(reason))
+        try:
+            if reason is None:
+                await self._finish_drain()
+        finally:
+            self._is_closed = True
+            closed = submit(self._source.close)
+        await self._session.finish(closed, patience(reason))
 
     async def close(self) -> None:
         """Ends it, and all loops over it. Other members get what is not acknowledged."""
@@ -264,6 +282,7 @@ class Consumer(Source[Message]):
         super().__init__(session, source, name, timeout, on_event)
         self._pulled: list[Message] = []  # by a call that was interrupted
         self._pulling = threading.Lock()  # its worker may still wait
+        self._turn: dict[None, tuple[Job[None], float]] = {}  # the pull at work, and when it ends
 
     def __del__(self) -> None:
         self._source.drain()
@@ -274,8 +293,9 @@ class Consumer(Source[Message]):
         return self._source.group()
 
     def drain(self) -> None:
-        """Takes no more messages; loops end when those taken are acknowledged. Does not wait, so
-        a signal handler may call it."""
+        """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
+        committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
+        self._is_draining = True
         self._source.drain()
 
     async def run(self, handler: Callable[[Message], object]) -> None:
@@ -290,6 +310,7 @@ class Consumer(Source[Message]):
             except Exception:
                 if not self._is_closed:
                     log.exception("railgun: %s: offset %d has failed", self._name, message.offset)
+        await self._finish_drain()
 
     def _pull(self, count: int, wait_ms: int) -> None:
         with self._pulling:
@@ -300,19 +321,34 @@ class Consumer(Source[Message]):
         if not 0 < count < 2**32:
             raise UsageError(USAGE, "count is at least 1")
         end = time.monotonic() + seconds_of("wait", wait)
+        mine: tuple[Job[None], float] = Job(), end
+        try:
+            # The server takes one pull at a time. While that waits, there are no messages.
+            while (other := self._turn.setdefault(None, mine)) is not mine:
+                left = None if other[1] <= end else max(end - time.monotonic(), 0)
+                await self._session.finish(other[0], left)
+                if not other[0].done():
+                    return []
+            return await self._collect(count, end)
+        finally:
+            if self._turn.get(None) is mine:
+                self._turn.clear()
+                mine[0].set_result(None)
+
+    async def _collect(self, count: int, end: float) -> list[Message]:
         messages, self._pulled = self._pulled, []
         is_last = False
         try:
             while True:
                 while len(messages) < count and (message := await self._receive(0)) is not None:
                     messages.append(message)
-                if len(messages) >= count or is_last or self._has_ended:
+                if len(messages) >= count or is_last or self._has_ended or self._is_draining:
                     messages, self._pulled = messages[:count], messages[count:]
                     return messages
                 left = max(end - time.monotonic(), 0)
                 is_last = left <= PULL_SECONDS
                 await self._session.call(self._pull, count - len(messages),
-                                         math.ceil(min(left, PULL_SECONDS) * 1000))
+                                         math.ceil(min(left, PULL_SECONDS) * 1000), is_long=True)
         except BaseException:
             self._pulled = messages  # for the next call
             raise

@@ -348,3 +348,23 @@ def test_topics_with_any_characters_no_echo_wait_and_a_reply_topic(client: Clien
         assert deaf.receive(0) is None
         question.reply("!")
         assert take(answers).text == "!"
+
+
+def test_nack_takes_a_timedelta(stream: Stream) -> None:
+    stream.publish_batch(["a", "b"])
+    with stream.consume("g") as consumer:
+        take(consumer).nack(timedelta(hours=1))
+        consumer.ack_sync(take(consumer))
+    assert stream.group_info("g").delayed == 1
+
+
+def test_a_commit_without_an_answer_must_not_be_repeated(node: Node, stream: Stream) -> None:
+    stream.publish("x")
+    stream.ensure_group("g")
+    with railgun.connect(timeout=2) as client:
+        consumer = client.stream(stream.name).consume("g", transactional=True)
+        message = take(consumer)
+        with node.hung(), pytest.raises(railgun.TimeoutError) as late:
+            consumer.commit(message)
+    assert late.value.remedy.startswith("never repeat a commit: take the next message")
+    assert not late.value.retryable

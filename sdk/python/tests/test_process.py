@@ -1,7 +1,9 @@
 """Whole programs: Ctrl-C, fork, ending without close, and memory."""
 import signal
+import textwrap
 from pathlib import Path
 
+import pytest
 from conftest import WAIT, Node, Start
 
 from railgun import Stream
@@ -172,3 +174,31 @@ def test_dropped_clients_leave_nothing_behind(start: Start) -> None:
         while len(os.listdir("/proc/self/fd")) > before:
             gc.collect()
             time.sleep(0.01)""").end() == (0, "", "")
+
+
+GREENLETS = """
+    import gevent
+    consumer, subscription = stream.consume("g"), client.subscribe("echo")
+    taker = gevent.spawn(lambda: [next(consumer).text for _ in range(50)])
+    gevent.spawn(subscription.run, lambda request: request.payload)
+    pull = gevent.spawn(stream.consume("h", on_demand=True).pull, 50, WAIT)
+    with gevent.Timeout(0.01, False):
+        next(client.subscribe("none"))
+    print(client.request("echo", "hello", timeout=WAIT).text, stream.get("none"))
+    gevent.joinall([gevent.spawn(stream.publish, "x") for _ in range(50)], raise_error=True)
+    print(len(taker.get()), len(pull.get()))
+    stream.publish_async("last")"""
+
+
+@pytest.mark.parametrize("order", ["patch, import", "import, patch", "import, fork, patch"])
+def test_greenlets_of_gevent_wait_side_by_side(stream: Stream, start: Start, order: str) -> None:
+    pytest.importorskip("gevent")
+    steps = {"patch": "from gevent import monkey; monkey.patch_all(ssl=False)",
+             "import": f"import railgun; client = railgun.connect(timeout={WAIT}); WAIT = {WAIT}\n"
+                       f"stream = client.stream({stream.name!r}); stream.info()",
+             "fork": "if os.fork(): os._exit(os.wait()[1] != 0)"}
+    code = "\n".join(["import os, signal", *map(steps.__getitem__, order.split(", ")),
+                      f"signal.alarm({WAIT // 3})"]) + textwrap.dedent(GREENLETS)
+    program = start(f"os.execv(sys.executable, [sys.executable, '-BWignore', '-c', {code!r}])")
+    assert program.end() == (0, "hello None\n50 50", "")
+    assert stream.info().next_offset == 52
