@@ -1,32 +1,10 @@
 """check: see check.sh, which builds the programs of the release and then runs this."""
-import argparse
 import os
-import signal
-import sys
-import tempfile
 
 import questions
 import upgrade
-from nodes import KIT, Cluster, Failed, client_port
-
-passed = failed = 0
-
-
-def count(right, wrong):
-    global passed, failed
-    passed, failed = passed + right, failed + wrong
-
-
-def judge(is_right, what):
-    count(is_right, not is_right)
-    if not is_right:
-        print('FAILED', what)
-
-
-def check_configuration(cluster, new):
-    for name in sorted(os.listdir(KIT + '/etc')):
-        done = cluster.call([f'{new}/{name.removesuffix(".conf")}', '--check-config', '--config', f'{cluster.dir(1)}/etc/{name}'])
-        judge(done.returncode == 0, cluster.said)
+from checks import check_configuration, count, judge, main
+from nodes import KIT, Cluster, client_port
 
 
 def check_programs(cluster, old, prefix):
@@ -67,25 +45,4 @@ def check_node_by_node(folder, arguments):
     count(1, 0)
 
 
-def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument('old', type=os.path.abspath)
-    parser.add_argument('--write', action='store_true')
-    parser.add_argument('--only', choices=['at-once', 'node-by-node'])
-    parser.add_argument('bin', type=os.path.abspath)
-    parser.add_argument('prefix', type=os.path.abspath, nargs='?')
-    arguments = parser.parse_intermixed_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # stops the nodes
-    for name, check in ('at-once', check_all_at_once), ('node-by-node', check_node_by_node):
-        if arguments.only in (None, name) and not (arguments.write and check is check_node_by_node):
-            print(f'--- a cluster of three is upgraded {name.replace("-", " ")}', flush=True)
-            with tempfile.TemporaryDirectory() as folder:
-                try:
-                    check(folder, arguments)
-                except Failed as error:
-                    judge(False, error)
-    print(f'{passed} passed, {failed} failed')
-    sys.exit(failed != 0)
-
-
-main()
+main(check_all_at_once, check_node_by_node)

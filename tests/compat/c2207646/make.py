@@ -5,11 +5,11 @@ Afterwards `check.sh --write BIN_DIR` writes expected/ anew. Look at what it wro
 """
 import glob
 import os
-import subprocess
 import sys
 import tempfile
 
-from nodes import KIT, NUMBERS, STORE, Cluster, wait_for
+sys.path.append(os.path.dirname(os.path.abspath(__file__)) + '/../lib')
+from nodes import NUMBERS, STORE, Cluster, wait_for  # noqa: E402
 
 
 def lines(word, count, padding=0):
@@ -102,10 +102,7 @@ def main():
         add_streams(cluster)
         add_users(cluster)
         wait_for(lambda: cluster.must(1, 'stream', 'verify', 'early').count(' ok') == len(NUMBERS), lambda: cluster.said)
-        cluster.stop_all()
-        parts = ['store', 'users'] + [f'node-{number}/data' for number in NUMBERS]
-        subprocess.run(['tar', '--sparse', '--owner=0', '--group=0', '--numeric-owner', '-I', 'xz -9', '-C', folder,
-                        '-cf', KIT + '/data.tar.xz', *parts], check=True)
+        cluster.save('store', 'users')
 
 
 main()

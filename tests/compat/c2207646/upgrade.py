@@ -2,45 +2,10 @@
 steps of the manual. Then `cluster upgrade` ends the way back."""
 import contextlib
 import pathlib
-import shutil
 
 from load import ADDRESSES, Flow
 from nodes import KIT, NUMBERS, Cluster, Failed, wait_for
-
-
-def replace(cluster, number, programs):
-    cluster.must(number, 'node', 'drain', str(number))
-    cluster.stop(number)
-    cluster.start(number, programs)
-    cluster.must(number, 'node', 'undrain', str(number))
-    cluster.wait_until_ok()
-
-
-def change_catalogue(cluster, name):
-    """What is made through one node can be used at once on the next one, whichever releases they run."""
-    for number in NUMBERS:
-        stream, other = f'{name}.{number}', number % len(NUMBERS) + 1
-        cluster.must(number, 'stream', 'ensure', stream, '--max-records', '1')
-        cluster.must(other, 'stream', 'set', stream, 'max_records=10')
-        cluster.must(other, 'group', 'ensure', stream, 'readers')
-        cluster.must(number, 'pub', stream, text='one\ntwo\n')
-        if cluster.must(other, 'consume', stream, '-g', 'readers', '-n', '2', '--idle', '30s') != 'one\ntwo\n':
-            raise Failed(cluster.said)
-    cluster.must(1, 'stream', 'delete', f'{name}.2', '--now', '--yes', f'{name}.2')
-    cluster.must(2, 'user', 'add', name, '--role', 'read')
-    cluster.must(3, 'user', 'delete', name, '--yes', name)
-
-
-def compare_catalogues(cluster):
-    names = [sorted(stream['name'] for stream in cluster.json(number, 'stream', 'ls')) for number in NUMBERS]
-    if any(other != names[0] for other in names):
-        raise Failed(f'the nodes list different streams: {names}')
-
-
-def compare_replicas(cluster):
-    done = cluster.run(1, 'stream', 'verify', '--all')
-    if done.returncode != 0:
-        raise Failed(f'stream verify: {[line for line in done.stdout.splitlines() if " ok " not in line]} {done.stderr}')
+from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse, replace
 
 
 def refuse_push(cluster, number):
@@ -67,18 +32,6 @@ def roll(cluster, flows, name, order, programs):
     compare_catalogues(cluster)
     if name != 'back':  # the old release takes records that only the store has for a difference
         compare_replicas(cluster)
-
-
-def old_daemons_refuse(cluster, old):
-    """Each gets a copy, so that the cluster can go on."""
-    for number in NUMBERS:
-        copy = f'{cluster.folder}/copy-{number}'
-        shutil.copytree(cluster.dir(number) + '/data', copy + '/data')
-        shutil.copytree(KIT + '/etc', copy + '/etc')
-        for daemon in 'raftd', 'logd':
-            done = cluster.call(['timeout', '20', f'{old}/{daemon}', '--config', f'{copy}/etc/{daemon}.conf'])
-            if done.returncode in (0, 124) or 'of an unknown version' not in done.stderr:
-                raise Failed(f'the old {daemon} does not refuse the data of node {number}: {cluster.said}')
 
 
 def shorten_wait_for_store(cluster):

@@ -8,9 +8,10 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import time
 
-KIT = os.path.dirname(os.path.abspath(__file__))
+KIT = os.path.dirname(os.path.abspath(sys.argv[0]))  # the folder of the release
 NUMBERS = (1, 2, 3)
 STORE = 'dir:/proc/self/cwd/store'
 PATIENCE = 120  # seconds, for whatever must happen
@@ -38,14 +39,13 @@ def wait_for(fact, what):
 
 
 def need_free_ports():
-    for number in NUMBERS:
-        for port in [client_port(number)] + [cluster_port(number) + i for i in (0, 1, 2, 20, 21, 40, 41)]:
-            with socket.socket() as probe:
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                try:
-                    probe.bind(('', port))
-                except OSError as error:
-                    raise Failed(f'the stored cluster needs port {port}: {error.strerror}') from None
+    for port in [*range(client_port(1), client_port(11)), *range(cluster_port(1), cluster_port(4))]:
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind(('', port))
+            except OSError as error:
+                raise Failed(f'the stored cluster needs port {port}: {error.strerror}') from None
 
 
 class Cluster:
@@ -124,6 +124,12 @@ class Cluster:
         for number in self.programs:
             for words in ['status'], ['cluster', 'status']:
                 wait_for(lambda: self.run(number, *words).returncode == 0, lambda: self.said)
+
+    def save(self, *parts: str) -> None:
+        """Stop the nodes, and write their data and these folders to data.tar.xz."""
+        self.stop_all()
+        subprocess.run(['tar', '--sparse', '--owner=0', '--group=0', '--numeric-owner', '-I', 'xz -9', '-C', self.folder,
+                        '-cf', KIT + '/data.tar.xz', *parts, *[f'node-{number}/data' for number in NUMBERS]], check=True)
 
     def logs(self):
         """The last warnings and errors of all daemons."""

@@ -1,0 +1,60 @@
+"""check: see check.sh, which builds the programs of the release and then runs this."""
+import os
+from argparse import Namespace
+
+import questions
+import upgrade
+from checks import check_configuration, count, judge, main
+from gateways import Cluster, Nats
+from load import ADDRESSES
+from nodes import KIT, wait_for
+from receiver import Receiver
+
+
+def check_programs(cluster: Cluster, old: str, prefix: str) -> None:
+    """`old` and `prefix` are folders with include/ and lib/."""
+    for name, header, library in ('old', old, old), ('linked', old, prefix), ('new', prefix, prefix):
+        program = cluster.folder + '/program'
+        done = cluster.call([os.environ.get('CC', 'cc'), '-std=c17', f'-I{header}/include', KIT + '/program.c',
+                             '-o', program, f'-L{header}/lib', '-lrailgun'])
+        if done.returncode == 0:
+            done = cluster.call([program, ADDRESSES, name], LD_LIBRARY_PATH=library + '/lib')
+        judge(done.returncode == 0 and done.stdout == 'order 2\norder 5\n', f'program.c ({name}): {cluster.said}')
+
+
+def check_gateways(cluster: Cluster) -> None:
+    judge(cluster.kafka_next(2, 1) == 'k5,page=home,click 5\n', f'a group of Kafka goes on: {cluster.said}')
+    with Nats(3) as nats:
+        for stream in 'sales', 'tasks', 'alerts':
+            config = nats.json(f'$JS.API.CONSUMER.INFO.{stream}.worker')['config']
+            judge((config['max_deliver'], config['filter_subject']) == (5, stream + '.eu'), f'{stream}: {config}')
+            judge(nats.take(stream, 'worker') == stream + ' 4', f'the consumer of {stream} goes on')
+
+
+def check_all_at_once(folder: str, arguments: Namespace) -> None:
+    old, new, write = arguments.old + '/bin', arguments.bin, arguments.write
+    with Cluster(folder, KIT + '/data.tar.xz') as cluster, Receiver() as receiver:
+        check_configuration(cluster, new)
+        cluster.start_all(new)
+        count(*questions.ask(cluster, 'data', new, 2, write))
+        count(*questions.ask(cluster, 'data', old, 3))
+        count(*questions.ask(cluster, 'after', new, 1, write))
+        wait_for(lambda: 'news 8' in receiver.of('news'), lambda: 'the push does not go on')
+        judge(receiver.of('news') == ['news 6', 'news 7', 'news 8'], f'the push goes on with {receiver.of("news")}')
+        check_gateways(cluster)
+        if arguments.prefix:
+            check_programs(cluster, arguments.old, arguments.prefix)
+        else:
+            print('not tried: the library, as no LIB_PREFIX was given')
+    if not write:
+        upgrade.run_alone(folder + '/alone', old, new)
+        count(1, 0)
+
+
+def check_node_by_node(folder: str, arguments: Namespace) -> None:
+    upgrade.run(folder, arguments.old, arguments.bin,
+                lambda cluster: count(*questions.ask(cluster, 'data', cluster.programs[1])))
+    count(1, 0)
+
+
+main(check_all_at_once, check_node_by_node)
