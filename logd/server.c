@@ -140,6 +140,7 @@ static void logd_take_no_work(struct logd *self)
         readers_refuse(stream, stream_leave_error(stream));
         /* propose acknowledgements now instead of batching them */
         if (stream->groups != NULL && stream_leads(stream)) {
+            groups_keep_deadlines(stream->groups);
             (void) groups_flush(stream->groups, loop_now_ms(self->loop) + DRAIN_FLUSH_AHEAD_MS);
         }
     }

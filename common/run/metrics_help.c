@@ -89,7 +89,7 @@ static const struct metric_help helps[] = {
     {"railgun_group_deadline_records_total",
      "Records taken back, because they were not acknowledged in time."},
     {"railgun_group_delay_full_total",
-     "Delays that were refused, because too many records were delayed."},
+     "How often a group stopped new deliveries, because too many records were delayed."},
     {"railgun_group_delivered_records_total", "Records delivered to members of consumer groups."},
     {"railgun_group_filtered_records_total", "Records that the filters of groups left out."},
     {"railgun_group_gap_records_total",

@@ -548,6 +548,10 @@ static int nack_read(struct span body, struct hot_nack *ret_nack)
             valid = is_varint(&field);
             nack.no_count = field.value != 0;
             break;
+        case NACK__UNSEEN:
+            valid = is_varint(&field);
+            nack.unseen = field.value != 0;
+            break;
         case NACK__REJECT:
             valid = is_varint(&field);
             nack.reject = field.value != 0;

@@ -126,6 +126,7 @@ struct hot_nack {
     bool has_delay;
     uint64_t delay_ms;
     bool no_count;
+    bool unseen;
     bool reject;
     struct span reason;
 };

@@ -280,6 +280,9 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     if (consume->counts_remaining) {
         pb_append_varint(out, LOG_ATTACH__COUNTS_REMAINING, 1);
     }
+    if (consume->tells_busy) {
+        pb_append_varint(out, LOG_ATTACH__TELLS_BUSY, 1);
+    }
 }
 
 void channel_attach(struct channel *self)

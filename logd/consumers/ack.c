@@ -36,31 +36,13 @@ static bool held_next(const struct member *member, uint64_t *first, uint64_t las
     return true;
 }
 
-/* Return even the messages whose one-way nack was refused. The member assumes that it has returned
- * them, and will never report on them again. */
-static void nack_return_rest(struct groups *self, struct member *member, struct range range)
-{
-    struct range held;
-    while (held_next(member, &range.first, range.last, &held)) {
-        group_handle_range(member->hosted->group, &member->share, GROUP_NACK, held.first, held.last,
-                           &self->results);
-    }
-}
-
 static void nack_range(struct groups *self, struct member *member, const struct group_nack *nack,
-                       struct range range, bool is_request)
+                       struct range range)
 {
     uint64_t held = ranges_total(member->share.held);
-    uint32_t before = self->results.count > 0 ? self->results.count - 1 : 0;
     group_handle_nack(member->hosted->group, &member->share, nack, range.first, range.last,
                       &self->results);
-    for (uint32_t i = before; i < self->results.count; i++) {
-        *self->count.delay_full += self->results.items[i].error == ERR_DELAY_FULL ? 1 : 0;
-    }
-    if (!is_request) {
-        nack_return_rest(self, member, range);
-    }
-    *self->count.nacked += held - ranges_total(member->share.held);
+    *self->count.nacked += nack->is_unseen ? 0 : held - ranges_total(member->share.held);
 }
 
 /* Reject messages. This fails without a dead-letter stream. Then the member keeps the messages if
@@ -73,15 +55,17 @@ static void reject_range(struct groups *self, struct member *member, struct rang
     group_handle_range(member->hosted->group, &member->share, GROUP_REJECT, range.first, range.last,
                        &self->results);
     while (!is_request && held_next(member, &range.first, range.last, &held)) {
-        nack_range(self, member, &nack, held, false);
+        nack_range(self, member, &nack, held);
     }
 }
 
 static void nack_handle(struct groups *self, struct member *member, const struct hot_nack *said,
                         bool is_request)
 {
-    struct group_nack nack = {
-        .no_count = said->no_count, .has_delay = said->has_delay, .delay_ms = said->delay_ms};
+    struct group_nack nack = {.no_count = said->no_count,
+                              .is_unseen = said->unseen,
+                              .has_delay = said->has_delay,
+                              .delay_ms = said->delay_ms};
     if (!is_request && nack.delay_ms > GROUP_DELAY_MS_MAX) {
         /* this nack gets no answer, so it cannot be refused: use the longest delay */
         nack.delay_ms = GROUP_DELAY_MS_MAX;
@@ -91,7 +75,7 @@ static void nack_handle(struct groups *self, struct member *member, const struct
     if (said->reject) {
         reject_range(self, member, range, is_request);
     } else {
-        nack_range(self, member, &nack, range, is_request);
+        nack_range(self, member, &nack, range);
     }
 }
 
@@ -165,7 +149,8 @@ static void ack_return_refused(struct groups *self, struct member *member,
         while (is_nack && held_next(member, &nack.range.first, nack.range.last, &held)) {
             covered = covered != NULL ? covered : ack_covered(member->hosted->group, ack);
             if (ranges_find_from(covered, held.first, &both) && both.first <= held.last) {
-                nack_return_rest(self, member, held);
+                group_handle_range(member->hosted->group, &member->share, GROUP_NACK, held.first,
+                                   held.last, &self->results);
             }
         }
     }
@@ -242,6 +227,19 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     buf_release(&reply);
 }
 
+/* Handle Extend.busy, also for a member that stands by. */
+static void extend_note_busy(struct groups *self, struct member *member, struct span extend)
+{
+    uint64_t busy = UINT64_MAX;
+    struct hot_range range = {0};
+    if (PB_READ(extend, PB_TO(EXTEND__BUSY, &busy)) == 0 && busy != UINT64_MAX) {
+        /* a broken range is refused later */
+        (void) hot_range_read(pb_find_bytes(extend, EXTEND__RANGES), &range);
+        group_set_busy(member->hosted->group, &member->share, busy != 0, range.first);
+        groups_touched(self, member->hosted);
+    }
+}
+
 void member_handle_extend(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
@@ -249,11 +247,12 @@ void member_handle_extend(struct member *member, struct bus_message *message)
         answer(self, message, member->cancel_error, "the consumer was cancelled");
         return;
     }
+    groups_tick(self, member->hosted);
+    extend_note_busy(self, member, message->meta);
     if (group_is_fenced(member->hosted->group, &member->share, 0)) {
         answer(self, message, ERR_FENCED, "another consumer is active");
         return;
     }
-    groups_tick(self, member->hosted);
     ack_results_reset(&self->results);
     struct span rest = message->meta;
     struct pb_field field;

@@ -93,6 +93,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .comeback = wish->comeback,
         .takes_skips = wish->takes_skips,
         .counts_remaining = pb_find_varint(message->meta, LOG_ATTACH__COUNTS_REMAINING) != 0,
+        .tells_busy = pb_find_varint(message->meta, LOG_ATTACH__TELLS_BUSY) != 0,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
         .is_transactional = pb_find_varint(message->meta, LOG_ATTACH__TRANSACTIONAL) != 0,
@@ -142,7 +143,8 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     struct member *member =
         member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
     member->takes_skips = attach->takes_skips;
-    member->counts_remaining = attach->counts_remaining;
+    member->share.tells_busy = attach->tells_busy;
+    member->share.is_jetstream = attach->counts_remaining; /* no other client asks for that */
     if (attach->counts_remaining) { /* JetStream: max_ack_pending keeps the order during delays */
         group_count_delayed(hosted->group);
     }

@@ -260,6 +260,10 @@ static void full_tell(struct groups *self, struct hosted *hosted)
     if (!group_became_full(hosted->group)) {
         return;
     }
+    struct group_numbers numbers;
+    group_numbers(hosted->group, &numbers);
+    *self->count.delay_full +=
+        numbers.delayed >= group_replicated(hosted->group)->limits.delayed_max;
     groups_tell_all(self, hosted, &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_FULL});
     groups_note(self, hosted, &(struct event){.type = RAILGUN__EVENT__TYPE__GROUP_FULL});
 }
@@ -318,6 +322,7 @@ void groups_wake(struct groups *self)
         } while (!self->is_settling && is_readable &&
                  groups_watch_turn(self, hosted, progress(self) != before, end));
         groups_end_credits(self, hosted, is_readable && pages < GROUPS_WAKE_PAGES);
+        groups_propose_soon(self, hosted); /* a delay may have ended with a dead letter */
         full_tell(self, hosted);
         groups_check_one(self, hosted);
         uint64_t at_ms = group_next_ms(hosted->group);

@@ -112,6 +112,8 @@ void groups_link_down(struct groups *self, struct bus_link *link);
  * shutdown. */
 uint64_t groups_flush(struct groups *self, uint64_t now_ms);
 
+/* This replica will soon not lead: make it durable that JetStream's clients work on messages. */
+void groups_keep_deadlines(struct groups *self);
 /* Another replica is to lead: deliver nothing more. Returns true when the consumers hold no
  * messages and all acknowledgements are proposed, so that the new leader redelivers nothing. */
 bool groups_settle(struct groups *self);

@@ -9,6 +9,9 @@
 #include "logd/consumers/private.h"
 #include "logd/stream/stream.h"
 
+/* After this time, frontd has passed a message on to its client, or has given it back. */
+enum { PASSED_ON_MS = 250 };
+
 /* Drop the groups that were deleted in the catalogue while another replica led. */
 static void drop_deleted(struct groups *self)
 {
@@ -31,8 +34,19 @@ void groups_lead(struct groups *self)
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
+void groups_keep_deadlines(struct groups *self)
+{
+    LIST_FOREACH (&self->active, node) {
+        struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
+        groups_tick(self, hosted);
+        group_keep_deadlines(hosted->group, PASSED_ON_MS);
+        groups_propose_soon(self, hosted);
+    }
+}
+
 bool groups_settle(struct groups *self)
 {
+    groups_keep_deadlines(self);
     /* Do not wait until all dead letters are moved. The next leader moves the rest, and none
      * twice. */
     bool is_settled = list_is_empty(&self->changed);

@@ -109,7 +109,7 @@ static void lease_expire(struct member *member, uint64_t now_ms)
         }
         uint64_t held = ranges_total(member->share.held);
         ack_results_reset(&self->results); /* they list what was settled in time */
-        group_handle_range(hosted->group, &member->share, GROUP_NACK, end.first, end.last,
+        group_handle_range(hosted->group, &member->share, GROUP_EXPIRE, end.first, end.last,
                            &self->results);
         ranges_clear_range(member->lease_ends, end.first, end.last);
         held -= ranges_total(member->share.held);
@@ -214,9 +214,8 @@ static int receipt_settle(struct member *member, const Railgun__Settle *settle, 
     }
     group_blame(group, (struct span){0}, (struct span){0});
     int error = self->results.count != 0 ? self->results.items[0].error : 0;
-    *self->count.delay_full += error == ERR_DELAY_FULL;
     /* If the member has lost the message, an earlier receipt of this request has covered it. */
-    return error == ERR_DELAY_FULL || error == ERR_BAD_CONFIG ? error : 0;
+    return error == ERR_BAD_CONFIG ? error : 0;
 }
 
 static void settle_answer(struct groups *self, struct hosted *hosted, const Railgun__Settle *settle,

@@ -92,13 +92,13 @@ struct member *member_new(struct groups *groups, struct hosted *hosted, struct b
     return self;
 }
 
-static void member_leave(struct member *self, bool count_failed)
+static void member_leave(struct member *self, bool is_lost)
 {
     struct hosted *hosted = self->hosted;
     groups_exclusive_leaves(self->groups, self);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
-    group_leave(hosted->group, &self->share, count_failed);
+    group_leave(hosted->group, &self->share, is_lost);
     if (group_member_count(hosted->group) == 0) {
         list_remove(&hosted->active);
         groups_idle(self->groups, hosted);
@@ -132,12 +132,12 @@ void member_unlink(struct member *self)
     self->owed_count = 0;
 }
 
-void member_destroy(struct member **self, bool count_failed)
+void member_destroy(struct member **self, bool is_lost)
 {
     struct member *member = *self;
     groups_drain_end(member->groups, member);
     if (member->hosted != NULL) {
-        member_leave(member, count_failed);
+        member_leave(member, is_lost);
     }
     member_end_credit(member);
     list_remove(&member->cancel_node);
@@ -224,7 +224,7 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 void member_handle_detach(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
-    bool count_failed = pb_find_varint(message->meta, LOG_DETACH__COUNT_FAILED) != 0;
+    bool is_lost = pb_find_varint(message->meta, LOG_DETACH__COUNT_FAILED) != 0;
     if (message->is_request && member->hosted != NULL &&
         pb_find_varint(message->meta, LOG_DETACH__DRAIN) != 0) {
         member->comes_back = pb_find_varint(message->meta, LOG_DETACH__COMES_BACK) != 0;
@@ -237,7 +237,7 @@ void member_handle_detach(struct member *member, struct bus_message *message)
         }
         return;
     }
-    member_destroy(&member, count_failed);
+    member_destroy(&member, is_lost);
     if (message->is_request) {
         groups_answer(self, message->ticket, message->type, NULL);
     }

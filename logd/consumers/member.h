@@ -47,7 +47,6 @@ struct member {
     bool knows_handover;     /* its frontd was told of a handover, and of no role since */
     bool comes_back;         /* it drains only to attach through another frontd */
     bool takes_skips;        /* its client can read deliveries with gaps */
-    bool counts_remaining;   /* its client wants Deliver.remaining */
     bool is_revived;         /* idle.c has attached this member again */
     int cancel_error;        /* the reason, if the member was cancelled */
     uint64_t cancel_last;    /* everything up to here was acknowledged; 0: not reported */
@@ -74,7 +73,7 @@ static inline struct member *member_of(const struct group_member *share)
 struct member *member_new(struct groups *groups, struct hosted *hosted, struct bus_link *link,
                           uint64_t consumer, char **name, char **address);
 /* Remove the member from the table, and from its group if it has one. Sets *self to NULL. */
-void member_destroy(struct member **self, bool count_failed);
+void member_destroy(struct member **self, bool is_lost);
 /* Part the member from its consumer. It gets and is told nothing more, and keeps what it holds. */
 void member_unlink(struct member *self);
 /* Leave the group, which is ending; the consumer is told as soon as the link takes it. */

@@ -101,6 +101,7 @@ struct attach {
     bool start_given;
     bool takes_skips;
     bool counts_remaining;
+    bool tells_busy;
     bool is_transactional;
     uint32_t priority;
     struct comeback comeback;

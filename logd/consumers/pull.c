@@ -74,7 +74,7 @@ static uint64_t match_from(struct groups *self, struct hosted *hosted, uint64_t 
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next)
 {
     const struct member *member = member_of(page->member);
-    if (member->counts_remaining) {
+    if (member->share.is_jetstream) {
         uint64_t end = stream_next_offset(self->stream);
         uint64_t at = page->is_again ? group_cursor(member->hosted->group) : next;
         at = match_from(self, member->hosted, at, end);

@@ -17,6 +17,7 @@ void group_settle(struct group *self, uint64_t first, uint64_t last)
     if (ranges_count(self->delayed_new) > 0) {
         ranges_clear_range(self->delayed_new, first, last);
     }
+    suspects_forget(self, first, last);
     if (self->keys != NULL) {
         keys_go_on(self, first, last);
     }
@@ -59,13 +60,13 @@ void group_let_go(struct group *self, struct group_member *member, uint64_t firs
     self->held -= count;
 }
 
-static uint32_t saturated(uint32_t count, uint32_t more)
+static uint32_t saturated(uint32_t count, int more)
 {
-    return count > UINT32_MAX - more ? UINT32_MAX : count + more;
+    int64_t sum = (int64_t) count + more;
+    return sum < 0 ? 0 : (uint32_t) min_u64((uint64_t) sum, UINT32_MAX);
 }
 
-void group_count_try(struct group *self, uint64_t first, uint64_t last, uint32_t attempt,
-                     uint32_t failed)
+void group_count_try(struct group *self, uint64_t first, uint64_t last, int attempt, int failed)
 {
     uint64_t at = first;
     while (at <= last) {
@@ -182,8 +183,15 @@ static void group_do(struct group *self, struct group_member *member, const stru
     case GROUP_RELEASE:
         group_give_back(self, member, first, last, false, member->number);
         break;
+    case GROUP_UNSEEN:
+        group_count_try(self, first, last, -1, 0);
+        group_give_back(self, member, first, last, false, member->number);
+        break;
+    case GROUP_EXPIRE:
+        suspects_expire(self, member, first, last);
+        break;
     case GROUP_DELAY:
-        group_do_nack(self, member, saying->nack, first, last, results);
+        group_do_nack(self, member, saying->nack, first, last);
         break;
     case GROUP_EXTEND:
         if (self->state.limits.ack_wait_ms != 0) {
@@ -209,9 +217,8 @@ static void group_handle(struct group *self, struct group_member *member,
         ack_results_add(results, first, last, ERR_BAD_REQUEST);
         return;
     }
-    bool is_return =
-        saying->verb == GROUP_NACK || saying->verb == GROUP_RELEASE || saying->verb == GROUP_DELAY;
-    bool is_nack = is_return || saying->verb == GROUP_REJECT;
+    bool is_nack = saying->verb != GROUP_ACK && saying->verb != GROUP_EXTEND;
+    bool is_return = is_nack && saying->verb != GROUP_REJECT;
     uint64_t returned =
         is_return ? exclusive_before_return(self, member, first, last) : self->cursor;
     if (saying->verb == GROUP_ACK) {
@@ -256,7 +263,7 @@ void group_handle_nack(struct group *self, struct group_member *member,
     }
     struct saying saying = {.verb = GROUP_DELAY, .nack = nack};
     if (nack->has_delay ? nack->delay_ms == 0 : nack->no_count) {
-        saying.verb = nack->no_count ? GROUP_RELEASE : GROUP_NACK;
+        saying.verb = !nack->no_count ? GROUP_NACK : nack->is_unseen ? GROUP_UNSEEN : GROUP_RELEASE;
     }
     group_handle(self, member, &saying, first, last, results);
 }

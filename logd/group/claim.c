@@ -5,19 +5,6 @@
 #include "common/base/invariant.h"
 #include "logd/group/private.h"
 
-/* The last attempt goes on, so it has not failed after all. */
-static void uncount_failure(struct group *self, uint64_t first, uint64_t last)
-{
-    for (uint64_t until = 0; first <= last; first = until + 1) {
-        struct group_tries tries = group_tries_at(self, first, last, &until);
-        if (tries.failed != 0) {
-            tries.failed--;
-            ranges_set(self->tries, first, until, group_tries_pack(tries));
-            ranges_set(self->tries_new, first, until, 0);
-        }
-    }
-}
-
 static void claim_from(struct group *self, struct group_member *member, const struct ranges *map,
                        uint64_t first, uint64_t last)
 {
@@ -29,7 +16,8 @@ static void claim_from(struct group *self, struct group_member *member, const st
             ranges_set(self->delayed_new, from, until, 0);
         }
         if (map == self->delayed || map == self->ready) {
-            uncount_failure(self, from, until);
+            /* The last attempt goes on, so it has not failed after all. */
+            group_count_try(self, from, until, 0, -1);
         }
         group_take_out(self, from, until);
         group_hold(self, member, from, until);

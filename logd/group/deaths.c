@@ -227,11 +227,6 @@ bool deaths_hold_up(const struct group *self)
     return self->deaths.is_blocked || self->outputs_wait;
 }
 
-bool deaths_hold_up_new(const struct group *self)
-{
-    return self->state.dead.dying.count >= self->state.limits.holes_max;
-}
-
 void group_block_dead(struct group *self, bool is_blocked)
 {
     self->deaths.is_blocked = is_blocked;

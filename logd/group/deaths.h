@@ -76,10 +76,8 @@ void deaths_acked(struct group *self, uint64_t first, uint64_t last);
 /* Append changes up to `size_max`, at least one if there is any. Returns the bytes appended. */
 size_t deaths_encode(const struct group *self, struct buf *out, size_t size_max);
 void deaths_proposed(struct group *self, size_t bytes, bool has_seek);
-/* deaths_hold_up: must the group wait for the dead-letter stream? deaths_hold_up_new: must new
- * messages wait, because too many messages wait to be moved there? */
+/* Must the group wait for the dead-letter stream? */
 bool deaths_hold_up(const struct group *self);
-bool deaths_hold_up_new(const struct group *self);
 /* The messages [first, last] come back from a member, with `more` failures that are not counted
  * yet. *ret_dies: does the message `first` become a dead letter? Returns the last offset for which
  * the answer is the same. */

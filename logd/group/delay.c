@@ -3,7 +3,6 @@
  * members, leaders and crashes. */
 #include "logd/group/group.h"
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/group/private.h"
@@ -26,8 +25,8 @@ static uint64_t backoff_ms(struct group *self, uint32_t failed)
     return delay_ms;
 }
 
-static void group_delay(struct group *self, struct group_member *member, bool count_failed,
-                        uint64_t first, uint64_t last, uint64_t due_ms)
+void group_delay(struct group *self, struct group_member *member, bool count_failed, uint64_t first,
+                 uint64_t last, uint64_t due_ms)
 {
     group_let_go(self, member, first, last);
     if (count_failed) {
@@ -36,16 +35,17 @@ static void group_delay(struct group *self, struct group_member *member, bool co
     ranges_set(self->delayed, first, last, due_ms);
     group_dues_note(&self->delayed_dues, self->delayed, first);
     ranges_set(self->delayed_new, first, last, 0);
+    if (ranges_total(self->delayed) >= self->state.limits.delayed_max && !self->has_told_delays) {
+        self->has_told_delays = true;
+        self->tell_full = true;
+    }
 }
 
 void group_do_nack(struct group *self, struct group_member *member, const struct group_nack *nack,
-                   uint64_t first, uint64_t last, struct ack_results *results)
+                   uint64_t first, uint64_t last)
 {
-    uint64_t known = ranges_total(self->delayed);
-    uint64_t most = self->state.limits.delayed_max;
-    uint64_t room = known < most ? most - known : 0;
     uint64_t at = first;
-    while (at <= last && room > 0) {
+    while (at <= last) {
         uint64_t until = last;
         uint64_t delay_ms = nack->delay_ms;
         bool dies = false;
@@ -63,17 +63,12 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
             struct group_tries tries = group_tries_at(self, at, until, &until);
             delay_ms = backoff_ms(self, tries.failed < UINT32_MAX ? tries.failed + 1 : UINT32_MAX);
         }
-        until = min_u64(until, at + room - 1);
         if (delay_ms == 0) { /* the back-off is 0 */
             group_give_back(self, member, at, until, !nack->no_count, member->number);
         } else {
             group_delay(self, member, !nack->no_count, at, until, self->clock_ms + delay_ms);
-            room -= range_length(at, until);
         }
         at = until + 1;
-    }
-    if (at <= last) {
-        ack_results_add(results, at, last, ERR_DELAY_FULL);
     }
 }
 
@@ -86,8 +81,15 @@ static void group_ripen(struct group *self)
          i < GROUP_RIPEN_MAX && group_dues_next(&self->delayed_dues, self->delayed, &range) &&
          range.value <= self->clock_ms;
          i++) {
+        bool dies; /* the last attempt of a member that has left is over (suspects.h) */
+        range.last = deaths_part(self, range.first, range.last, 0, &dies);
         group_dues_clear_range(&self->delayed_dues, self->delayed, range.first, range.last);
-        group_make_ready(self, range.first, range.last, range.value, 0);
+        if (dies) {
+            group_blame(self, span_of("the deadline is over"), (struct span){0});
+            deaths_die(self, range.first, range.last, RAILGUN__DEAD__REASON__MAX_FAILED);
+        } else {
+            group_make_ready(self, range.first, range.last, range.value, 0);
+        }
     }
 }
 
@@ -95,16 +97,23 @@ void group_tick(struct group *self, uint64_t clock_ms, uint64_t now_ms)
 {
     self->clock_ms = clock_ms;
     self->now_ms = now_ms;
-    if (self->is_started && ranges_count(self->delayed) > 0) {
+    if (!self->is_started) {
+        return;
+    }
+    suspects_tick(self);
+    if (ranges_count(self->delayed) > 0) {
         group_ripen(self);
         INVARIANT_SLOW(group_check(self));
     }
+    /* A group that stays near the limit does not report it for every message. */
+    self->has_told_delays &= ranges_total(self->delayed) > self->state.limits.delayed_max / 2;
 }
 
 uint64_t group_next_ms(struct group *self)
 {
     struct range range;
-    uint64_t at_ms = self->is_started ? self->deadline_ms : UINT64_MAX;
+    uint64_t at_ms =
+        self->is_started ? min_u64(self->deadline_ms, suspects_next_ms(self)) : UINT64_MAX;
     if (self->is_started && group_dues_next(&self->delayed_dues, self->delayed, &range)) {
         uint64_t wait_ms = range.value > self->clock_ms ? range.value - self->clock_ms : 1;
         at_ms = min_u64(at_ms, self->now_ms + min_u64(wait_ms, DELAYED_LATE_MS));

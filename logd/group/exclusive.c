@@ -160,7 +160,7 @@ bool group_choose_active(struct group *self)
     }
     for (struct group_member *member = group_member_next(self, NULL); member != NULL;
          member = group_member_next(self, member)) {
-        if (!member->is_draining &&
+        if (!member->is_draining && !member->is_busy &&
             (best == NULL || is_before(self, &member->standing, &best->standing))) {
             best = member;
         }

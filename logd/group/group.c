@@ -50,6 +50,7 @@ void group_destroy(struct group **self)
     if ((*self)->is_started) {
         group_stop(*self);
     }
+    suspects_release(*self);
     group_state_release(&(*self)->state);
     MEM_FREE(*self);
 }
@@ -61,6 +62,7 @@ void group_follow(struct group *self)
         group_stop(self);
     }
     self->deaths = (struct group_deaths){0};
+    suspects_release(self);
 }
 
 struct group_state *group_replicated(struct group *self)
@@ -142,6 +144,7 @@ void group_start(struct group *self)
     self->tell_full = false;
     self->deadline_ms = UINT64_MAX;
     group_start_ready(self);
+    suspects_forget(self, 0, self->floor); /* they may have been trimmed meanwhile */
     deaths_start(self);
     if (self->state.limits.is_keyed) {
         keys_start(self);
@@ -161,9 +164,10 @@ void group_rest(struct group *self)
 static bool member_is_able(const struct group *self, const struct group_member *member)
 {
     uint64_t held = ranges_total(member->held);
-    if (member->is_blocked || member->is_draining || member->is_stale ||
-        !exclusive_is_able(self, member) || member->credit_messages == 0 ||
-        member->credit_bytes <= 0 || held >= self->state.limits.member_in_flight_max) {
+    if (member->is_blocked || member->is_draining || member->is_stale || member->is_busy ||
+        member->suspicion.alone_until_ms != 0 || !exclusive_is_able(self, member) ||
+        member->credit_messages == 0 || member->credit_bytes <= 0 ||
+        held >= self->state.limits.member_in_flight_max) {
         return false;
     }
     return held == 0 || member->need_bytes <= (uint64_t) member->credit_bytes;
@@ -171,6 +175,9 @@ static bool member_is_able(const struct group *self, const struct group_member *
 
 void group_member_changed(struct group *self, struct group_member *member)
 {
+    if (ranges_count(member->held) == 0) {
+        suspects_member_is_empty(self, member);
+    }
     bool is_able = member_is_able(self, member);
     if (is_able && !list_is_linked(&member->ready)) {
         list_push_back(&self->ready_members, &member->ready);
@@ -193,15 +200,11 @@ void group_join(struct group *self, struct group_member *member, uint64_t number
     exclusive_join(self, member);
 }
 
-void group_leave(struct group *self, struct group_member *member, bool count_failed)
+void group_leave(struct group *self, struct group_member *member, bool is_lost)
 {
-    struct range held;
-    /* The end of a pushd says nothing about the records that it held. */
-    count_failed = count_failed && !self->state.limits.is_push;
     group_blame(self, span_of("the consumer went away"), member->standing.name);
-    while (ranges_lowest(member->held, &held)) {
-        group_give_back(self, member, held.first, held.last, count_failed, 0);
-    }
+    suspects_leave(self, member, is_lost);
+    group_blame(self, (struct span){0}, (struct span){0});
     if (list_is_linked(&member->ready)) {
         list_remove(&member->ready);
         self->ready_count--;
@@ -301,7 +304,7 @@ static bool group_may_begin_new(struct group *self)
         self->is_full = true;
         self->tell_full = true;
     }
-    return !self->is_full && !deaths_hold_up_new(self) && group_room(self) != 0;
+    return !self->is_full && !group_holds_up_new(self) && group_room(self) != 0;
 }
 
 /* Find the next range to be delivered again. *ret_waits: in strict order, a delayed message holds
@@ -327,7 +330,7 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     if (!group_may_deliver(self) || (self->keys != NULL && ranges_count(self->keys->unread) > 0)) {
         return false;
     }
-    struct group_page page = {0};
+    struct group_page page = {.last = UINT64_MAX};
     struct range again;
     uint64_t backlog;
     uint64_t count;
@@ -338,6 +341,10 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         page.first = again.first;
         backlog = ranges_total(self->ready);
         count = self->state.limits.has_gaps ? backlog : range_length(again.first, again.last);
+        if (!suspects_plan(self, &page, &count)) {
+            return false;
+        }
+        count = min_u64(count - 1, page.last - page.first) + 1;
     } else if (!waits && self->keys == NULL && self->cursor < end && group_may_begin_new(self)) {
         page.member = group_choose(self, 0);
         page.first = self->cursor;
@@ -365,10 +372,11 @@ bool group_ready_from(const struct group *self, const struct group_page *page, u
                       struct range *ret_run)
 {
     struct range delayed;
-    if (!ranges_find_from(self->ready, at, ret_run)) {
+    if (!ranges_find_from(self->ready, at, ret_run) || max_u64(ret_run->first, at) > page->last) {
         return false;
     }
     ret_run->first = max_u64(ret_run->first, at);
+    ret_run->last = min_u64(ret_run->last, page->last);
     if (exclusive_is_strict(self)) {
         return !ranges_lowest(self->delayed, &delayed) || ret_run->first < delayed.first;
     }
@@ -439,7 +447,7 @@ static uint64_t count_delivered(const struct group *self, uint64_t first, uint64
     uint64_t count = 0;
     for (uint64_t until = 0; first <= last; first = until + 1) {
         struct group_tries tries = group_tries_at(self, first, last, &until);
-        count += tries.attempt > 0 || self->keys == NULL ? range_length(first, until) : 0;
+        count += tries.attempt > 0 ? range_length(first, until) : 0;
     }
     return count;
 }
@@ -455,6 +463,7 @@ uint64_t group_delivered(struct group *self, const struct group_page *page, uint
         group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
         group_count_try(self, page->first, last, 1, 0);
         self->redelivered_total += again;
+        suspects_delivered(self, page, last);
     } else {
         INVARIANT(page->first == self->cursor);
         self->cursor = last + 1;

@@ -22,7 +22,7 @@
  *   new      ──► skipped   the data is damaged
  *   held     ──► acked     acknowledged
  *   held     ──► ready     nacked, released, deadline missed, or the member has left
- *   held     ──► delayed   nacked with a delay
+ *   held     ──► delayed   nacked with a delay; see also suspects.h
  *   delayed  ──► ready     due, or released
  *   ready    ──► held      delivered again, or claimed (also from delayed, or another member)
  *   ready    ──► skipped   the data is damaged
@@ -50,6 +50,7 @@
 #include "logd/group/exclusive.h"
 #include "logd/group/dues.h"
 #include "logd/group/state.h"
+#include "logd/group/suspects.h"
 
 enum { GROUP_PAGE_BYTES_MAX = 256 * 1024, GROUP_PAGE_TRIES_MAX = 256 };
 
@@ -76,7 +77,11 @@ struct group_member {
      * which could free a key too early. */
     bool is_stale;
     bool is_transactional;          /* its acks are never cumulative; the caller sets this */
+    bool is_jetstream;              /* it follows JetStream's rules; the caller sets this */
+    bool tells_busy;                /* see group_set_busy; the caller sets this */
+    bool is_busy;                   /* its program asks for no messages */
     struct group_standing standing; /* the member's role in an exclusive group */
+    struct group_suspicion suspicion;
     uint64_t delivered;
     uint64_t acked;
 };
@@ -99,7 +104,7 @@ void group_tick(struct group *self, uint64_t clock_ms, uint64_t now_ms);
 /* Returns the monotonic time of the next call of group_tick: when the first delay or deadline may
  * end. UINT64_MAX: there is none. */
 uint64_t group_next_ms(struct group *self);
-/* Take back a range whose deadline has passed, and count its messages as failed. Returns false if
+/* Take back a range whose deadline has passed; suspects.h decides what has failed. Returns false if
  * there is none. */
 struct group_expired {
     struct group_member *member;
@@ -112,9 +117,9 @@ bool group_expire(struct group *self, struct group_expired *ret_expired);
 
 /* Initialise and add a member without credit. Builds the leader's memory if there is none. */
 void group_join(struct group *self, struct group_member *member, uint64_t number);
-/* Remove and release a member; what it held is ready at once. `count_failed`: counts as a failure
- * of each message. */
-void group_leave(struct group *self, struct group_member *member, bool count_failed);
+/* Remove and release a member, and take back what it held. `is_lost`: its consumer has not left in
+ * order, so a message may have failed (suspects.h). */
+void group_leave(struct group *self, struct group_member *member, bool is_lost);
 /* Until the last member has left, delayed messages hold back new ones as if they were in flight. */
 void group_count_delayed(struct group *self);
 /* Give the member more credit. */
@@ -141,6 +146,9 @@ struct group_page {
     uint32_t records_max;
     uint64_t bytes_max; /* > 0 */
     bool is_again;      /* true: messages that are ready; false: new ones */
+    uint64_t last;      /* it must not go beyond this offset */
+    bool has_suspects;
+    bool is_alone; /* the member gets nothing else until it has finished this page */
 };
 
 /* Find the next page to deliver. `end`: the stream's next offset. Returns false if there is nothing
@@ -184,7 +192,7 @@ size_t group_tries_of(const struct group *self, uint64_t first, uint64_t last,
  * with credit for it? Blocked members count, too, because they may be blocked by mistake. */
 bool group_is_standing_still(const struct group *self, uint64_t end);
 
-/* Returns true once each time new deliveries stop because of too many holes. */
+/* Returns true once each time new deliveries stop because of too many holes or delays. */
 bool group_became_full(struct group *self);
 
 /* --- reports of members --- */
@@ -193,6 +201,8 @@ enum group_verb {
     GROUP_ACK,
     GROUP_NACK,    /* failed: ready at once, preferably for another member */
     GROUP_RELEASE, /* ready at once, not counted as failed */
+    GROUP_UNSEEN,  /* the same, and its delivery is not counted either */
+    GROUP_EXPIRE,  /* its lease is over: like a missed deadline */
     GROUP_DELAY,   /* a nack with its options: see group_handle_nack */
     GROUP_EXTEND,  /* restart the deadline of what the member still holds */
     /* Make the message a dead letter. If the group has no dead-letter stream, the result is
@@ -204,11 +214,11 @@ enum group_verb {
  * NOT_DELIVERED, BAD_REQUEST. */
 void group_handle_range(struct group *self, struct group_member *member, enum group_verb verb,
                         uint64_t first, uint64_t last, struct ack_results *results);
-/* A nack. The default delay is the group's back-off, or 0 if `no_count` is set. Further results:
- * DELAY_FULL (too many messages are delayed: the member keeps those of this range, and their
- * failure is not counted), BAD_REQUEST (a delay above 7 days). */
+/* A nack. The default delay is the group's back-off, or 0 if `no_count` is set. A further result:
+ * BAD_REQUEST (a delay above 7 days). */
 struct group_nack {
     bool no_count;
+    bool is_unseen; /* with no_count and no delay: GROUP_UNSEEN */
     bool has_delay;
     uint64_t delay_ms;
 };

@@ -192,15 +192,17 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
     bool has_some = ranges_count(self->ready) > 0 ||
                     (self->keys != NULL ? keys_want_scan(self, end)
                                         : self->cursor < end && !self->is_full &&
-                                              !deaths_hold_up_new(self) && group_room(self) != 0);
+                                              !group_holds_up_new(self) && group_room(self) != 0);
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
         self->held >= self->state.limits.in_flight_max ||
+        self->suspects.waits_until_ms > self->now_ms ||
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }
     for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
          member = group_member_next(self, member)) {
         if (member->credit_messages > 0 && member->credit_bytes > 0 && !member->is_draining &&
+            !member->is_busy && member->suspicion.alone_until_ms == 0 &&
             ranges_total(member->held) < self->state.limits.member_in_flight_max &&
             (ranges_total(member->held) == 0 ||
              member->need_bytes <= (uint64_t) member->credit_bytes) &&

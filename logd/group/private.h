@@ -54,11 +54,13 @@ struct group {
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
     bool is_full;
     bool tell_full;
-    bool counts_delayed; /* see group_count_delayed */
-    bool outputs_wait;   /* see group_hold_for_outputs */
+    bool has_told_delays; /* tell_full was set because of delayed_max */
+    bool counts_delayed;  /* see group_count_delayed */
+    bool outputs_wait;    /* see group_hold_for_outputs */
     uint64_t redelivered_total;
     struct group_exclusive exclusive;
     struct group_deaths deaths;
+    struct group_suspects suspects;
 };
 
 /* Update whether `member` can take messages. */
@@ -90,9 +92,9 @@ void group_take_all(struct group *self, uint64_t last);
 void group_members_changed(struct group *self);
 /* Build the leader's memory if it does not exist. */
 void group_start(struct group *self);
-/* Add to the delivery and failure counters of each message in [first, last]. */
-void group_count_try(struct group *self, uint64_t first, uint64_t last, uint32_t attempt,
-                     uint32_t failed);
+/* Add to the delivery and failure counters of each message in [first, last]. They stay at 0 or
+ * above. */
+void group_count_try(struct group *self, uint64_t first, uint64_t last, int attempt, int failed);
 /* The counters of `at`, which is below the cursor. *ret_until: the last offset in [at, last] with
  * the same counters. */
 struct group_tries group_tries_at(const struct group *self, uint64_t at, uint64_t last,
@@ -100,7 +102,10 @@ struct group_tries group_tries_at(const struct group *self, uint64_t at, uint64_
 /* In delay.c: the member gives back [first, last], which it holds. Deliver them again, at once or
  * after a delay. */
 void group_do_nack(struct group *self, struct group_member *member, const struct group_nack *nack,
-                   uint64_t first, uint64_t last, struct ack_results *results);
+                   uint64_t first, uint64_t last);
+/* Take [first, last] back from the member that holds it, and delay it until `due_ms`. */
+void group_delay(struct group *self, struct group_member *member, bool count_failed, uint64_t first,
+                 uint64_t last, uint64_t due_ms);
 /* In deadline.c. Call group_hold when a member gets [first, last], and group_deadlines_changed when
  * ack_wait was set, changed or removed. */
 void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
@@ -111,6 +116,14 @@ static inline uint64_t group_room(const struct group *self)
 {
     uint64_t open = self->held + (self->counts_delayed ? ranges_total(self->delayed) : 0);
     return self->state.limits.in_flight_max - min_u64(open, self->state.limits.in_flight_max);
+}
+
+/* Must new messages wait, because too many are delayed or wait for the dead-letter stream? Nacks
+ * are never refused, so the messages in flight may still be added to the delayed ones. */
+static inline bool group_holds_up_new(const struct group *self)
+{
+    return ranges_total(self->delayed) >= self->state.limits.delayed_max ||
+           self->state.dead.dying.count >= self->state.limits.holes_max;
 }
 
 static inline uint64_t range_length(uint64_t first, uint64_t last)

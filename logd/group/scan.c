@@ -203,7 +203,7 @@ static void add_new(struct group *self, struct group_scan *scan, uint64_t hash)
 static bool new_begin(struct group *self, uint64_t end, struct group_scan *scan)
 {
     struct group_keys *keys = self->keys;
-    if (self->cursor >= end || deaths_hold_up_new(self)) {
+    if (self->cursor >= end || group_holds_up_new(self)) {
         return false;
     }
     if (window_room(self) == 0 && keys->waiting > 0 && keys->page_at == 0 &&
@@ -312,7 +312,7 @@ void group_scan_end(struct group *self, struct group_scan *scan)
 bool keys_want_scan(const struct group *self, uint64_t end)
 {
     return self->keys->empty > 0 ||
-           (self->cursor < end && window_room(self) > 0 && !deaths_hold_up_new(self));
+           (self->cursor < end && window_room(self) > 0 && !group_holds_up_new(self));
 }
 
 uint64_t keys_next_ms(const struct group *self)

@@ -259,7 +259,7 @@ TEST(messages_of_a_detached_consumer_are_redelivered)
     fake_settle();
     struct span again = fake_bytes(talk_expect_deliver(&talk_other, 8, 1, 10), 5);
     ck_assert_uint_eq(fake_number(again, 2), 10);
-    ck_assert_uint_eq(fake_number(again, 4), 1);
+    ck_assert_uint_eq(fake_number(again, 4), 0); /* any of them may have been the cause */
     talk_detach(&talk_other, 8, false);
     (void) talk_expect_reply(0);
     talk_attach(&talk_front, 6, (struct talk_want){.messages = 4});
@@ -269,7 +269,7 @@ TEST(messages_of_a_detached_consumer_are_redelivered)
     again = fake_bytes(talk_expect_deliver(&talk_front, 6, 1, 4), 5);
     ck_assert_uint_eq(fake_number(again, 2), 4); /* only as many as the credit allows */
     ck_assert_uint_eq(fake_number(again, 3), 3);
-    ck_assert_uint_eq(fake_number(again, 4), 1);
+    ck_assert_uint_eq(fake_number(again, 4), 0);
 }
 
 TEST(the_loss_of_a_frontd_does_not_count_as_a_failure)

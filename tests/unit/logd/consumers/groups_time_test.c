@@ -49,7 +49,7 @@ TEST(a_deadline_takes_messages_back_and_can_be_extended)
     fake_turn();
     struct span again = fake_bytes(talk_expect_deliver(&talk_front, 5, 1, 1), 5);
     ck_assert_uint_eq(fake_number(again, 3), 2);
-    ck_assert_uint_eq(fake_number(again, 4), 1);
+    ck_assert_uint_eq(fake_number(again, 4), 0); /* the member held another message, too */
 }
 
 TEST(a_consumer_that_gets_nothing_is_attached_again)

@@ -330,7 +330,7 @@ TEST(what_a_leaving_member_held_is_ready_at_once)
     ck_assert_uint_eq(again[0].first, 4);
     ck_assert_uint_eq(again[0].last, 5);
     ck_assert_uint_eq(again[0].tries.attempt, 2);
-    ck_assert_uint_eq(again[0].tries.failed, 1);
+    ck_assert_uint_eq(again[0].tries.failed, 0); /* any of them may have been the cause */
     ck_assert_uint_eq(again[1].tries.attempt, 1);
 }
 

@@ -442,6 +442,7 @@ static void world_begin(struct world *self, uint64_t seed)
     pb_append_varint(&spec, GROUP_SPEC__MODE, RAILGUN__GROUP_SPEC__MODE__MODE_KEYED);
     pb_append_varint(&spec, GROUP_SPEC__MAX_WAITING, WINDOW);
     pb_append_varint(&spec, GROUP_SPEC__ACK_WAIT_MS, 5000);
+    pb_append_varint(&spec, GROUP_SPEC__BACKOFF_MS, 1000);
     size_t dlq = pb_begin(&spec, GROUP_SPEC__DLQ);
     pb_append_bytes(&spec, DLQ_SPEC__STREAM, span_of("dead"));
     pb_append_varint(&spec, DLQ_SPEC__MAX_FAILED, 0);

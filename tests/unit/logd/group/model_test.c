@@ -1,6 +1,6 @@
 /* A group compared with a simple model that stores the state of each offset, after each of many
  * random events: members, deliveries, acknowledgements, entries, crashes. A failure prints the
- * seed. */
+ * seed. The members follow JetStream's rules; suspects_test.c has the model for the others. */
 #include "tests/unit/logd/group/model.h"
 
 #include <stdio.h>
@@ -72,6 +72,7 @@ static void step_join(struct model *model, unsigned member)
             }
         }
         group_join(model->group, &model->members[member], ++model->number_last);
+        model->members[member].is_jetstream = true;
         model->here[member] = true;
         group_tick(model->group, model->real_ms, model->now_ms);
         ripen(model);
@@ -80,17 +81,33 @@ static void step_join(struct model *model, unsigned member)
 
 static void step_leave(struct model *model, unsigned member)
 {
-    bool failed = below(model, 2) == 0;
+    uint64_t wait = model->limits.ack_wait_ms;
     if (!model->here[member]) {
         return;
     }
-    group_leave(model->group, &model->members[member], failed);
+    group_leave(model->group, &model->members[member], wait != 0 && below(model, 2) == 0);
     model->here[member] = false;
     for (uint64_t i = 1; i <= OFFSETS; i++) {
-        if (model->offsets[i].where == HELD && model->offsets[i].member == member) {
-            give_back(model, i, failed, 0);
+        struct offset *offset = &model->offsets[i];
+        if (offset->where != HELD || offset->member != member) {
+            continue;
+        }
+        give_back(model, i, wait != 0, 0);
+        if (wait != 0) {
+            offset->where = DELAYED;
+            offset->due += offset->since + wait - model->now_ms;
+            model->delayed_new[i] = true;
         }
     }
+}
+
+static uint64_t model_delayed(const struct model *model)
+{
+    uint64_t count = 0;
+    for (uint64_t i = 1; i <= OFFSETS; i++) {
+        count += model->offsets[i].where == DELAYED;
+    }
+    return count;
 }
 
 static bool member_able(const struct model *model, unsigned i)
@@ -120,6 +137,7 @@ static void check_page(const struct model *model, const struct group_page *page)
     AGREE_EQ(page->first, model_next_expected(model, &is_again));
     AGREE_EQ(page->is_again, is_again);
     AGREE(member_able(model, index));
+    AGREE(is_again || model_delayed(model) < model->limits.delayed_max);
     AGREE_OP(<=, page->records_max, page->member->credit_messages);
     AGREE_OP(<=, page->bytes_max, (uint64_t) page->member->credit_bytes);
     AGREE_OP(<=, model_held(model, 0, true) + page->records_max, model->limits.in_flight_max);
@@ -182,10 +200,11 @@ static void step_deliver(struct model *model)
             model_held(model, 0, true) < model->limits.in_flight_max &&
             model_next_expected(model, &is_again) != 0) {
             /* The group delivers nothing, although a member could take a message. The only allowed
-             * reason is the limit on gaps: it was reached, and more than half of the gaps are still
-             * there. */
+             * reasons are the limit on delays, and that on gaps: it was reached, and more than half
+             * of the gaps are still there. */
             AGREE(!is_again);
-            AGREE_OP(>, model_holes(model), model->limits.holes_max / 2);
+            AGREE(model_holes(model) > model->limits.holes_max / 2 ||
+                  model_delayed(model) >= model->limits.delayed_max);
         }
         return;
     }
@@ -262,32 +281,18 @@ static void do_offset(struct model *model, unsigned member, enum group_verb verb
     }
 }
 
-static uint64_t model_delayed(const struct model *model)
-{
-    uint64_t count = 0;
-    for (uint64_t i = 1; i <= OFFSETS; i++) {
-        count += model->offsets[i].where == DELAYED;
-    }
-    return count;
-}
-
-/* Returns 0 or DELAY_FULL. */
-static int do_nack(struct model *model, unsigned member, const struct group_nack *nack, uint64_t i)
+static void do_nack(struct model *model, unsigned member, const struct group_nack *nack, uint64_t i)
 {
     struct offset *offset = &model->offsets[i];
     if (nack->has_delay ? nack->delay_ms == 0 : nack->no_count) {
         give_back(model, i, !nack->no_count, model->members[member].number);
-        return 0;
-    }
-    if (model_delayed(model) >= model->limits.delayed_max) {
-        return ERR_DELAY_FULL;
+        return;
     }
     uint32_t step = offset->tries.failed < BACKOFF_STEPS ? offset->tries.failed : BACKOFF_STEPS - 1;
     give_back(model, i, !nack->no_count, 0);
     offset->where = DELAYED;
     offset->due = model->real_ms + (nack->has_delay ? nack->delay_ms : model_backoff[step]);
     model->delayed_new[i] = true;
-    return 0;
 }
 
 static void step_handle(struct model *model, unsigned member, enum group_verb verb)
@@ -312,7 +317,7 @@ static void step_handle(struct model *model, unsigned member, enum group_verb ve
         int error = expected_error(model, member, i);
         errors[i] = error == 0 && verb == GROUP_REJECT ? ERR_BAD_CONFIG : error;
         if (error == 0 && verb == GROUP_DELAY) {
-            errors[i] = do_nack(model, member, &nack, i);
+            do_nack(model, member, &nack, i);
         } else if (error == 0) {
             do_offset(model, member, verb, i);
         }
@@ -617,7 +622,9 @@ static void step(struct model *model)
     } else if (choice < 750) {
         step_up_to(model, member);
     } else if (choice < 850) {
-        step_handle(model, member, (enum group_verb)(GROUP_NACK + below(model, 5)));
+        static const enum group_verb verbs[] = {GROUP_NACK, GROUP_RELEASE, GROUP_DELAY,
+                                                GROUP_EXTEND, GROUP_REJECT};
+        step_handle(model, member, verbs[below(model, 5)]);
     } else if (choice < 880) {
         step_tick(model);
     } else if (choice < 886) {
