@@ -465,9 +465,9 @@ struct rg_nack {
     const char *reason; /* for people; may be NULL */
 };
 /* Like rg_nack, with more options. rg_nack_sync returns when the nack is durable. It has the errors
- * of rg_ack_sync and two more, after which you keep the messages. RG_ERR_DELAY_FULL: they exceed
- * the group's max_delayed. RG_ERR_BAD_CONFIG: `reject`, but no dead-letter stream. rg_nack_with
- * cannot report these errors: the messages come again. */
+ * of rg_ack_sync and two more, after which you keep the messages. RG_ERR_BAD_CONFIG: `reject`, but
+ * no dead-letter stream. RG_ERR_DELAY_FULL: a server before 0.3.0 has reached the group's
+ * max_delayed. rg_nack_with cannot report these errors: the messages come again. */
 int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                  const struct rg_nack *nack);
 int rg_nack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
@@ -476,6 +476,9 @@ int rg_nack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
  * that you hold, also while on_message runs; so you need this only to check whether they are still
  * yours. Errors as rg_ack_sync; RG_ERR_STALE_DELIVERY also for what you gave back. */
 int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last);
+/* Limit how long you may hold a message; 0, the default: no limit. After that, the library nacks
+ * it with the group's back-off, and RG_EVENT_DEADLINE comes. Do not acknowledge it any more. */
+int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms);
 /* The group's name, also if the server chose it. Valid as long as the consumer. */
 const char *rg_consumer_group(const struct rg_consumer *consumer);
 /* Start to leave the group, and return at once. Messages that you have not taken go to other

@@ -439,6 +439,18 @@ void client_push_out(struct rg_client *self)
     }
 }
 
+void conn_write_soon(struct rg_client *client)
+{
+    if (!conn_has_output(client)) {
+        return;
+    }
+    if (!client->keeper.is_calling || client->conn.is_writing) {
+        client_push_out(client);
+    } else if (conn_write(client, false) == 0 && client->conn.is_blocked) {
+        keeper_hurry(client); /* try again soon; the I/O thread handles the error */
+    }
+}
+
 enum { KEEP_COPY_BYTES = 2048 };
 
 struct slice session_keep(struct rg_client *client, struct span bytes)

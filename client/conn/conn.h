@@ -32,6 +32,8 @@ int inbox_next(struct inbox *self, struct span *ret_frame);
 /* Send queued frames in this thread if the I/O thread sleeps. Otherwise leave them to the I/O
  * thread. Lock held. */
 void client_push_out(struct rg_client *self);
+/* The same, but it also writes while the I/O thread is in a callback. */
+void conn_write_soon(struct rg_client *client);
 /* Keep a reference to these bytes. Small ones are copied instead, so that they do not keep a large
  * chunk in memory. */
 struct slice session_keep(struct rg_client *client, struct span bytes);

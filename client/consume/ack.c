@@ -19,6 +19,7 @@
 enum {
     ACK_PAUSE_US = 1000, /* least time between two Ack frames of a consumer */
     ACK_FRAME_BYTES = 64 << 10,
+    EXTEND_BYTES_MAX = 128 << 10,
     SETTLED_RANGES_MAX = 1024,
 };
 
@@ -129,6 +130,9 @@ void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t fi
     if (!nack->count) {
         pb_append_varint(&body, NACK__NO_COUNT, 1);
     }
+    if (nack->is_unseen) {
+        pb_append_varint(&body, NACK__UNSEEN, 1);
+    }
     if (nack->reject) {
         pb_append_varint(&body, NACK__REJECT, 1);
     }
@@ -190,6 +194,50 @@ bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
     bool is_held = delivered_take(self, first, last, &ret_held->first, &ret_held->last);
     acks_unlock(self);
     return is_held;
+}
+
+void acks_append_held(struct ack_book *self, struct buf *out)
+{
+    struct range range;
+    acks_lock(self);
+    for (uint64_t at = 0;
+         out->size < EXTEND_BYTES_MAX && ranges_find_from(self->delivered, at, &range);
+         at = range.last + 1) {
+        acks_append_range(out, EXTEND__RANGES, range.first, range.last);
+    }
+    acks_unlock(self);
+}
+
+void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us)
+{
+    struct range range;
+    acks_lock(self);
+    for (uint64_t at = 0; ranges_find_from(self->delivered, at, &range); at = range.last + 1) {
+        range.first = max_u64(range.first, at);
+        if (range.first >= untaken.first && range.first <= untaken.last) {
+            range.last = untaken.last;
+        } else if (range.value == 0) {
+            range.last =
+                range.first < untaken.first ? min_u64(range.last, untaken.first - 1) : range.last;
+            ranges_set(self->delivered, range.first, range.last, now_us);
+        }
+    }
+    acks_unlock(self);
+}
+
+bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
+                     struct hot_range *ret_held)
+{
+    struct range range;
+    bool is_found = false;
+    acks_lock(self);
+    while (!is_found && ranges_find_from(self->delivered, *at, &range)) {
+        is_found = range.value != 0 && range.value <= time_us &&
+                   delivered_take(self, at, range.last, &ret_held->first, &ret_held->last);
+        *at = range.last + 1;
+    }
+    acks_unlock(self);
+    return is_found;
 }
 
 void acks_queue_frame(struct rg_consumer *consumer, struct buf *body)

@@ -23,14 +23,14 @@ enum { PUSH_US_MAX = 10 * 1000 };
 
 /* --- events --- */
 
-void consumer_busy(struct rg_consumer *self)
+void consumer_schedule(struct rg_consumer *self)
 {
     if (!list_is_linked(&self->of_busy)) {
         list_push_back(&self->client->busy, &self->of_busy);
     }
 }
 
-static void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail)
+void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail)
 {
     if (self->options.on_event == NULL || self->channel.is_leaving) {
         return;
@@ -40,7 +40,7 @@ static void consumer_tell(struct rg_consumer *self, struct rg_event event, struc
     item->event = event;
     item->event.detail = item->detail;
     list_push_back(&self->events, &item->of_queue);
-    consumer_busy(self);
+    consumer_schedule(self);
 }
 
 static void event_free(struct event_item *item)
@@ -123,7 +123,7 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
         return 0;
     }
     if (self->options.on_message != NULL) {
-        consumer_busy(self);
+        consumer_schedule(self);
     } else {
         consumer_wake(self);
     }
@@ -218,6 +218,8 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     self->is_active = false;
     acks_reset(&self->acks);
     consumer_note_stale(self, 0, UINT64_MAX);
+    self->busy.is_told = false;
+    self->busy.current.count = 0;
     if (was_attached || is_closed) {
         struct rg_event event = {
             .type = is_closed ? RG_EVENT_CLOSED
@@ -307,6 +309,7 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     consume.has_priority = self->options.priority != 0;
     consume.priority = self->options.priority;
     consume.has_takes_skips = consume.takes_skips = true;
+    consume.has_tells_busy = consume.tells_busy = true;
     if (self->options.mode != RG_MODE_DEFAULT || self->filter != NULL) {
         mode_fill(&spec, self->options.mode);
         spec.filter = self->filter;
@@ -371,6 +374,7 @@ static void consumer_free(struct rg_consumer *self)
     ranges_destroy(&self->stale);
     ranges_destroy(&self->remembered);
     call_release(&self->drain);
+    buf_release(&self->busy.skips);
     acks_release(&self->acks);
     channel_release(&self->channel);
     mem_free(self->stream);
@@ -472,7 +476,14 @@ void rg_consumer_close(struct rg_consumer **consumer)
     channel_leave(&self->channel);
     commits_close(self);
     acks_send(self);
-    (void) channel_ask(&self->channel, RAILGUN__FRAME__BODY_CANCEL, (struct buf){0});
+    struct buf cancel = {0};
+    if (self->busy.closes_as_loss && self->channel.state == CHANNEL_UP) {
+        if (!self->is_exclusive) {
+            busy_give_back(self);
+        }
+        pb_append_varint(&cancel, CANCEL__COUNT_FAILED, 1);
+    }
+    (void) channel_ask(&self->channel, RAILGUN__FRAME__BODY_CANCEL, cancel);
     channel_remove(&self->channel);
     client_unlock(client);
     consumer_free(self);
@@ -552,13 +563,14 @@ void consumers_call_back(struct rg_client *client)
             (void) consumer_push(self); /* cannot fail: deliveries were checked when they arrived */
             client_lock(client);
             if (!consumer_can_push(self)) {
+                busy_end(self);
                 acks_hurry(self);
             }
         }
         self->channel.in_callback = false;
         (void) pthread_cond_broadcast(&self->channel.changed);
         if (consumer_can_push(self) || !list_is_empty(&self->events)) {
-            consumer_busy(self);
+            consumer_schedule(self);
         }
     }
 }
@@ -567,8 +579,7 @@ void keeper_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms)
 {
     consumer->ack_wait_ms = ack_wait_ms;
     consumer->extend_us = client_now_us() + ack_wait_ms * 1000 / EXTENDS_IN_WAIT;
-    if (ack_wait_ms != 0) {
-        keeper_start(consumer->client);
-        (void) pthread_cond_signal(&consumer->client->keeper.changed);
-    }
+    consumer->busy.check_us = 0;
+    keeper_start(consumer->client);
+    (void) pthread_cond_signal(&consumer->client->keeper.changed);
 }

@@ -9,6 +9,7 @@
 #include "client/conn/channel.h"
 #include "client/base/stream_pin.h"
 #include "client/base/batch_reader.h"
+#include "client/consume/busy.h"
 #include "client/consume/commit.h"
 
 /* A Deliver frame that waits to be taken. */
@@ -37,6 +38,7 @@ struct nack_item {
     bool has_delay;
     bool count;
     bool reject;
+    bool is_unseen;
     char *reason; /* owned; NULL: none */
 };
 
@@ -48,7 +50,8 @@ struct ack_book {
     bool has_tail;
     struct range tail;    /* the last range, which may still grow */
     struct ranges *acked; /* acknowledged by the caller, not sent yet */
-    /* taken by the caller on this connection, and neither acknowledged nor given back */
+    /* taken by the caller on this connection, and neither acknowledged nor given back; the
+     * value is 0, or the time of acks_note_time */
     struct ranges *delivered;
     /* acknowledgements that were sent on this connection; old ones are dropped */
     struct ranges *settled;
@@ -93,6 +96,7 @@ struct rg_consumer {
 
     struct ack_book acks;
     uint64_t acks_due_us;
+    struct busy busy;
 
     bool has_gaps; /* its group is keyed or filtered */
     bool is_keyed;
@@ -146,7 +150,10 @@ bool consumers_are_busy(const struct rg_client *client);
  * the lock during a callback. */
 void consumers_call_back(struct rg_client *client);
 
-void consumer_busy(struct rg_consumer *self);
+/* It has messages or events for its callbacks. */
+void consumer_schedule(struct rg_consumer *self);
+/* Queue an event for on_event. */
+void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail);
 /* Tell the thread that pulls that there may be a message. */
 void consumer_wake(struct rg_consumer *self);
 void delivery_free(struct delivery *delivery);
@@ -196,7 +203,7 @@ void consumer_give_back_walk(struct rg_consumer *self);
 
 /* --- io/second_sender.c --- */
 
-/* Set the group's ack_wait. On the I/O thread, lock held. */
+/* Set the group's ack_wait, and begin the regular checks again. Lock held. */
 void keeper_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms);
 
 /* --- pull.c --- */
@@ -237,6 +244,14 @@ void acks_queue_frame(struct rg_consumer *consumer, struct buf *body);
  * false if there is none. */
 bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
                     struct hot_range *ret_held);
+/* Append what the program holds to the body of an Extend. */
+void acks_append_held(struct ack_book *self, struct buf *out);
+/* Note the time for what the program holds and has no time yet, except for `untaken`. */
+void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us);
+/* Take the first range from *at on whose time is `time_us` or earlier, and move *at behind it.
+ * Returns false if there is none. */
+bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
+                     struct hot_range *ret_held);
 int consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last);
 int consumer_nack(struct rg_consumer *self, const struct nack_item *nack);
 

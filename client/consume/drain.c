@@ -74,7 +74,7 @@ static void drain_begin(struct rg_consumer *self, uint64_t drain_ms, uint64_t de
     self->drain.on_done = drain_done;
     self->drain.ud = self;
     call_start(client, &self->drain, deadline_us);
-    consumer_busy(self); /* when pushing, the I/O thread gives the current delivery back */
+    consumer_schedule(self); /* when pushing, the I/O thread gives the current delivery back */
     (void) pthread_cond_broadcast(&self->channel.changed);
     client_wake(client);
 }

@@ -82,6 +82,7 @@ static bool consumer_open_next(struct rg_consumer *self)
     self->walk_first = head->base_offset;
     self->walk_last = head->last_offset;
     consumer_skip_open(self, delivery);
+    busy_open(self, head);
     walk_open_deliver(&self->walk, &delivery->body, head);
     mem_free(delivery);
     return true;
@@ -99,6 +100,7 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
         self->taken_messages += self->walk.left;
         self->taken_bytes += self->walk.rest.size;
         walk_close(&self->walk);
+        atomic_store_explicit(&self->busy.untaken, UINT64_MAX, memory_order_relaxed);
         return 0;
     }
     size_t before = self->walk.rest.size;
@@ -106,6 +108,10 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     if (result == 1) {
         self->taken_messages++;
         self->taken_bytes += before - self->walk.rest.size;
+        atomic_store_explicit(&self->busy.untaken,
+                              self->walk.left != 0 ? self->walk.offset : UINT64_MAX,
+                              memory_order_relaxed);
+        atomic_signal_fence(memory_order_seq_cst); /* before walk_skipped_last is read */
     }
     return result;
 }
@@ -138,10 +144,15 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
         return 1;
     }
     client_lock(self->client);
+    busy_end(self);
     if (result == 1 && consumer_owes_credit(self)) {
         consumer_give_credit(self);
     }
     result = consumer_pass_skipped(self, result, ret_record);
+    if (result == 1 && ret_record->attempt > 1 && self->walk_first == self->walk_last &&
+        list_is_empty(&self->deliveries)) {
+        busy_announce(self, ret_record->offset);
+    }
     client_unlock(self->client);
     return result;
 }
@@ -204,6 +215,7 @@ static int consumer_ask(struct rg_consumer *self, uint32_t count, uint64_t until
     pb_append_varint(&call.body, PULL__BYTES, self->options.prefetch_bytes);
     pb_append_varint(&call.body, PULL__WAIT_MS,
                      until_us > now_us ? (until_us - now_us + 999) / 1000 : 0);
+    busy_end(self);
     acks_send(self); /* they may make room for the next messages */
     self->granted_messages += count;
     int result = call_wait(self->client, &call, client_request_deadline(self->client, until_us));

@@ -67,7 +67,7 @@ void consumer_void_from(struct rg_consumer *self, uint64_t first)
 void consumer_rewound(struct rg_consumer *self)
 {
     if (atomic_exchange(&self->is_rewinding, false) && self->options.on_message != NULL) {
-        consumer_busy(self); /* continue to push messages */
+        consumer_schedule(self); /* continue to push messages */
         client_wake(self->client);
     }
     consumer_wake(self);

@@ -11,6 +11,11 @@ struct rg_consumer;
  * the client's lock held: it must not call the library. `consumer` may be NULL. */
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud);
 
+/* The program has failed while it held several messages. rg_consumer_close then gives back those
+ * that it has not taken, and the server treats the others as after a crash. `consumer` may be
+ * NULL. */
+void consumer_count_close_as_loss(struct rg_consumer *consumer);
+
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 

@@ -1,9 +1,9 @@
 /* second_sender: a thread that sends while the I/O thread is in a callback, which may take long. It
  * sends heartbeats, so that the server does not close the connection, and everything that callbacks
  * and other threads want to send. For groups with ack_wait it extends the deadlines of messages,
- * three times during each ack_wait. The thread starts with the first callback, or with the first
- * such group. Never reads. */
-#include "common/base/invariant.h"
+ * three times during each ack_wait. It also watches the programs of all consumers (busy.h). The
+ * thread starts with the first callback or consumer. Never reads. */
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
@@ -25,19 +25,11 @@ enum {
 /* Encode all offsets that the consumer holds. Lock held. */
 static void extend_encode(struct rg_consumer *self, struct buf *out)
 {
-    struct range range;
-    int result = pthread_mutex_lock(&self->acks.lock);
-    INVARIANT(result == 0);
-    for (uint64_t at = 0;
-         out->size < EXTEND_BYTES_MAX && ranges_find_from(self->acks.delivered, at, &range);
-         at = range.last + 1) {
-        acks_append_range(out, EXTEND__RANGES, range.first, range.last);
-    }
-    result = pthread_mutex_unlock(&self->acks.lock);
-    INVARIANT(result == 0);
+    acks_append_held(&self->acks, out);
     LIST_FOREACH (&self->deliveries, node) {
-        const struct hot_delivery *head = &LIST_ENTRY(node, struct delivery, of_queue)->head;
-        if (out->size < EXTEND_BYTES_MAX) {
+        const struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+        const struct hot_delivery *head = &delivery->head;
+        if (out->size < EXTEND_BYTES_MAX && delivery->limit != 0) {
             acks_append_range(out, EXTEND__RANGES, head->base_offset, head->last_offset);
         }
     }
@@ -63,18 +55,6 @@ static uint64_t keeper_extend(struct rg_consumer *self, uint64_t now_us)
     return self->extend_us;
 }
 
-static void keeper_write(struct rg_client *client)
-{
-    if (!conn_has_output(client)) {
-        return;
-    }
-    if (!client->keeper.is_calling || client->conn.is_writing) {
-        client_push_out(client);
-    } else if (conn_write(client, false) == 0 && client->conn.is_blocked) {
-        keeper_hurry(client); /* try again soon; the I/O thread handles the error */
-    }
-}
-
 /* Send everything that is due. Returns when to check again. */
 static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
 {
@@ -93,14 +73,16 @@ static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
     }
     LIST_FOREACH (&client->channels.all, node) {
         struct rg_consumer *consumer = consumer_of(LIST_ENTRY(node, struct channel, of_client));
-        uint64_t extend_us = consumer != NULL ? keeper_extend(consumer, now_us) : UINT64_MAX;
-        next_us = extend_us < next_us ? extend_us : next_us;
+        if (consumer != NULL) {
+            next_us = min_u64(next_us, busy_check(consumer, now_us));
+            next_us = min_u64(next_us, keeper_extend(consumer, now_us));
+        }
     }
     consumers_send_acks(client, now_us);
     uint64_t commits_us = commits_turn(client, now_us);
     next_us = commits_us < next_us ? commits_us : next_us;
     session_ping_if_quiet(client, now_us);
-    keeper_write(client);
+    conn_write_soon(client);
     uint64_t ping_us = client->conn.sent_us + client->heartbeat_us;
     return ping_us > now_us && ping_us < next_us ? ping_us : next_us;
 }

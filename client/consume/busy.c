@@ -1,0 +1,230 @@
+/* busy: see the header. Must never give back as unseen what the program has taken. The program
+ * takes most records without the lock, so another thread first makes it use the lock, and reads its
+ * position only at the next check. */
+#include "client/consume/busy.h"
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "client/conn/call.h"
+#include "client/conn/conn.h"
+#include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
+
+enum {
+    STALL_MS_DEFAULT = 30000, /* for groups without ack_wait */
+    CHECKS_IN_WAIT = 4,
+    CHECK_US_MIN = 2000,
+    WRITE_US = 100, /* an announcement waits so long for the I/O thread, and so often: */
+    WRITE_TRIES = 200,
+    FRAME_BYTES = 64 << 10,
+};
+
+void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
+{
+    struct busy *busy = &self->busy;
+    buf_reset(&busy->skips);
+    buf_append(&busy->skips, delivery->skips);
+    busy->current = (struct hot_delivery){.base_offset = delivery->base_offset,
+                                          .count = delivery->count,
+                                          .skips = buf_span(&busy->skips)};
+    busy->is_guarded = false;
+    atomic_store_explicit(&busy->untaken, delivery->base_offset, memory_order_relaxed);
+}
+
+/* `body` has the ranges of the Extend, and is released. */
+static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
+{
+    self->busy.is_told = is_busy;
+    pb_append_varint(body, EXTEND__BUSY, is_busy);
+    conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_EXTEND,
+                     buf_span(body));
+    buf_release(body);
+}
+
+void busy_end(struct rg_consumer *self)
+{
+    self->busy.asks++;
+    self->busy.is_overdue = false;
+    if (self->busy.is_told) {
+        acks_send(self); /* the next message may wait for them */
+        busy_tell(self, false, &(struct buf){0});
+        conn_write_soon(self->client);
+    }
+}
+
+void busy_announce(struct rg_consumer *self, uint64_t offset)
+{
+    struct rg_client *client = self->client;
+    struct buf body = {0};
+    if (self->channel.state != CHANNEL_UP ||
+        self->walk_generation != atomic_load(&self->generation)) {
+        return;
+    }
+    acks_send(self);
+    acks_append_range(&body, EXTEND__RANGES, offset, offset);
+    busy_tell(self, true, &body);
+    conn_write_soon(client);
+    for (unsigned i = 0; i < WRITE_TRIES && client->state == CLIENT_UP && conn_has_output(client) &&
+                         !client->conn.is_blocked;
+         i++) {
+        /* a timeout is the usual result */
+        (void) cond_wait_until(&self->channel.changed, &client->lock, client_now_us() + WRITE_US);
+    }
+}
+
+/* --- giving back --- */
+
+static bool has_untaken(const struct rg_consumer *self)
+{
+    bool has_some = atomic_load(&self->busy.untaken) != UINT64_MAX && self->busy.current.count != 0;
+    LIST_FOREACH (&self->deliveries, node) {
+        has_some = has_some || LIST_ENTRY(node, struct delivery, of_queue)->limit != 0;
+    }
+    return has_some;
+}
+
+static void unseen_append(struct rg_consumer *self, struct buf *ack, uint64_t first, uint64_t last)
+{
+    acks_append_nack(ack, &(struct nack_item){.has_delay = true, .is_unseen = true}, first, last);
+    if (ack->size >= FRAME_BYTES) {
+        acks_queue_frame(self, ack);
+    }
+}
+
+/* Move the untaken records of the current delivery from the book into `untaken`. */
+static void current_drop(struct rg_consumer *self, struct ranges *untaken)
+{
+    struct hot_runs runs = hot_runs_of(&self->busy.current);
+    uint64_t from = atomic_load(&self->busy.untaken);
+    struct hot_range run;
+    struct hot_range held;
+    while (hot_runs_next(&runs, &run)) {
+        for (run.first = max_u64(run.first, from);
+             acks_take_held(&self->acks, &run.first, run.last, &held);) {
+            ranges_set(untaken, held.first, held.last, 0);
+        }
+    }
+    consumer_skip(self, from, UINT64_MAX - 1);
+    self->busy.current.count = 0;
+}
+
+void busy_give_back(struct rg_consumer *self)
+{
+    struct ranges *untaken = ranges_new();
+    struct buf body = {0};
+    struct hot_range run;
+    struct range range;
+    acks_send(self);
+    current_drop(self, untaken);
+    LIST_FOREACH (&self->deliveries, node) {
+        struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+        struct hot_runs runs = hot_runs_of(&delivery->head);
+        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
+            ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);
+        }
+        delivery->limit = 0; /* its credit is granted again when the program gets to it */
+    }
+    acks_append_held(&self->acks, &body);
+    busy_tell(self, true, &body); /* first, or the messages would come straight back */
+    for (uint64_t at = 0; ranges_find_from(untaken, at, &range); at = range.last + 1) {
+        unseen_append(self, &body, range.first, range.last);
+    }
+    acks_queue_frame(self, &body);
+    buf_release(&body);
+    ranges_destroy(&untaken);
+}
+
+/* --- the regular check --- */
+
+/* Nack what the program has held for longer than its limit. */
+static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
+{
+    static char reason[] = "the handler took too long";
+    struct busy *busy = &self->busy;
+    struct range untaken = {atomic_load(&busy->untaken), self->walk_last, 0};
+    struct hot_range overdue;
+    struct buf ack = {0};
+    acks_send(self);
+    acks_note_time(&self->acks, untaken, now_us);
+    for (uint64_t at = 1; acks_take_older(
+             &self->acks, &at, now_us - min_u64(now_us, busy->work_ms * 1000), &overdue);) {
+        acks_append_nack(&ack, &(struct nack_item){.count = true, .reason = reason}, overdue.first,
+                         overdue.last);
+        if (ack.size >= FRAME_BYTES) {
+            acks_queue_frame(self, &ack);
+        }
+        consumer_tell(self,
+                      (struct rg_event){
+                          .type = RG_EVENT_DEADLINE, .first = overdue.first, .last = overdue.last},
+                      span_of(reason));
+        busy->is_overdue = true;
+    }
+    if (ack.size != 0) {
+        /* strict order: later messages are delivered again, too, so wait for them */
+        atomic_store(&self->is_rewinding, atomic_load(&self->is_strict));
+        client_wake(self->client);
+    }
+    acks_queue_frame(self, &ack);
+    buf_release(&ack);
+}
+
+uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
+{
+    struct busy *busy = &self->busy;
+    uint64_t stall_ms = self->ack_wait_ms != 0 ? self->ack_wait_ms : STALL_MS_DEFAULT;
+    if (self->channel.state != CHANNEL_UP || atomic_load(&self->is_draining) ||
+        (self->is_exclusive && busy->work_ms == 0)) { /* nobody else could get the messages */
+        return UINT64_MAX;
+    }
+    if (now_us < busy->check_us) {
+        return busy->check_us;
+    }
+    stall_ms = busy->work_ms != 0 ? min_u64(stall_ms, busy->work_ms) : stall_ms;
+    busy->check_us = now_us + max_u64(stall_ms * 1000 / CHECKS_IN_WAIT, CHECK_US_MIN);
+    uint64_t position = busy->asks + atomic_load(&busy->untaken);
+    bool has_asked = position != busy->seen;
+    busy->seen = position;
+    if (busy->work_ms != 0) {
+        overdue_nack(self, now_us);
+    }
+    busy->is_overdue &= !has_asked;
+    if (has_asked || (!has_untaken(self) && !busy->is_overdue)) {
+        busy->still_us = now_us;
+    } else if (!busy->is_guarded) {
+        busy->is_guarded = true;
+        atomic_store(&self->walk_skipped_last, UINT64_MAX);
+    } else if (busy->is_overdue ||
+               (!self->is_exclusive && now_us >= busy->still_us + stall_ms * 1000)) {
+        busy->is_overdue = false;
+        busy_give_back(self);
+    }
+    return busy->check_us;
+}
+
+int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms)
+{
+    if (consumer == NULL) {
+        return error_note(ERR_USAGE, "rg_consumer_limit_work: consumer is NULL");
+    }
+    int result = client_check(consumer->client, "rg_consumer_limit_work");
+    if (result == 0) {
+        client_lock(consumer->client);
+        consumer->busy.work_ms = limit_ms;
+        keeper_set_ack_wait(consumer, consumer->ack_wait_ms);
+        client_unlock(consumer->client);
+    }
+    return result;
+}
+
+void consumer_count_close_as_loss(struct rg_consumer *consumer)
+{
+    if (consumer != NULL && !consumer->client->is_forked) {
+        client_lock(consumer->client);
+        consumer->busy.closes_as_loss = true;
+        client_unlock(consumer->client);
+    }
+}

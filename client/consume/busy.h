@@ -1,0 +1,46 @@
+/* busy: tells the server what the program works on, and gives back what it does not get to. */
+#ifndef CLIENT_CONSUME_BUSY_H
+#define CLIENT_CONSUME_BUSY_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/wire/hot.h"
+
+struct rg_consumer;
+
+/* Part of struct rg_consumer. The client's lock guards all but `untaken`. */
+struct busy {
+    /* The next offset of the current delivery; UINT64_MAX: the program has taken all of it. */
+    _Atomic uint64_t untaken;
+    struct hot_delivery current; /* only its offsets; `skips` points into the next field */
+    struct buf skips;
+    uint64_t asks;       /* grows when the program asks for a message with the lock held */
+    bool is_told;        /* the server knows that the program is busy */
+    bool is_guarded;     /* the program takes no record of the current delivery without the lock */
+    bool is_overdue;     /* a message has passed work_ms since the program last asked */
+    bool closes_as_loss; /* see consumer_count_close_as_loss */
+    uint64_t work_ms;    /* see rg_consumer_limit_work; 0: no limit */
+    uint64_t seen;       /* `asks` plus `untaken` at the last check */
+    uint64_t still_us;   /* since then, the program has left messages waiting */
+    uint64_t check_us;   /* when to check again */
+};
+
+/* All functions need the client's lock. */
+
+/* This delivery becomes the current one. */
+void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery);
+/* The program asks for a message. */
+void busy_end(struct rg_consumer *self);
+/* The program is about to get this message, which has come again, and alone. It may end the
+ * process, so the server must know before. May release the lock for a moment. */
+void busy_announce(struct rg_consumer *self, uint64_t offset);
+/* Give back all that the program has not taken. It must not be taking a record without the lock. */
+void busy_give_back(struct rg_consumer *self);
+/* Check whether the program has stalled, or has held a message for too long. Returns when to call
+ * it again. */
+uint64_t busy_check(struct rg_consumer *self, uint64_t now_us);
+
+#endif
