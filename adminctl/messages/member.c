@@ -21,7 +21,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         [RG_EVENT_DOWN] = "connection lost; reconnecting",
         [RG_EVENT_GAP] = "GAP: offsets were removed",
         [RG_EVENT_CORRUPT] = "CORRUPT: offsets are damaged and skipped",
-        [RG_EVENT_FULL] = "FULL: no new messages: the group has reached max_holes or max_waiting",
+        [RG_EVENT_FULL] = "FULL: no new messages because of max_holes, max_delayed or max_waiting",
         [RG_EVENT_ACTIVE] = "ACTIVE: this consumer gets the messages",
         [RG_EVENT_STANDBY] = "STANDBY: another consumer is active",
         [RG_EVENT_LOST] = "LOST: the in-memory group was lost and is created again",
@@ -101,6 +101,9 @@ int member_check(struct member *self)
     if (self->prefetch > UINT32_MAX || self->priority > UINT32_MAX) {
         return ctl_usage("%s: --prefetch and --priority are at most 4294967295", self->verb);
     }
+    if (self->max_work_ms > UINT32_MAX) {
+        return ctl_usage("%s: --max-work is at most 49 days", self->verb);
+    }
     options->on_gap = (enum rg_on_gap) self->on_gap;
     options->priority = (uint32_t) self->priority;
     options->strict |= self->filter != NULL; /* a filter must never be ignored */
@@ -121,6 +124,9 @@ int member_join(struct member *self, const char *stream, unsigned flags)
     self->options.ud = self;
     int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
                                  &self->consumer);
+    if (result == RG_OK) {
+        result = rg_consumer_limit_work(self->consumer, (uint32_t) self->max_work_ms);
+    }
     if (result == RG_ERR_DIFFERS && self->group != NULL) {
         return ctl_fail_with(result, "it exists with another filter or mode",
                              "compare with `adminctl group info`; leave the option out, or use "

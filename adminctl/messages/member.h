@@ -23,6 +23,7 @@ struct member {
     unsigned on_gap; /* enum rg_on_gap */
     uint64_t count;  /* UINT64_MAX: no limit */
     uint64_t idle_ms;
+    uint64_t max_work_ms;
     uint64_t rate;
     uint64_t prefetch;
     uint64_t priority;
@@ -52,6 +53,8 @@ struct member {
      "what to do if that offset was removed (default: error)"},                                    \
     {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N processed messages"},          \
     {"idle", 0, OPTION_DURATION, &(self)->idle_ms, "TIME", "end after TIME without a message"},    \
+    {"max-work", 0, OPTION_DURATION, &(self)->max_work_ms, "TIME",                                 \
+     "give a message back as failed if it takes longer (default: no limit)"},                      \
     {"rate", 'r', OPTION_NUMBER, &(self)->rate, "N", "at most N messages a second"},               \
     {"prefetch", 0, OPTION_NUMBER, &(self)->prefetch, "N",                                         \
      "messages to fetch ahead (default 4096; 1 with --exec)"},                                     \

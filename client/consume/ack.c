@@ -19,7 +19,6 @@
 enum {
     ACK_PAUSE_US = 1000, /* least time between two Ack frames of a consumer */
     ACK_FRAME_BYTES = 64 << 10,
-    EXTEND_BYTES_MAX = 128 << 10,
     SETTLED_RANGES_MAX = 1024,
 };
 
@@ -196,16 +195,12 @@ bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
     return is_held;
 }
 
-void acks_append_held(struct ack_book *self, struct buf *out)
+bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held)
 {
-    struct range range;
     acks_lock(self);
-    for (uint64_t at = 0;
-         out->size < EXTEND_BYTES_MAX && ranges_find_from(self->delivered, at, &range);
-         at = range.last + 1) {
-        acks_append_range(out, EXTEND__RANGES, range.first, range.last);
-    }
+    bool is_found = ranges_find_from(self->delivered, from, ret_held);
     acks_unlock(self);
+    return is_found;
 }
 
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us)

@@ -128,7 +128,9 @@ void busy_give_back(struct rg_consumer *self)
         }
         delivery->limit = 0; /* its credit is granted again when the program gets to it */
     }
-    acks_append_held(&self->acks, &body);
+    if (acks_find_held(&self->acks, 0, &range)) {
+        acks_append_range(&body, EXTEND__RANGES, range.first, range.last);
+    }
     busy_tell(self, true, &body); /* first, or the messages would come straight back */
     for (uint64_t at = 0; ranges_find_from(untaken, at, &range); at = range.last + 1) {
         unseen_append(self, &body, range.first, range.last);
@@ -161,6 +163,7 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
                       (struct rg_event){
                           .type = RG_EVENT_DEADLINE, .first = overdue.first, .last = overdue.last},
                       span_of(reason));
+        consumer_note_stale(self, overdue.first, overdue.last);
         busy->is_overdue = true;
     }
     if (ack.size != 0) {

@@ -244,8 +244,8 @@ void acks_queue_frame(struct rg_consumer *consumer, struct buf *body);
  * false if there is none. */
 bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
                     struct hot_range *ret_held);
-/* Append what the program holds to the body of an Extend. */
-void acks_append_held(struct ack_book *self, struct buf *out);
+/* Find the first range from `from` on that the program holds. */
+bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held);
 /* Note the time for what the program holds and has no time yet, except for `untaken`. */
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us);
 /* Take the first range from *at on whose time is `time_us` or earlier, and move *at behind it.

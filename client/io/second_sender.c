@@ -15,42 +15,54 @@
 #include "client/publish/publish.h"
 
 enum {
-    EXTEND_BYTES_MAX = 256 << 10,
+    EXTEND_BYTES_MAX = 16 << 10, /* fewer than the 4,096 ranges that an Extend may have */
     PAUSE_US_MIN = 1000,
     /* send only after this time: most callbacks end sooner, and then the I/O thread sends */
     PATIENCE_US = 2000,
     WATCH_US = 20000, /* how long the thread stays awake after the last request to send */
 };
 
-/* Encode all offsets that the consumer holds. Lock held. */
-static void extend_encode(struct rg_consumer *self, struct buf *out)
+/* Queue the Extend if it has at least `size_min` bytes. */
+static void extend_flush(struct rg_consumer *self, struct buf *body, size_t size_min)
 {
-    acks_append_held(&self->acks, out);
+    if (body->size >= size_min) {
+        conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_EXTEND,
+                         buf_span(body));
+        buf_reset(body);
+    }
+}
+
+/* Name all offsets that the consumer holds. Lock held. */
+static void extend_all(struct rg_consumer *self)
+{
+    struct buf body = {0};
+    struct range range;
+    for (uint64_t at = 0; acks_find_held(&self->acks, at, &range); at = range.last + 1) {
+        acks_append_range(&body, EXTEND__RANGES, range.first, range.last);
+        extend_flush(self, &body, EXTEND_BYTES_MAX);
+    }
     LIST_FOREACH (&self->deliveries, node) {
         const struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
-        const struct hot_delivery *head = &delivery->head;
-        if (out->size < EXTEND_BYTES_MAX && delivery->limit != 0) {
-            acks_append_range(out, EXTEND__RANGES, head->base_offset, head->last_offset);
+        if (delivery->limit != 0) {
+            acks_append_range(&body, EXTEND__RANGES, delivery->head.base_offset,
+                              delivery->head.last_offset);
+            extend_flush(self, &body, EXTEND_BYTES_MAX);
         }
     }
+    extend_flush(self, &body, 1);
+    buf_release(&body);
 }
 
 /* Extend the deadlines. Returns when to do it again. */
 static uint64_t keeper_extend(struct rg_consumer *self, uint64_t now_us)
 {
-    struct buf body = {0};
     if (self->ack_wait_ms == 0 || self->channel.state != CHANNEL_UP) {
         return UINT64_MAX;
     }
     if (now_us < self->extend_us) {
         return self->extend_us;
     }
-    extend_encode(self, &body);
-    if (body.size > 0) {
-        conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_EXTEND,
-                         buf_span(&body));
-    }
-    buf_release(&body);
+    extend_all(self);
     self->extend_us = now_us + self->ack_wait_ms * 1000 / EXTENDS_IN_WAIT;
     return self->extend_us;
 }

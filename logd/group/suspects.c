@@ -10,6 +10,8 @@ enum {
     DOUBLINGS_MAX = 10,
     WAIT_MS = 1000,
     SINGLE_MS = 2000,
+    TOGETHER_MS = 100,       /* members that are lost within this time may belong to one process */
+    NEEDS_QUIET = PRIME + 2, /* from this value on, the group holds nothing else meanwhile */
     PAGE_MAX = 4096,
 };
 
@@ -23,6 +25,7 @@ void suspects_release(struct group *self)
     ranges_destroy(&self->suspects.lost_once);
     ranges_destroy(&self->suspects.losses);
     self->suspects.waits_until_ms = 0;
+    self->suspects.quiet_until_ms = 0;
 }
 
 void suspects_forget(struct group *self, uint64_t first, uint64_t last)
@@ -71,26 +74,18 @@ static void suspect_all(struct group *self, uint64_t first, uint64_t last)
     }
 }
 
-/* Does the member hold one message, which its program has begun, as far as we can know? */
-static bool works_on_one(const struct group_member *member)
+/* Another member is lost, too, so the last failure may not have been one. */
+static void withdraw_failure(struct group *self)
 {
-    struct range held;
-    return ranges_total(member->held) == 1 && ranges_lowest(member->held, &held) &&
-           (!member->tells_busy || member->suspicion.announced == held.first);
-}
-
-/* A process may have ended, with several members. If more than one of them works on a single
- * message, the cause is unclear; but a prime suspect is more likely than another message. */
-static void compare_with_others(struct group *self, struct group_member *lost)
-{
-    for (struct group_member *other = group_member_next(self, NULL); other != NULL;
-         other = group_member_next(self, other)) {
-        struct group_suspicion *own = &lost->suspicion;
-        if (other != lost && other->tells_busy && works_on_one(other)) {
-            own->is_unclear |= !own->holds_prime || other->suspicion.holds_prime;
-            other->suspicion.is_unclear |= !other->suspicion.holds_prime || own->holds_prime;
-        }
+    uint64_t offset = self->suspects.failed_last;
+    struct range known;
+    if (offset != 0 && ranges_find(self->delayed, offset, &known) &&
+        ranges_find(self->suspects.losses, offset, &known)) {
+        group_count_try(self, offset, offset, 0, -1);
+        ranges_set(self->delayed_new, offset, offset, 0); /* a new counter would end its delay */
+        ranges_set(self->suspects.losses, offset, offset, doubled(known.value));
     }
+    self->suspects.failed_last = 0;
 }
 
 /* The member has lost its only message. */
@@ -99,15 +94,19 @@ static void lose_one(struct group *self, struct group_member *member, uint64_t o
 {
     const struct group_dlq_limits *dlq = &self->state.limits.dlq;
     struct range known = {0};
-    bool is_unclear = member->suspicion.is_unclear;
-    bool has_failed = works_on_one(member) && !is_unclear;
+    bool is_unclear = self->now_ms < member->suspicion.unclear_until_ms;
+    bool has_failed = !is_unclear && (!member->tells_busy || member->suspicion.announced == offset);
     bool was_prime = ranges_find(self->suspects.losses, offset, &known) && known.value >= PRIME;
     ranges_clear_range(self->suspects.lost_once, offset, offset);
     ranges_set(self->suspects.losses, offset, offset,
-               (was_prime && is_unclear ? doubled(known.value) : known.value) | PRIME);
+               (is_unclear ? doubled(known.value) : known.value) | PRIME);
+    self->suspects.failed_last = has_failed ? offset : 0;
     if (has_failed && was_prime && (!dlq->is_on || dlq->max_failed == 0)) {
         /* It never becomes a dead letter, so it must let other messages go first. */
         group_do_nack(self, member, &(struct group_nack){0}, offset, offset);
+    } else if (has_failed && self->held > 1) {
+        /* It becomes no dead letter before we know whether other members are lost, too. */
+        group_delay(self, member, true, offset, offset, self->clock_ms + TOGETHER_MS);
     } else {
         group_give_back(self, member, offset, offset, has_failed, avoid);
     }
@@ -121,20 +120,28 @@ static void lose(struct group *self, struct group_member *member, uint64_t first
         suspects->lost_once = ranges_new();
         suspects->losses = ranges_new();
     }
-    if (ranges_total(member->held) == 1 && !member->suspicion.had_others) {
-        lose_one(self, member, first, avoid);
-    } else {
-        suspect_all(self, first, last);
-        group_give_back(self, member, first, last, false, avoid);
-        member->suspicion.had_others = true;
-    }
     /* The search begins again. */
     suspects->page_max = 1;
     suspects->single_until_ms = 0;
     suspects->waits_until_ms = 0;
+    suspects->quiet_until_ms = 0;
     for (struct group_member *other = group_member_next(self, NULL); other != NULL;
          other = group_member_next(self, other)) {
         other->suspicion.is_collecting = false;
+        if (other != member && ranges_count(other->held) != 0) {
+            other->suspicion.unclear_until_ms = self->now_ms + TOGETHER_MS;
+        }
+    }
+    if (self->now_ms < member->suspicion.unclear_until_ms) {
+        withdraw_failure(self);
+    }
+    if (ranges_total(member->held) == 1 && !member->suspicion.had_others) {
+        lose_one(self, member, first, avoid);
+    } else {
+        suspects->failed_last = 0;
+        suspect_all(self, first, last);
+        group_give_back(self, member, first, last, false, avoid);
+        member->suspicion.had_others = true;
     }
 }
 
@@ -189,8 +196,9 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
     is_lost = is_lost && !self->state.limits.is_push;
     if (keeps_deadlines(self, member)) {
         delay_until_deadline(self, member, 0);
-    } else if (is_lost && member->tells_busy && works_on_one(member)) {
-        compare_with_others(self, member);
+    }
+    if (member->suspicion.has_quiet) {
+        self->suspects.quiet_until_ms = 0;
     }
     while (ranges_lowest(member->held, &held)) {
         if (is_lost) {
@@ -202,15 +210,6 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
 }
 
 /* --- deliveries --- */
-
-static bool has_prime_out(const struct group *self)
-{
-    const struct group_member *member = group_member_next(self, NULL);
-    while (member != NULL && !member->suspicion.holds_prime) {
-        member = group_member_next(self, member);
-    }
-    return member != NULL;
-}
 
 /* The member for suspects: one that holds nothing, if possible the planned one. */
 static struct group_member *choose(const struct group *self, struct group_member *planned,
@@ -255,8 +254,7 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
     bool is_prime = next.value >= PRIME;
     bool has_waited = suspects->waits_until_ms != 0 && self->now_ms >= suspects->waits_until_ms;
     page->member = choose(self, page->member, has_waited);
-    if (page->member == NULL || (is_prime && !has_waited &&
-                                 !page->member->suspicion.is_collecting && has_prime_out(self))) {
+    if (page->member == NULL || (next.value >= NEEDS_QUIET && self->held != 0 && !has_waited)) {
         if (suspects->waits_until_ms == 0) {
             suspects->waits_until_ms = wait_end_ms(self, next.value);
         }
@@ -285,8 +283,11 @@ void suspects_delivered(struct group *self, const struct group_page *page, uint6
     suspects->waits_until_ms = 0;
     suspicion->is_collecting = !page->is_alone;
     if (page->is_alone) {
-        suspicion->holds_prime = known.value >= PRIME;
         suspicion->alone_until_ms = wait_end_ms(self, known.value);
+        if (known.value >= NEEDS_QUIET) {
+            suspicion->has_quiet = true;
+            suspects->quiet_until_ms = suspicion->alone_until_ms;
+        }
         if (suspects->wake_ms == 0 || suspicion->alone_until_ms < suspects->wake_ms) {
             suspects->wake_ms = suspicion->alone_until_ms;
         }
@@ -304,7 +305,15 @@ void suspects_member_is_empty(struct group *self, struct group_member *member)
         self->now_ms >= suspects->single_until_ms) {
         suspects->page_max = min_u64(suspects->page_max * 2, PAGE_MAX);
     }
+    if (member->suspicion.has_quiet) {
+        suspects->quiet_until_ms = 0;
+    }
     member->suspicion = (struct group_suspicion){0};
+}
+
+bool suspects_hold_up(const struct group *self)
+{
+    return self->now_ms < self->suspects.quiet_until_ms;
 }
 
 void suspects_tick(struct group *self)

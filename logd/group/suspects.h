@@ -14,8 +14,9 @@
  * - One loss changes nothing for several messages: most losses have other causes.
  * - Suspects go to a member that holds nothing, and it gets nothing else until they are done. They
  *   come one at a time. If that takes long, each page is twice as large as the one before.
- * - A prime suspect always comes alone, and only one at a time in the whole group: one process may
- *   have several members, which are all lost together.
+ * - A prime suspect always comes alone.
+ * - One process may have several members. If they are lost together, nothing counts. A prime
+ *   suspect to which that happens again comes while the whole group holds nothing else.
  * - A program may collect messages before it finishes any. So every wait for these rules ends after
  *   a time, which doubles with each loss that has not found the cause.
  *
@@ -35,12 +36,12 @@ struct group_page;
 
 /* Part of struct group_member. It is cleared whenever the member holds nothing. */
 struct group_suspicion {
-    uint64_t announced;      /* the message that its program has said it works on; 0: none */
-    uint64_t alone_until_ms; /* it holds suspects, and gets nothing else until then; 0: it may */
-    bool holds_prime;
+    uint64_t announced;        /* the message that its program has said it works on; 0: none */
+    uint64_t alone_until_ms;   /* it holds suspects, and gets nothing else until then; 0: it may */
+    uint64_t unclear_until_ms; /* another member was just lost: until then, nothing counts */
+    bool has_quiet;            /* the group delivers nothing because of its prime suspect */
     bool is_collecting; /* it has waited long enough, and gets suspects like other messages */
     bool had_others;    /* it has lost some of its messages: the last one was not held alone */
-    bool is_unclear;    /* another member was lost, perhaps for the same reason */
 };
 
 /* Part of struct group. It outlasts the rest of the leader's memory, because the only worker of a
@@ -51,6 +52,8 @@ struct group_suspects {
     uint64_t page_max;
     uint64_t single_until_ms; /* pages do not grow before this; 0: none came since the last loss */
     uint64_t waits_until_ms;  /* no member could take the next suspect; 0: it does not wait */
+    uint64_t quiet_until_ms;  /* see suspects_hold_up */
+    uint64_t failed_last;     /* the message for which the last loss has counted; 0: none */
     uint64_t wake_ms;         /* no member's alone_until_ms is earlier; 0: there is none */
 };
 
@@ -80,6 +83,8 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
 void suspects_delivered(struct group *self, const struct group_page *page, uint64_t last);
 /* Call it when the member holds nothing. */
 void suspects_member_is_empty(struct group *self, struct group_member *member);
+/* Must all deliveries wait for a prime suspect? */
+bool suspects_hold_up(const struct group *self);
 void suspects_tick(struct group *self);
 /* When to call suspects_tick again; UINT64_MAX: never. */
 uint64_t suspects_next_ms(const struct group *self);

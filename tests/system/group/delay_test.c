@@ -121,7 +121,7 @@ TEST_WITHIN(an_extension_says_whether_a_message_is_still_held, 60)
     sound_and_gone(&node);
 }
 
-TEST_WITHIN(a_back_off_grows_with_the_failures_and_a_full_set_of_delays_refuses, 90)
+TEST_WITHIN(a_back_off_grows_with_the_failures_and_a_full_set_of_delays_stops_new_messages, 90)
 {
     struct node *node = node_with_group(3, "backoff_ms=200,600");
     struct process ctl = {0};
@@ -137,12 +137,17 @@ TEST_WITHIN(a_back_off_grows_with_the_failures_and_a_full_set_of_delays_refuses,
     for (unsigned i = 0; i < 2; i++) {
         uint64_t said_ms = real_ms();
         ck_assert_int_eq(rg_nack_sync(consumer, 1, 1, &nack), RG_OK);
-        ck_assert_int_eq(rg_nack_sync(consumer, 2, 2, &nack), RG_ERR_DELAY_FULL);
+        if (i == 0) {
+            ck_assert_int_eq(rg_nack_sync(consumer, 2, 2, &(struct rg_nack){.delay_ms = 600000}),
+                             RG_OK);
+            ck_assert_int_eq(rg_publish(client, stream, "x", 1, NULL), RG_OK); /* it must wait */
+        }
         struct rg_record record = expect_offset(consumer, 1);
         ck_assert_uint_ge(real_ms() + EARLY_MS, said_ms + least_ms[i]);
         ck_assert_uint_eq(record.failed, i + 1);
     }
-    ck_assert_int_eq(rg_ack_sync(consumer, 2, 2), RG_OK); /* the message stayed with the consumer */
+    ck_assert_uint_eq(group_number(node, "delayed"), 1);
+    expect_nothing(consumer);
     const struct rg_nack long_one = {.delay_ms = UINT64_C(8) * 24 * 3600 * 1000};
     ck_assert_int_eq(rg_nack_sync(consumer, 3, 3, &long_one), RG_ERR_BAD_REQUEST);
     rg_consumer_close(&consumer);
@@ -193,7 +198,7 @@ TEST_WITHIN(a_slow_handler_keeps_its_message_and_a_silent_one_loses_it, 90)
     idle = join(other, (struct rg_consume_options){0});
     record = expect_offset(idle, 2);
     ck_assert_uint_eq(record.attempt, 2);
-    ck_assert_uint_eq(record.failed, 1);
+    ck_assert_uint_eq(record.failed, 0); /* nobody knows whether the program had begun it */
     ck_assert_int_eq(rg_ack_sync(idle, 2, 2), RG_OK);
     (void) kill(hung.pid, SIGKILL);
     process_release(&hung);

@@ -252,7 +252,8 @@ TEST_WITHIN(a_missed_ack_deadline_counts_as_a_failure_for_dead_letters, 90)
     struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
     raw_consume(raw, 3, stream, group, 10);
     wait_dead(node, 2);
-    expect_letter(client, 1, 1, "MAX_FAILED", 1, 1, "the deadline is over", "");
+    /* the first two deadlines have passed for both messages together */
+    expect_letter(client, 1, 1, "MAX_FAILED", 1, 3, "the deadline is over", "");
 }
 
 /* --- exactly once --- */

@@ -257,12 +257,11 @@ static void world_run(struct world *self, uint64_t seed)
     bool is_strict = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     self->tells_busy = below(self, 4) != 0;
     self->members = 1 + below(self, MEMBERS);
-    self->members_of_process = self->tells_busy && below(self, 3) == 0 ? 2 : 1;
+    self->members_of_process = below(self, 3) == 0 ? 2 : 1;
     self->threads = is_strict || below(self, 2) == 0 ? 1 : 4;
     self->prefetch = below(self, 3) == 0 ? 1 : JOBS;
     self->restart_ms = below(self, 2) * 1500;
-    /* Now and then, a message is blamed for one that another member of its process works on. */
-    spec.max_failed = (uint32_t) ((self->members_of_process == 1 ? 1 : 4) + below(self, 3));
+    spec.max_failed = (uint32_t) (1 + below(self, 3));
     uint64_t longest_ms = times_ms[below(self, 4)];
     unsigned bad = 0;
     for (uint64_t job = 1; job <= JOBS; job++) {
