@@ -4,7 +4,7 @@ import subprocess
 from contextlib import ExitStack, suppress
 
 from gateway_cluster import Cluster, enter_network
-from gateway_node import HERE, Node, wait_for
+from gateway_node import Node, Skipped, node_command, wait_for
 from nats_test import Raw
 
 NEWS = "MSG news 1 0\r\n\r\n"
@@ -64,7 +64,7 @@ def check_a_cut_off_node_serves_only_those_who_come_back(cluster: Cluster) -> No
 
 
 def check_nats_js_leaves_a_cut_off_node(cluster: Cluster) -> None:
-    command = ["node", str(HERE / "nats_moving.mjs"), cluster.nodes[2].address("nats")]
+    command = [*node_command("nats_moving.mjs"), cluster.nodes[2].address("nats")]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         try:
             assert client.stdout and client.stdout.readline() == "ready\n"
@@ -76,6 +76,7 @@ def check_nats_js_leaves_a_cut_off_node(cluster: Cluster) -> None:
 
 
 def main() -> None:
+    passed = 0
     with ExitStack() as stack:
         cluster = Cluster(stack, "--nats")
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in cluster.nodes))
@@ -85,9 +86,13 @@ def main() -> None:
             check_a_cut_off_node_serves_only_those_who_come_back,
             check_nats_js_leaves_a_cut_off_node,
         ):
-            check(cluster)
+            try:
+                check(cluster)
+                passed += 1
+            except Skipped as reason:
+                print(f"skipped {check.__name__}: {reason}")
             cluster.wait_until_healthy()
-    print("4 passed, 0 failed")
+    print(f"{passed} passed, 0 failed")
 
 
 if __name__ == "__main__" and enter_network():
