@@ -356,12 +356,12 @@ enum rg_event_type {
     RG_EVENT_DOWN,     /* connection or leader is lost; the library attaches again */
     RG_EVENT_GAP,      /* offsets first..last will not come: they were removed */
     RG_EVENT_CORRUPT,  /* offsets first..last are damaged and skipped */
-    RG_EVENT_FULL,     /* delivery stopped: too many holes, or max_waiting keys are blocked */
+    RG_EVENT_FULL,     /* no new messages because of max_holes, max_delayed or max_waiting */
     RG_EVENT_CLOSED,   /* the server ended the consumer; `code` says why (0: it was drained) */
     RG_EVENT_ACTIVE,   /* exclusive groups: this consumer now gets everything, in `epoch` */
     RG_EVENT_STANDBY,  /* exclusive groups: another member is active, and gets your messages */
     RG_EVENT_LOST,     /* an in-memory group was created again at `first`; messages may repeat */
-    RG_EVENT_DEADLINE, /* ack_wait ran out for first..last: taken back and counted as failed */
+    RG_EVENT_DEADLINE, /* first..last were held for too long, and were taken back */
     /* Nothing is delivered, but acknowledgements work. Also sent on attaching to a paused group.
      * code: RG_ERR_PAUSED by an operator, RG_ERR_BREAKER_OPEN by the dead-letter breaker */
     RG_EVENT_PAUSED,

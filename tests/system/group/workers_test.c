@@ -143,10 +143,10 @@ static int hang(void *ud, struct rg_consumer *consumer, const struct rg_record *
     return 0;
 }
 
-static void hang_beyond_the_limit(enum rg_mode mode)
+static void hang_beyond_the_limit(enum rg_group_mode mode)
 {
     struct node *node CLOSED_BY(node_destroy) =
-        node_with_jobs((struct rg_group_spec){.mode = mode});
+        node_with_jobs((struct rg_group_spec){.group_mode = mode});
     struct rg_client *hung_client CLOSED_BY(rg_close) = node_client(node);
     struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
     struct rg_record record;
