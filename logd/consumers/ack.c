@@ -212,6 +212,7 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     group_check_distance(member->hosted->group);
     groups_dead_check(self, member->hosted);
     *self->count.acked += member->share.acked - acked;
+    member->hosted->acked_total += member->share.acked - acked;
     groups_touched(self, member->hosted);
     if (!message->is_request) {
         *self->count.bad_acks += self->results.count;

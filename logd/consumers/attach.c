@@ -175,6 +175,9 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     }
     pb_append_varint(meta, CONSUME_OK__CREATED, attach->created);
     pb_append_varint(meta, CONSUME_OK__START_IGNORED, attach->start_given && !attach->created);
+    if (member->counts_remaining) {
+        pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
+    }
     pb_append_varint(meta, CONSUME_OK__FLOOR, numbers.floor);
     pb_append_varint(meta, CONSUME_OK__END_OFFSET, stream_next_offset(self->stream));
     pb_append_bytes(meta, CONSUME_OK__SPEC, buf_span(&group_replicated(hosted->group)->spec));
@@ -379,6 +382,10 @@ void groups_handle_attach(struct groups *self, struct bus_link *link, struct bus
         struct memory_group_wish open = {wish.group, wish.spec, wish.start, wish.on_gap};
         is_newer = false;
         error = memory_groups_open(self, &open, &hosted, &created);
+    }
+    if (is_newer && hosted != NULL && groups_changes_queue_filter(self, hosted, wish.spec)) {
+        (void) groups_configure(self, wish.group_id, wish.group, wish.spec, wish.revision);
+        is_newer = false;
     }
     if (is_newer) {
         error = attach_prepare(self, &wish, hosted, &index, &created);

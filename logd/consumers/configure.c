@@ -7,8 +7,11 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
 
 enum { CONFIGURE_AGAIN_MS = 10, CONFIGURE_FULL_MS = 1000 };
@@ -19,6 +22,8 @@ struct wanted {
     uint64_t revision; /* the catalogue's revision */
     struct buf name;
     struct buf spec;
+    struct ranges *left_out; /* by the old filter, but not by the new one */
+    uint64_t searched;       /* `left_out` is complete below this offset */
 };
 
 static void wanted_destroy(struct wanted *wanted)
@@ -26,6 +31,7 @@ static void wanted_destroy(struct wanted *wanted)
     list_remove(&wanted->node);
     buf_release(&wanted->name);
     buf_release(&wanted->spec);
+    ranges_destroy(&wanted->left_out);
     mem_free(wanted);
 }
 
@@ -49,8 +55,60 @@ bool groups_is_opening(const struct groups *self, uint64_t group_id)
     return false;
 }
 
+bool groups_changes_queue_filter(const struct groups *self, struct hosted *hosted, struct span spec)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    return retention_is_queue(self->stream) &&
+           (hosted->configs != 0 || /* the one in flight may have any filter */
+            (state->filter != NULL &&
+             !span_equal(pb_find_bytes(spec, GROUP_SPEC__FILTER),
+                         pb_find_bytes(buf_span(&state->spec), GROUP_SPEC__FILTER))));
+}
+
+bool groups_awaits_filter(const struct groups *self, struct hosted *hosted)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    if (state->filter == NULL || !retention_is_queue(self->stream)) {
+        return false;
+    }
+    LIST_FOREACH (&self->configures, node) {
+        const struct wanted *wanted = LIST_ENTRY(node, struct wanted, node);
+        if (wanted->group_id == state->id &&
+            groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))) {
+            return true;
+        }
+    }
+    return hosted->configs != 0;
+}
+
+/* A work queue has kept what the old filter left out. Under the new filter, those records would
+ * count as finished and be removed. So they become pending again, earlier in the log. */
+static int left_out_reopen(struct groups *self, struct hosted *hosted, struct wanted *wanted)
+{
+    struct span filter = pb_find_bytes(buf_span(&wanted->spec), GROUP_SPEC__FILTER);
+    int error = 0;
+    if (!stream_leads(self->stream)) {
+        return ERR_NOT_LEADER;
+    }
+    if (hosted->configs != 0 ||
+        !groups_find_left_out(self, hosted, filter, &wanted->searched, wanted->left_out)) {
+        return ERR_AGAIN;
+    }
+    groups_tick(self, hosted);
+    enum group_reopened how = group_reopen(hosted->group, wanted->left_out);
+    if (how == GROUP_REOPENED_BY_SEEK) {
+        groups_tell_all(self, hosted,
+                        &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK});
+    }
+    groups_touched(self, hosted);
+    while (error == 0 && group_has_changes(hosted->group)) {
+        error = groups_propose_changes(self);
+    }
+    return how == GROUP_REOPEN_LATER ? ERR_AGAIN : error;
+}
+
 /* Returns 0 if the configuration was proposed or is no longer needed. */
-static int wanted_propose(struct groups *self, const struct wanted *wanted)
+static int wanted_propose(struct groups *self, struct wanted *wanted)
 {
     struct hosted *hosted = groups_find(self, wanted->group_id);
     if (hosted == NULL) {
@@ -61,8 +119,13 @@ static int wanted_propose(struct groups *self, const struct wanted *wanted)
         (hosted->configs == 0 && span_equal(buf_span(&state->spec), buf_span(&wanted->spec)))) {
         return 0;
     }
-    int error = groups_propose_config(self, wanted->group_id, buf_span(&wanted->name),
+    int error = groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))
+                    ? left_out_reopen(self, hosted, wanted)
+                    : 0;
+    if (error == 0) {
+        error = groups_propose_config(self, wanted->group_id, buf_span(&wanted->name),
                                       buf_span(&wanted->spec));
+    }
     if (error == 0) {
         hosted->spec_revision =
             wanted->revision; /* so that an older configuration from a frontd is ignored */
@@ -103,6 +166,7 @@ bool groups_configure(struct groups *self, uint64_t group_id, struct span name, 
     struct wanted *wanted = MEM_NEW(struct wanted);
     wanted->group_id = group_id;
     wanted->revision = revision;
+    wanted->left_out = ranges_new();
     buf_append(&wanted->name, name);
     buf_append(&wanted->spec, spec);
     list_push_back(&self->configures, &wanted->node);

@@ -307,7 +307,8 @@ void groups_wake(struct groups *self)
     self->timer_at_ms = UINT64_MAX;
     LIST_FOREACH (&self->active, node) {
         struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
-        bool is_readable = !self->is_settling && !logd_lacks_change(self->stream);
+        bool is_readable = !self->is_settling && !logd_lacks_change(self->stream) &&
+                           !groups_awaits_filter(self, hosted);
         groups_tick(self, hosted);
         expired_tell(self, hosted);
         uint64_t choose_ms = groups_exclusive_turn(self, hosted);

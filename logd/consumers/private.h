@@ -56,6 +56,7 @@ struct hosted {
     uint64_t spec_revision; /* revision of the newest configuration seen */
     unsigned configs;       /* configurations proposed and not applied */
     uint64_t check_errors;
+    uint64_t acked_total;    /* see ConsumeOk */
     bool is_in_memory;       /* exists only in memory: never proposed or saved */
     struct list resting;     /* member of groups.memory_groups while the group has no members */
     uint64_t rests_until_ms; /* when the group ends if it gets no member */
@@ -257,6 +258,10 @@ void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t key
 /* In trim.c: the records below `first_offset` are gone. Messages that were not settled count as a
  * gap. */
 void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset);
+/* Add the records from *at on that the group has left out, but that `filter` matches. Returns false
+ * if it must be called again. */
+bool groups_find_left_out(const struct groups *self, struct hosted *hosted, struct span filter,
+                          uint64_t *at, struct ranges *found);
 
 /* In idle.c: call it after trying to deliver. Returns true if members were attached again: then try
  * once more. */
@@ -333,6 +338,12 @@ void groups_sync_refuse(struct groups *self, uint64_t from, int error);
 /* In configure.c: propose again the configurations that could not be proposed. Returns the loop
  * time of the next call. */
 uint64_t groups_configure_turn(struct groups *self, uint64_t now_ms);
+/* Would this configuration change the filter of a work queue's group? Then it must pass through
+ * groups_configure. */
+bool groups_changes_queue_filter(const struct groups *self, struct hosted *hosted,
+                                 struct span spec);
+/* Is the group's filter perhaps about to change? Then it must not leave out more records. */
+bool groups_awaits_filter(const struct groups *self, struct hosted *hosted);
 /* Forget the waiting configuration of a group; 0: of all groups. */
 void groups_configure_forget(struct groups *self, uint64_t group_id);
 

@@ -14,6 +14,7 @@
 #include "logd/stream/stream.h"
 
 enum { MATCH_PAGES_MAX = 64, MATCH_TRIES_MAX = 1000000 }; /* in one call */
+enum { LEFT_OUT_RANGES_MAX = 100000 };
 
 /* Mark a group as unsaved, unless it exists only in memory. */
 static void hosted_note_unsaved(struct groups *self, struct hosted *hosted)
@@ -147,6 +148,39 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset)
     mem_free(wants);
     *offset = min_u64(last, at - 1);
     return is_complete;
+}
+
+bool groups_find_left_out(const struct groups *self, struct hosted *hosted, struct span filter,
+                          uint64_t *at, struct ranges *found)
+{
+    struct key_filter *wanted = key_filter_new(filter);
+    const struct key_filter *old = group_replicated(hosted->group)->filter;
+    uint64_t end = min_u64(group_cursor(hosted->group), stream_next_offset(self->stream));
+    ranges_clear_range(found, 0, stream_first_offset(self->stream) - 1);
+    *at = max_u64(*at, stream_first_offset(self->stream));
+    for (unsigned i = 0; i < MATCH_PAGES_MAX && *at < end; i++) {
+        struct stream_page read = {0};
+        uint64_t corrupt_last = *at;
+        int error = stream_scan(self->stream, *at, (uint32_t) min_u64(end - *at, UINT32_MAX),
+                                GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
+        if (error != 0 && error != ERR_CORRUPT) {
+            break;
+        }
+        *at = error != 0 ? corrupt_last + 1 : *at;
+        for (struct page_walk walk = page_walk_begin(&read); error == 0 && page_walk_next(&walk);
+             ++*at) {
+            struct range highest;
+            if (key_filter_matches(wanted, walk.key) && !key_filter_matches(old, walk.key)) {
+                /* beyond the limit, the finished messages in between come again */
+                bool is_full =
+                    ranges_count(found) >= LEFT_OUT_RANGES_MAX && ranges_highest(found, &highest);
+                ranges_set(found, is_full ? highest.last : *at, *at, 0);
+            }
+        }
+        stream_page_release(&read);
+    }
+    key_filter_destroy(&wanted);
+    return *at >= end;
 }
 
 bool groups_apply_filters(struct groups *self, bool is_to_end)

@@ -272,6 +272,12 @@ bool retention_is_interest(const struct stream *stream)
     return stream->retained != NULL && stream->retained->limits.interest;
 }
 
+bool retention_is_queue(const struct stream *stream)
+{
+    return stream->retained != NULL && stream->retained->limits.acked &&
+           !stream->retained->limits.interest;
+}
+
 uint64_t retention_unmatched(const struct stream *stream)
 {
     const struct retained *retained = stream->retained;

@@ -57,6 +57,8 @@ void retention_forget(struct retention *self, struct stream *stream);
 void retention_touch(struct stream *stream);
 
 bool retention_is_interest(const struct stream *stream);
+/* Is it ACKED, which keeps the records that no filter matches? */
+bool retention_is_queue(const struct stream *stream);
 
 /* This replica leads from now on: forget what was proposed before, and check. */
 void retention_lead(struct stream *stream);

@@ -427,6 +427,29 @@ const tests = {
     assert.doesNotMatch(adminctl("stream", "info", "gentle", "-o", "json"), forced);
   },
 
+  async refilter() {
+    await jsm.streams.add({ name: "re", subjects: ["re.>"], retention: "workqueue" });
+    const worker = await durable("re", "w", { filter_subject: "re.mail", ack_wait: 600 * SECOND });
+    for (const word of ["sms", "mail", "fax", "mail", "sms", "mail"]) await js.publish(`re.${word}`);
+    const [done, atWork, failed] = await take(worker, 3);
+    await done.ackAck({ timeout: PATIENCE });
+    failed.nak();
+    assert.equal((await take(worker, 1))[0].info.deliveryCount, 2);
+    await jsm.consumers.update("re", "w", { filter_subject: "re.>" });
+    const waited = await take(worker, 3);
+    assert.deepEqual(sequences(waited), [1, 3, 5]);
+    assert.deepEqual(await pull("re.w", { no_wait: true }), [404]);
+    // a job that is given back under a narrow filter comes again under a wide one
+    adminctl("group", "set", "re", "w", "filter=re.mail");
+    await until(async () => (await worker.info()).config.filter_subjects?.[0] === "re.mail");
+    waited[0].nak();
+    for (const each of [atWork, failed, ...waited.slice(1)]) await each.ackAck({ timeout: PATIENCE });
+    assert.deepEqual(await pull("re.w", { no_wait: true }), [404]);
+    await until(async () => (await worker.info()).ack_floor.stream_seq === 6);
+    adminctl("group", "set", "re", "w", "filter=re.mail,re.sms");
+    assert.equal((await take(worker, 1))[0].seq, 1);
+  },
+
   async limits() {
     await fill("lim", "other");
     await durable("lim", "c", { filter_subject: "lim.none", max_waiting: 60_000 });

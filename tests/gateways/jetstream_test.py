@@ -77,6 +77,10 @@ def test_what_would_lose_or_repeat_records_is_refused(node: Node) -> None:
     node.javascript("jetstream.mjs", "retention")
 
 
+def test_a_wider_filter_gets_the_jobs_that_have_waited(node: Node) -> None:
+    node.javascript("jetstream.mjs", "refilter")
+
+
 def test_waiting_pulls_and_counting_have_limits(node: Node) -> None:
     node.javascript("jetstream.mjs", "limits")
 
