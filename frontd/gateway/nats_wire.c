@@ -274,9 +274,6 @@ const char *nats_matcher(struct span subject, struct buf *matcher)
     if (subject.size == 0 || subject.data[subject.size - 1] == '.') {
         return "empty word";
     }
-    if (span_begins_with(subject, span_of("$JS.EVENT."))) { /* it would wait for ever */
-        return "advisories are not supported by Railgun";
-    }
     for (size_t count = 1; rest.size != 0; count++) {
         struct span word = cut(&rest, '.');
         if (span_is(word, "#") || (span_is(word, ">") && rest.size != 0)) {

@@ -3,6 +3,7 @@
 #include "frontd/jetstream/config.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "common/base/json.h"
@@ -254,6 +255,34 @@ uint64_t jet_time_read(struct span time)
     return position_parse(text, &position) == 0
                ? position.value - (uint64_t) zone.tm_gmtoff * 1000000
                : 0;
+}
+
+uint64_t jet_duration_ms(struct span text)
+{
+    static const struct {
+        const char *name;
+        double ms;
+    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"\u00b5s", 1e-3}, {"ms", 1},
+                 {"s", 1e3},   {"m", 6e4},   {"h", 36e5}};
+    char copy[64] = "";
+    double ms = 0;
+    if (str_copy(copy, sizeof(copy), text) != 0) {
+        return 0;
+    }
+    for (const char *at = copy; *at != '\0';) {
+        size_t digits = strspn(at, "0123456789.");
+        struct span unit = span_make(at + digits, strcspn(at + digits, "0123456789."));
+        size_t i = 0;
+        while (i < sizeof(units) / sizeof(units[0]) && !span_is(unit, units[i].name)) {
+            i++;
+        }
+        if (i == sizeof(units) / sizeof(units[0])) {
+            return 0;
+        }
+        ms += strtod(at, NULL) * units[i].ms;
+        at += digits + unit.size;
+    }
+    return ms < 1e15 ? (uint64_t) (ms + 0.5) : UINT64_MAX;
 }
 
 /* --- settings --- */
@@ -544,9 +573,6 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
-    }
-    if (is_valid && strstr(buf_text(&subjects), "$JS.EVENT.") != NULL) {
-        is_valid = refuse(problem, span_of("storing advisories"), JET_UNSUPPORTED);
     }
     if (is_valid && old.size != 0 && !may_have_retention(jet_text(&config, "retention"), old)) {
         is_valid = refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);

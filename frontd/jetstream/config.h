@@ -47,6 +47,8 @@ bool jet_matcher_append(struct buf *out, struct span subject);
 void jet_time_append(struct buf *out, uint64_t us);
 /* The reverse. Returns 0 if it is malformed. */
 uint64_t jet_time_read(struct span time);
+/* Read a duration as Go writes it, such as "1m2.5s". Returns 0 if it is malformed. */
+uint64_t jet_duration_ms(struct span text);
 /* The wait for an attempt (from 1 on) by the setting `backoff`; 0 if the array is empty. */
 uint64_t jet_backoff_ms(struct span array, uint64_t attempt);
 

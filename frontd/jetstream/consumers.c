@@ -10,6 +10,8 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
+#include "frontd/session/auth.h"
+
 enum { COUNTED_RECORDS_MAX = 100000, COUNTED_BYTES_MAX = 16 << 20 };
 
 static struct jet_member *member_of(struct jet_call *call)
@@ -37,7 +39,7 @@ static bool is_bound(struct span info, const struct jet_member *member)
     uint64_t count = 0;
     while (pb_next_bytes(&info, GROUP_INFO__MEMBERS, &item)) {
         count += pb_find_varint(item, MEMBER_INFO__DRAINING) == 0 &&
-                 span_is(pb_find_bytes(item, MEMBER_INFO__CONSUMER), "nats push");
+                 span_begins_with(pb_find_bytes(item, MEMBER_INFO__CONSUMER), span_of(JET_PUSHER));
     }
     if (member == NULL || member->deliver_subject.size == 0) {
         return count != 0;
@@ -147,7 +149,7 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
-static void describe(struct jet_call *call, jet_done_fn *done)
+void jet_consumer_describe(struct jet_call *call, jet_done_fn *done)
 {
     struct buf body = {0};
     pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_GROUP);
@@ -159,7 +161,7 @@ static void describe(struct jet_call *call, jet_done_fn *done)
 void jet_consumer_info(struct jet_call *call, struct span json)
 {
     (void) json;
-    describe(call, described);
+    jet_consumer_describe(call, described);
 }
 
 /* --- creating and updating --- */
@@ -218,7 +220,7 @@ static void update_check(struct jet_call *call, const struct catalog_group *grou
         update(call, group, spec);
     } else {
         buf_append(&call->spec, spec);
-        describe(call, update_if_unbound);
+        jet_consumer_describe(call, update_if_unbound);
     }
     buf_release(&wanted.bytes);
     buf_release(&stored.bytes);
@@ -276,6 +278,44 @@ static void create(struct jet_call *call, struct span json, struct span action, 
     buf_release(&problem);
 }
 
+static bool may_consume(const struct jet_call *call)
+{
+    struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, buf_span(&call->stream),
+                              buf_span(&call->group)};
+    return auth_may(call->jet->session, &wish);
+}
+
+/* Is it ephemeral, and without acknowledgements? */
+static bool is_reader(const struct jet_object *config)
+{
+    struct span policy = jet_text(config, "ack_policy");
+    return jet_text(config, "durable_name").size == 0 &&
+           (policy.size == 0 || span_is(policy, "none"));
+}
+
+/* An ordered pull consumer, NAME_1, need not be stored: its client asks for it after a reconnect,
+ * and creates NAME_2. But meanwhile an interest stream would remove its records. */
+static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
+{
+    struct span name = jet_text(config, "name");
+    const uint8_t *end = name.size != 0 ? memrchr(name.data, '_', name.size) : NULL;
+    uint64_t serial = 0;
+    return is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
+           jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
+           end != NULL &&
+           str_to_u64(span_make(end + 1, (size_t) (name.data + name.size - end) - 1), &serial) == 0;
+}
+
+static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct buf json = call->spec;
+    call->spec = (struct buf){0};
+    if (!jet_has_failed(call, answer)) {
+        jet_consumer_create(call, buf_span(&json));
+    }
+    buf_release(&json);
+}
+
 void jet_consumer_create(struct jet_call *call, struct span json)
 {
     struct jet_object request;
@@ -283,18 +323,19 @@ void jet_consumer_create(struct jet_call *call, struct span json)
     if (jet_request_read(call, &request, json, "stream_name config action pedantic")) {
         (void) jet_object_read(&config, jet_json(&request, "config"));
         struct span durable = jet_text(&config, "durable_name");
-        struct span policy = jet_text(&config, "ack_policy");
         if (call->group.size == 0) {
             jet_group_name(&call->group, durable.size != 0 ? durable : jet_text(&config, "name"));
         }
         if (call->group.size == 0) {
             buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
         }
-        /* after a reconnect, clients create a push consumer again only if it is ordered */
-        bool may_end =
-            jet_text(&config, "deliver_subject").size == 0 || jet_flag(&config, "flow_control");
-        create(call, jet_json(&request, "config"), jet_text(&request, "action"),
-               may_end && durable.size == 0 && (policy.size == 0 || span_is(policy, "none")));
+        if (jet_retention_needs_dead(call, &config) && may_consume(call) && call->count++ == 0) {
+            buf_append(&call->spec, json);
+            jet_dead_ensure(call, dead_ensured);
+        } else {
+            create(call, jet_json(&request, "config"), jet_text(&request, "action"),
+                   may_be_in_memory(call, &config));
+        }
         buf_release(&config.bytes);
     }
     buf_release(&request.bytes);
@@ -330,6 +371,8 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
 void jet_consumer_delete(struct jet_call *call, struct span json)
 {
     struct jet_member *member = member_of(call);
+    const struct catalog_group *group = group_of(call);
+    struct jet_object config;
     struct buf body = {0};
     (void) json;
     if (member != NULL && member->is_in_memory) { /* it ends without its member */
@@ -338,11 +381,18 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
         return;
     }
     buf_reset(&call->jet->lost);
-    if (group_of(call) == NULL) {
+    if (group == NULL) {
         buf_append(&call->jet->lost, buf_span(&call->group));
     }
     pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
     pb_append_bytes(&body, DELETE__GROUP, buf_span(&call->group));
-    jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+    jet_settings_read(&config,
+                      pb_find_bytes(group != NULL ? group->spec : span_of(""), GROUP_SPEC__LABELS));
+    if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
+        jet_ask_own(call, BODY(DELETE), &body, jet_deleted);
+    } else {
+        jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+    }
+    buf_release(&config.bytes);
 }

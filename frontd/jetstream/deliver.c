@@ -2,8 +2,9 @@
  * that nobody waits for any more goes back to the group, and that is no failure.
  *
  * An acknowledgement counts at any time and from any connection, but not for a later group or
- * stream of the same name. So the nanoseconds of the time in its subject are the last digits of the
- * group's ID. (Some clients misread the longer form of the subject, which has room for an ID.) */
+ * stream of the same name. So its subject has a tag of the group's ID: the last three digits are
+ * the nanoseconds of the time, and the next ten bits are counts of zeros before other numbers.
+ * (Some clients misread the longer form of the subject, which has room for an ID.) */
 #include "frontd/jetstream/private.h"
 
 #include <inttypes.h>
@@ -19,6 +20,11 @@
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
 enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
 enum { HURRY_MS = 30000, HURRIED_ATTACH_MS = 100 }; /* enough for a stream that has a leader */
+
+/* The numbers in the subject of an acknowledgement. Clients compare SEQUENCE as a text. */
+enum { ATTEMPT, OFFSET, SEQUENCE, NS, PENDING, COUNT };
+enum { TAGS = JET_NS_PER_US << 10 };
+static const unsigned tag_bits[COUNT] = {[ATTEMPT] = 4, [OFFSET] = 3, [PENDING] = 3};
 
 /* --- acknowledgements for the group --- */
 
@@ -104,6 +110,7 @@ static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead
     struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
     self->may_have_more = true;
     if (may_be_dead && pb_find_bytes(dlq, DLQ_SPEC__STREAM).size != 0) {
+        jet_dead_check(self);
         nack(self, offset, NACK__REJECT, 1);
     } else {
         acks_begin(self);
@@ -145,8 +152,8 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
     buf_reset(&jet->text);
     buf_append_text(&jet->text, "$JS.ACK.");
     buf_append(&jet->text, buf_span(&self->key));
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
-        buf_append_byte(&jet->text, '.');
+    for (uint64_t i = 0, tag = self->group_id / JET_NS_PER_US; i < COUNT; tag >>= tag_bits[i++]) {
+        buf_append(&jet->text, span_make(".000000000000000", 1 + tag % (1U << tag_bits[i])));
         json_unsigned(&jet->text, numbers[i]);
     }
     if (self->is_headers_only) {
@@ -246,6 +253,10 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
                         (self->is_in_memory || !is_again || attempt > 1);
         bool is_spent =
             self->policy != ACK_NONE && self->max_deliver != 0 && attempt > self->max_deliver;
+        if (is_spent) {
+            jet_advise(self,
+                       &(struct jet_advisory){.offset = walk.offset, .deliveries = attempt - 1});
+        }
         if (was_sent || is_spent || is_replaced(self, walk.offset)) {
             terminate(self, walk.offset, is_spent);
             continue;
@@ -255,6 +266,9 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
             self->is_giving_back = true; /* also the rest, to keep the order */
             nack_append(&self->returns, walk.offset, NACK__NO_COUNT, 1);
             continue;
+        }
+        if (self->copies) {
+            jet_copies_add(self, &message);
         }
         self->sequence++;
         self->last_offset = max_u64(self->last_offset, walk.offset);
@@ -315,7 +329,7 @@ static uint64_t delay_ms_of(struct span text)
     if (jet_object_read(&request, text)) {
         ms = jet_ms(&request, "delay");
     } else {
-        (void) str_to_duration_ms(text, &ms);
+        ms = jet_duration_ms(str_trim(text));
     }
     buf_release(&request.bytes);
     return min_u64(ms, DELAY_MS_MAX);
@@ -336,25 +350,38 @@ static void extend(struct jet_member *self, uint64_t offset, struct span reply)
     buf_release(&body);
 }
 
-/* Does the time in an acknowledgement's subject fit the member's group and stream? */
-static bool fits(const struct jet_member *self, uint64_t ns)
+/* Read the numbers of an acknowledgement's subject, and return its tag. */
+static uint64_t numbers_read(struct span subject, uint64_t ret_numbers[COUNT])
 {
-    return self != NULL && ns % JET_NS_PER_US == self->group_id % JET_NS_PER_US &&
-           ns / JET_NS_PER_US >= self->since_us;
+    uint64_t tag = 0;
+    for (unsigned i = 0, shift = 0; i < COUNT; shift += tag_bits[i++]) {
+        struct span word = str_take(&subject, '.');
+        (void) str_to_u64(word, &ret_numbers[i]); /* else it stays as it is */
+        for (size_t at = 0; at + 1 < word.size && word.data[at] == '0'; at++) {
+            tag += UINT64_C(1) << shift;
+        }
+    }
+    return tag * JET_NS_PER_US + ret_numbers[NS] % JET_NS_PER_US;
+}
+
+/* Do the tag and the time of an acknowledgement fit the member's group and stream? */
+static bool fits(const struct jet_member *self, uint64_t tag, uint64_t ns)
+{
+    return self != NULL && tag == self->group_id % TAGS && ns / JET_NS_PER_US >= self->since_us;
 }
 
 /* The member that passes an acknowledgement on, or NULL. The caller waits until it is attached. */
-static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t ns)
+static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t tag, uint64_t ns)
 {
     struct jet_member *self = hash_get(jet->members, key);
     /* the catalogue is asked only for the first of those that are sent together */
     bool is_known =
-        fits(self, ns) && (list_is_linked(&self->acking) || jet_member_is_current(self));
+        fits(self, tag, ns) && (list_is_linked(&self->acking) || jet_member_is_current(self));
     uint64_t now_ms = loop_now_ms(jet->frontd->loop);
     if (!jet->refuses_ack && !is_known) {
         self = jet_member_join_key(jet, key);
     }
-    if (jet->refuses_ack || !fits(self, ns)) {
+    if (jet->refuses_ack || !fits(self, tag, ns)) {
         jet->refuses_ack = false;
         return NULL;
     }
@@ -372,17 +399,14 @@ static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t 
 
 bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message)
 {
-    enum { ATTEMPT, OFFSET, SEQUENCE, NS, COUNT };
     struct span key = key_take(&subject);
     struct span more = message->payload;
     struct span word = str_take(&more, ' ');
     bool is_next = span_is(word, "+NXT");
     uint64_t numbers[COUNT] = {0};
-    for (size_t i = 0; i < COUNT; i++) {
-        (void) str_to_u64(str_take(&subject, '.'), &numbers[i]); /* else it stays 0 */
-    }
+    uint64_t tag = numbers_read(subject, numbers);
     uint64_t offset = numbers[OFFSET];
-    struct jet_member *self = offset != 0 ? member_for(jet, key, numbers[NS]) : NULL;
+    struct jet_member *self = offset != 0 ? member_for(jet, key, tag, numbers[NS]) : NULL;
     if (self == NULL) {
         jet_send_status(jet, message->reply, "503");
         return true;
@@ -402,7 +426,12 @@ bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *me
     } else if (span_is(word, "+WPI")) {
         back_off(self, offset, max_u64(numbers[ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {
+        jet_advise(self, &(struct jet_advisory){true, offset, numbers[ATTEMPT], numbers[SEQUENCE],
+                                                str_trim(more)});
         terminate(self, offset, true);
+        if (self->policy == ACK_ALL) {
+            acknowledge(self, offset);
+        }
     } else if (word.size == 0 || span_is(word, "+ACK") || span_is(word, "+OK") || is_next) {
         acknowledge(self, offset);
     } else {

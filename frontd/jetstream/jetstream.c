@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
 
 #include "frontd/catalog/to_raftd.h"
 
@@ -62,14 +63,26 @@ void jet_call_leave(struct jet_call *call)
     mem_free(call);
 }
 
+static void ask(struct jet_call *call, uint32_t channel, uint64_t mark, uint32_t type,
+                struct buf *body)
+{
+    uint64_t corr = mark | ++call->jet->last_corr;
+    (void) hash64_put(call->jet->calls, corr, call);
+    jet_tell(call->jet, channel, corr, type, buf_span(body));
+    buf_release(body);
+}
+
 void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct buf *body,
              jet_done_fn *done)
 {
-    struct jet *jet = call->jet;
     call->done = done;
-    (void) hash64_put(jet->calls, ++jet->last_corr, call);
-    jet_tell(jet, channel, jet->last_corr, type, buf_span(body));
-    buf_release(body);
+    ask(call, channel, 0, type, body);
+}
+
+void jet_ask_own(struct jet_call *call, uint32_t type, struct buf *body, jet_done_fn *done)
+{
+    call->done = done;
+    ask(call, 0, SESSION_CORR_OWN, type, body);
 }
 
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done)
@@ -315,11 +328,13 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
         .session = client->session,
         .host = host,
         .client = client,
+        .id = entropy_u64(),
         .last_corr = JET_NUMBERS_FROM,
         .calls = hash64_new(),
         .members = hash_new(),
         .channels = hash64_new(),
     };
+    self->session->has_marked_corrs = true;
     list_push_back(&shared->connections, &self->link);
     list_init(&self->batches);
     list_init(&self->acking);

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/base/span.h"
+#include "common/wire/es.h"
 
 #include "frontd/gateway/gateway.h"
 #include "frontd/gateway/nats_wire.h"
@@ -50,6 +51,8 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
 bool jet_stores(struct jet *self, struct span subject);
 /* Call it after a subscription was added or removed. */
 void jet_interest(struct jet *self, struct span subject);
+/* If this is a copy of a push consumer's message, set *message to the original. */
+bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message);
 /* Send the records and acknowledgements that were collected. Call it in on_turn. */
 void jet_flush(struct jet *self);
 /* Call it for each frame whose channel or corr belongs to JetStream. */

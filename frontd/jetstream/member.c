@@ -194,6 +194,7 @@ static void channel_close(struct jet_member *self, bool is_open)
     self->state = MEMBER_CLOSED;
     self->channel = 0;
     self->may_hold = false;
+    self->turn = TURN_UNKNOWN;
     self->pull_corr = 0;
     self->served = NULL;
 }
@@ -209,6 +210,7 @@ bool jet_member_is_attached(struct jet_member *self)
     } else if (self->state >= MEMBER_OPEN && channel->attach_serial != self->attach_serial) {
         self->attach_serial = channel->attach_serial;
         self->may_have_more = true;
+        self->turn = TURN_UNKNOWN;
     }
     return self->state >= MEMBER_OPEN;
 }
@@ -275,14 +277,15 @@ static void start_at(struct jet_member *self, uint64_t offset)
     buf_release(&start);
 }
 
-static void consume_ask(struct jet_call *call, const struct jet_member *self, uint32_t channel,
+static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
                         jet_done_fn *done)
 {
     struct buf body = {0};
     pb_append_bytes(&body, CONSUME__STREAM, buf_span(&self->stream));
     pb_append_bytes(&body, CONSUME__GROUP, buf_span(&self->group));
-    pb_append_bytes(&body, CONSUME__CONSUMER,
-                    span_of(self->is_pushing ? "nats push" : "nats pull"));
+    size_t name = pb_begin(&body, CONSUME__CONSUMER);
+    jet_copies_name(self, &body);
+    pb_end(&body, name);
     if (self->is_new || self->is_in_memory) {
         pb_append_bytes(&body, CONSUME__SPEC, buf_span(&self->spec));
     }
@@ -343,6 +346,10 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
             jet_member_end(self, NULL);
             return;
         }
+    }
+    if (self->sequence == 0) {
+        /* So an ordered client goes on after a reconnect, unless a gap tells of lost messages. */
+        self->sequence = pb_find_varint(answer->body, CONSUME_OK__ACKED_TOTAL);
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
         call->scan.keeps_offsets = true;
@@ -429,7 +436,7 @@ static void created_too(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
-void jet_member_create_too(struct jet_call *call, const struct jet_member *member)
+void jet_member_create_too(struct jet_call *call, struct jet_member *member)
 {
     call->channel = channel_next(call->jet);
     consume_ask(call, member, call->channel, created_too);
@@ -555,7 +562,9 @@ static void push_check(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
     struct buf body = {0};
-    if (is_bound(self)) {
+    if (self->state == MEMBER_DRAINING && self->pull_corr != 0) {
+        self->used_ms = now_of(self); /* what is on its way must be given back on this channel */
+    } else if (is_bound(self)) {
         if (self->state == MEMBER_DRAINING || !self->is_pushing) {
             channel_close(self, true);
         }
@@ -565,7 +574,7 @@ static void push_check(struct jet_member *self)
                      .messages = UINT64_MAX, .heartbeat_ms = self->heartbeat_ms, .is_push = true},
                  to);
         jet_member_wake(self);
-    } else if (self->state == MEMBER_OPEN && self->is_pushing && !self->is_in_memory) {
+    } else if (self->state == MEMBER_OPEN && self->is_pushing) {
         self->state = MEMBER_DRAINING;
         jet_acks_flush(self);
         pb_append_varint(&body, CANCEL__DRAIN, 1);
@@ -609,7 +618,12 @@ static uint64_t channel_check(struct jet_member *self)
         if (pause_ms != 0 || jet_is_stalled(self)) { /* look for changes now and then */
             return now_of(self) + min_u64(pause_ms - 1, RETRY_MS) + 1;
         }
-        pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
+        if (jet_copies_has_turn(self)) {
+            pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
+        }
+    }
+    if (self->state == MEMBER_OPEN) {
+        jet_dead_check(self);
     }
     if (self->pull_corr != 0 && self->served == NULL) { /* it may take too much, or too long */
         pull_end_now(session_find_channel(self->jet->session, self->channel));
@@ -658,6 +672,7 @@ static void delivered(struct jet_member *self, const struct jet_answer *answer)
     self->may_have_more |= has_more;
     self->may_not_fit = self->is_narrow && has_more;
     jet_deliver(self, answer);
+    jet_copies_flush(self->jet);
     if (self->pull_corr == 0) {
         jet_returns_flush(self);
     } else if (self->is_giving_back || self->may_not_fit || self->pull_bytes > PULL_BYTES / 2) {

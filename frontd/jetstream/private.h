@@ -14,6 +14,7 @@
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
 #define JET_DELETED "409 Consumer Deleted"
+#define JET_PUSHER  "nats push" /* begins the name of a member that serves a subscription */
 #define JET_IN_USE  "consumer name already in use"
 
 enum { JET_NS_PER_US = 1000 };
@@ -64,6 +65,7 @@ struct jet {
     struct session *session;
     const struct jet_host *host;
     struct gateway_client *client;
+    uint64_t id; /* random */
     uint64_t last_corr;
     uint32_t last_channel;
     uint64_t catalog_mark;
@@ -79,6 +81,7 @@ struct jet {
     struct hash64 *channels; /* the same by channel */
     struct list acking;      /* members with acknowledgements that are not sent yet */
     struct buf lost;         /* the consumer that was just deleted, if it was gone already */
+    struct buf copies;       /* an EsPublish that is not sent yet */
     struct buf text;         /* scratch */
     struct buf headers;      /* scratch */
 };
@@ -114,6 +117,7 @@ struct jet_call {
     bool is_list;
     bool lists_groups;
     bool is_direct;
+    bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
     struct jet_scan {
         jet_done_fn *done;
         struct buf read;    /* Read without `start` */
@@ -138,6 +142,8 @@ void jet_call_leave(struct jet_call *call);
 /* Send a frame, and release its body. */
 void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct buf *body,
              jet_done_fn *done);
+/* The same as the server's own work, which needs none of the user's rights. */
+void jet_ask_own(struct jet_call *call, uint32_t type, struct buf *body, jet_done_fn *done);
 /* Go on after a while, with an empty answer. */
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
 void jet_send(struct jet *self, struct span to, struct span payload);
@@ -209,10 +215,15 @@ void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_info(struct jet_call *call, struct span json);
+void jet_consumer_describe(struct jet_call *call, jet_done_fn *done);
 void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
 
 /* --- retention.c --- */
+/* Does the call's stream remove what is acknowledged? */
+bool jet_retention_is_acked(const struct jet_call *call);
+/* Would it remove a message that a consumer with these settings gives up? */
+bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config);
 /* May the call's stream have a consumer with this GroupSpec? `old` is its stored one, or empty.
  * May add dead letters to it. Returns false after a refusal. */
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old);
@@ -254,7 +265,11 @@ struct jet_member {
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
     bool is_pushing;   /* the channel was opened for a subscription */
     bool may_hold;     /* it may have messages that are not acknowledged */
+    bool takes_turns;  /* with the other subscribers: see copies.c */
+    bool copies;       /* its messages for them */
+    enum { TURN_UNKNOWN, TURN_ASKED, TURN_OURS } turn;
     struct wheel_timer timer;
+    uint64_t dead_check_ms; /* until then, NAME-dead is not created again */
     uint64_t created_us;
     uint64_t used_ms;
     uint64_t retry_ms;
@@ -314,7 +329,7 @@ uint64_t jet_member_pause_ms(const struct jet_member *self);
 /* Create the call's group, and answer with its information. */
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
 /* The same for a group that another request of this connection is creating. Set call->spec. */
-void jet_member_create_too(struct jet_call *call, const struct jet_member *member);
+void jet_member_create_too(struct jet_call *call, struct jet_member *member);
 /* Do what is due. This may free the member. */
 void jet_member_run(struct jet_member *self);
 void jet_member_wake(struct jet_member *self);
@@ -331,5 +346,37 @@ void jet_acks_flush(struct jet_member *self);
 /* `subject` is what follows "$JS.ACK." or "$JS.FC.". Returns false if the input must wait. */
 bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message);
 void jet_flow_answer(struct jet *jet, struct span subject);
+
+/* --- dead.c: NAME-dead, for the call's stream --- */
+/* Append the dead letters of a GroupSpec. */
+void jet_dead_append(struct buf *spec, struct span queue);
+bool jet_dead_exists(const struct jet *jet, struct span queue);
+bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stream);
+/* Create it, or give it the queue's limits. May call `done` at once. */
+void jet_dead_ensure(struct jet_call *call, jet_done_fn *done);
+/* Create it again if it was deleted: the group would wait for it. */
+void jet_dead_check(struct jet_member *member);
+/* Send a Delete or a Purge. */
+void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done);
+/* Look there for a record of the queue, and answer like a Read. Returns false if it cannot. */
+bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done);
+
+/* --- advisory.c --- */
+struct jet_advisory {
+    bool is_terminated; /* by +TERM; else by max_deliver */
+    uint64_t offset;
+    uint64_t deliveries;
+    uint64_t sequence;
+    struct span reason;
+};
+void jet_advise(struct jet_member *member, const struct jet_advisory *advisory);
+
+/* --- copies.c --- */
+/* Decide whether the member takes turns and copies, and append its name in the group. */
+void jet_copies_name(struct jet_member *self, struct buf *name);
+/* May it take messages? If not, it is woken later. */
+bool jet_copies_has_turn(struct jet_member *self);
+void jet_copies_add(struct jet_member *self, const struct nats_message *message);
+void jet_copies_flush(struct jet *jet);
 
 #endif

@@ -223,10 +223,19 @@ static void got(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
+static void got_at(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (answer->error != ERR_OUT_OF_RANGE ||
+        call->scan.from >= pb_find_varint(answer->body, ERROR__FIRST_OFFSET) ||
+        !jet_retention_is_acked(call) || !jet_dead_find(call, call->scan.from, got)) {
+        got(call, answer);
+    }
+}
+
 static void get_at(struct jet_call *call, uint64_t offset)
 {
     static const uint8_t one[] = {PB_TAG(READ__MAX_RECORDS, PB_VARINT), 1};
-    read_ask(call, offset, span_make(one, sizeof(one)), got);
+    read_ask(call, offset, span_make(one, sizeof(one)), got_at);
 }
 
 static void get_found(struct jet_call *call, const struct jet_answer *answer)

@@ -47,22 +47,22 @@ static bool has_rival(const struct jet_call *call, struct span filter)
     return group != NULL;
 }
 
-/* Without dead letters, a message that exceeds max_deliver would be removed. */
-static void dead_letters_append(struct buf *spec, struct span stream)
+bool jet_retention_is_acked(const struct jet_call *call)
 {
-    size_t dlq = pb_begin(spec, GROUP_SPEC__DLQ);
-    size_t name = pb_begin(spec, DLQ_SPEC__STREAM);
-    buf_append(spec, stream);
-    buf_append_text(spec, "-dead");
-    pb_end(spec, name);
-    pb_append_varint(spec, DLQ_SPEC__MAX_FAILED, 0); /* the member counts the attempts */
-    pb_end(spec, dlq);
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    return stream != NULL && pb_find_varint(stream->spec, STREAM_SPEC__RETENTION) != 0;
+}
+
+bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config)
+{
+    struct span policy = jet_text(config, "ack_policy"); /* ordered consumers may set both */
+    return jet_retention_is_acked(call) && jet_number(config, "max_deliver") != 0 &&
+           policy.size != 0 && !span_is(policy, "none");
 }
 
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old)
 {
-    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    if (stream == NULL || pb_find_varint(stream->spec, STREAM_SPEC__RETENTION) == 0) {
+    if (!jet_retention_is_acked(call)) {
         return true;
     }
     struct span filter = pb_find_bytes(buf_span(spec), GROUP_SPEC__FILTER);
@@ -83,9 +83,8 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     } else {
         is_allowed = true;
     }
-    if (jet_number(&config, "max_deliver") != 0 && dead_letters.size == 0 &&
-        !span_is(jet_text(&config, "ack_policy"), "none")) { /* ordered consumers may set both */
-        dead_letters_append(spec, stream->name);
+    if (dead_letters.size == 0 && jet_retention_needs_dead(call, &config)) {
+        jet_dead_append(spec, buf_span(&call->stream));
     }
     buf_release(&settings.bytes);
     buf_release(&config.bytes);

@@ -59,6 +59,13 @@ void jet_stream_info(struct jet_call *call, struct span json)
     buf_release(&request.bytes);
 }
 
+static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        jet_stream_info(call, (struct span){0});
+    }
+}
+
 static void ensured(struct jet_call *call, const struct jet_answer *answer)
 {
     uint64_t result = pb_find_varint(answer->body, ENSURE_OK__RESULT);
@@ -69,6 +76,8 @@ static void ensured(struct jet_call *call, const struct jet_answer *answer)
         jet_refuse(call, JET_STREAM_EXISTS, STREAM_EXISTS);
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
+    } else if (jet_dead_exists(call->jet, buf_span(&call->stream))) {
+        jet_dead_ensure(call, dead_ensured);
     } else {
         jet_stream_info(call, (struct span){0});
     }
@@ -124,13 +133,23 @@ void jet_stream_update(struct jet_call *call, struct span json)
     ensure(call, json, true);
 }
 
+static void deleted(struct jet_call *call, const struct jet_answer *answer)
+{
+    if (answer->error == 0 && call->has_dead) {
+        jet_dead_remove(call, BODY(DELETE), jet_deleted);
+    } else {
+        jet_deleted(call, answer);
+    }
+}
+
 void jet_stream_delete(struct jet_call *call, struct span json)
 {
     struct buf body = {0};
     (void) json;
     pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
     pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
-    jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+    call->has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
+    jet_ask(call, 0, BODY(DELETE), &body, deleted);
 }
 
 static void purged(struct jet_call *call, const struct jet_answer *answer)
@@ -141,9 +160,13 @@ static void purged(struct jet_call *call, const struct jet_answer *answer)
         pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
         pb_append_varint(&body, PURGE__BEFORE, end);
         jet_ask(call, 0, BODY(PURGE), &body, purged);
+    } else if (answer->error == 0 && call->has_dead) {
+        call->has_dead = false;
+        call->scan.count = pb_find_varint(answer->body, PURGE_OK__PURGED);
+        jet_dead_remove(call, BODY(PURGE), purged);
     } else if (!jet_has_failed(call, answer)) {
         buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}",
-                   pb_find_varint(answer->body, PURGE_OK__PURGED));
+                   call->scan.count + pb_find_varint(answer->body, PURGE_OK__PURGED));
         jet_info_done(call);
     }
 }
@@ -170,6 +193,8 @@ void jet_stream_purge(struct jet_call *call, struct span json)
             jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
         } else {
             pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
+            call->has_dead =
+                before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
             pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
             jet_ask(call, 0, BODY(PURGE), &body, purged);
         }

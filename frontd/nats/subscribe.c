@@ -300,7 +300,7 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
         if (topic_is_reply(message.reply)) {
             message.reply = span_make(message.reply.data + 1, message.reply.size - 1);
         }
-        if (native.headers != 0) {
+        if (native.headers != 0 && !jet_copy_read(self->jet, &native, &message)) {
             nats_headers_write(native.raw, block);
             message.headers = buf_span(block);
         }

@@ -116,7 +116,8 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
     if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
         manage.group = span_of(ensure->group);
     }
-    bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage);
+    bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage) ||
+                      session_is_marked(self, view->corr, SESSION_CORR_OWN);
     if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
         !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
         (!may_manage && !spec_rights_allow_change(self, view, ensure))) {

@@ -119,7 +119,8 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_bad(self, ERR_BAD_REQUEST, "reply_to: clients may only set '>' and a topic");
         return 0;
     }
-    if (!auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
+    if (!session_is_marked(self->session, self->view->corr, SESSION_CORR_OWN) &&
+        !auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
         publish_bad(self, ERR_DENIED, "no rule allows this topic");
         return 0;
     }
@@ -442,7 +443,9 @@ static int publish_step(struct session *session, const struct frame_view *view,
         return session_refuse(session, view, result, exchanges_problem(result));
     }
     publish.messages = messages_behind(frame.messages, inlet_memo(frontd)->done);
+    session->refuses_echo = session_is_marked(session, view->corr, SESSION_CORR_NO_ECHO);
     result = publish_frame(&publish);
+    session->refuses_echo = false;
     exchanges_unref(frontd->exchanges, &publish.exchange);
     buf_reset(publish.runs);
     if (publish.runs->capacity > SCRATCH_KEPT_MAX) {

@@ -186,7 +186,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     if (is_refused_after_removal(self, &view, kind)) {
         return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
-    if (kind->verb != ACCESS_FREE &&
+    if (kind->verb != ACCESS_FREE && !session_is_marked(self, view.corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0)) {
         result = frame_check(self, &view, kind);
     }

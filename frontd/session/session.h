@@ -31,6 +31,11 @@ struct identity {
     uint64_t expires_us; /* 0: never */
 };
 
+/* Bits of a corr, which count only with `has_marked_corrs`. OWN: the frame is the server's own
+ * work, and needs none of the user's rights. NO_ECHO: the session's subscriptions do not get it. */
+#define SESSION_CORR_OWN     (UINT64_C(1) << 62)
+#define SESSION_CORR_NO_ECHO (UINT64_C(1) << 61)
+
 struct session {
     struct frontd *frontd;
     struct conn *conn;
@@ -79,8 +84,15 @@ struct session {
     struct list awaiting;  /* requests that this client received and may still answer */
     uint64_t publisher;    /* the session's number, unique in this frontd */
     uint64_t catalog_mark; /* used by to_raftd_is_fresh */
+    bool has_marked_corrs; /* only if a gateway chooses all corrs, never the client */
+    bool refuses_echo;     /* while a frame with SESSION_CORR_NO_ECHO is published */
     bool is_dead;          /* the connection is closed; the session is freed in this turn */
 };
+
+static inline bool session_is_marked(const struct session *self, uint64_t corr, uint64_t mark)
+{
+    return self->has_marked_corrs && (corr & mark) != 0;
+}
 
 /* Handles a frame. Returns 0 when the frame is done, even if the answer was an error; or ERR_AGAIN
  * to get it again later. Other errors close the connection. */

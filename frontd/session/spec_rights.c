@@ -53,13 +53,35 @@ static bool is_dlq_of(const struct catalog_group *group, struct span name)
                       name);
 }
 
+bool spec_names_dead_of(struct span name, struct span queue)
+{
+    return span_begins_with(name, queue) &&
+           span_is(span_make(name.data + queue.size, name.size - queue.size), DEAD_SUFFIX);
+}
+
+bool spec_is_dead_of_queue(const struct catalog_stream *stream)
+{
+    return stream != NULL &&
+           span_begins_with(pb_find_bytes(stream->spec, STREAM_SPEC__LABELS), span_of(DEAD_LABEL));
+}
+
+/* A consumer may keep the jobs that it gives up in the stream that belongs to its queue. */
+static bool is_queues_own(const struct session *session, struct span stream, struct span group,
+                          const Railgun__DlqSpec *dlq)
+{
+    return dlq != NULL && dlq->has_max_failed && dlq->max_failed == 0 &&
+           spec_names_dead_of(text_of(dlq->stream), stream) &&
+           spec_is_dead_of_queue(stream_named(session, text_of(dlq->stream))) &&
+           may(session, ACCESS_CONSUME, stream, group);
+}
+
 bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
                            const char *stream, const char *group, const Railgun__GroupSpec *spec)
 {
     const struct span none = {0};
     struct span target = text_of(spec != NULL && spec->dlq != NULL ? spec->dlq->stream : NULL);
     struct rules_wish wish = {ACCESS_ENSURE, RULES_STREAM, target, none};
-    if (target.size == 0) {
+    if (target.size == 0 || is_queues_own(session, text_of(stream), text_of(group), spec->dlq)) {
         return true;
     }
     if (!auth_allows_wish(session, view, &wish)) {
@@ -115,15 +137,16 @@ static bool is_lowered(struct span spec, uint32_t field, uint64_t wanted)
     return wanted != 0 && (current == 0 || wanted < current);
 }
 
-static const char *group_problem(const struct catalog_group *group, const Railgun__GroupSpec *spec,
-                                 uint64_t version)
+static const char *group_problem(const struct session *session, const struct catalog_group *group,
+                                 const Railgun__GroupSpec *spec, uint64_t version)
 {
     if (group == NULL || spec == NULL || version <= group->version) {
         return NULL;
     }
     struct span dlq = pb_find_bytes(group->spec, GROUP_SPEC__DLQ);
     struct span target = text_of(spec->dlq != NULL ? spec->dlq->stream : NULL);
-    if (target.size != 0 && !is_dlq_of(group, target)) {
+    if (target.size != 0 && !is_dlq_of(group, target) &&
+        !is_queues_own(session, group->stream, group->name, spec->dlq)) {
         return "a new dlq.stream takes messages from the group: this needs manage";
     }
     if (spec->dlq != NULL && (is_lowered(dlq, DLQ_SPEC__MAX_FAILED, spec->dlq->max_failed) ||
@@ -157,8 +180,8 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
         problem = stream_problem(stream_named(session, wish.name), ensure->stream, version);
     } else if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
         wish.group = span_of(ensure->group);
-        problem =
-            group_problem(group_named(session, wish.name, wish.group), ensure->group_spec, version);
+        problem = group_problem(session, group_named(session, wish.name, wish.group),
+                                ensure->group_spec, version);
     }
     return problem == NULL || auth_deny(session, view, &wish, problem);
 }

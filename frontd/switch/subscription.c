@@ -331,7 +331,7 @@ static __attribute__((noinline)) uint32_t subscription_offer_slowly(struct subsc
 
 static bool is_unwanted_echo(const struct subscription *self, const struct run *run)
 {
-    return self->no_echo && run->publisher == self->session;
+    return run->publisher == self->session && (self->no_echo || self->session->refuses_echo);
 }
 
 uint32_t subscription_offer(struct subscription *self, struct run *run)

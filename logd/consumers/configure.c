@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
+#include "logd/stream/lead.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
 

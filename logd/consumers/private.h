@@ -160,6 +160,9 @@ struct groups {
     uint64_t expiry_at_ms;  /* no group expires before this; UINT64_MAX: none will */
     uint64_t timer_at_ms;   /* next due time in a group with members; UINT64_MAX: none */
     uint64_t leases_at_ms;  /* when to look at the leases */
+    /* the first offset that readers have needed in this period and the one before; 0: none */
+    uint64_t readers_first[2];
+    uint64_t readers_period_ms; /* when this period ends */
     bool flush_now;
     bool is_settling; /* deliver nothing: another replica is to lead */
     bool deliver_more;

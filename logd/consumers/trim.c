@@ -14,7 +14,7 @@
 #include "logd/stream/stream.h"
 
 enum { MATCH_PAGES_MAX = 64, MATCH_TRIES_MAX = 1000000 }; /* in one call */
-enum { LEFT_OUT_RANGES_MAX = 100000 };
+enum { LEFT_OUT_RANGES_MAX = 100000, READERS_PERIOD_MS = 2000 };
 
 /* Mark a group as unsaved, unless it exists only in memory. */
 static void hosted_note_unsaved(struct groups *self, struct hosted *hosted)
@@ -84,6 +84,9 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
             lowest = dying <= lowest ? dying - 1 : lowest;
             count += !hosted->is_in_memory;
         }
+    }
+    for (size_t i = 0; i < 2 && retention_is_interest(self->stream); i++) {
+        lowest = min_u64(lowest, self->readers_first[i] - 1);
     }
     *ret_offset = lowest;
     return count;
@@ -183,6 +186,27 @@ bool groups_find_left_out(const struct groups *self, struct hosted *hosted, stru
     return *at >= end;
 }
 
+/* A reader is a group that expires and has no deadline, such as an ordered consumer of JetStream.
+ * After a lost connection its client may replace it by one that begins a little earlier. So an
+ * interest stream waits a moment longer for it. Returns whether it does now. */
+static bool readers_note(struct groups *self)
+{
+    uint64_t *first = self->readers_first;
+    const struct hosted *hosted;
+    if (groups_now_ms(self) >= self->readers_period_ms) {
+        self->readers_period_ms = groups_now_ms(self) + READERS_PERIOD_MS;
+        first[1] = first[0];
+        first[0] = 0;
+    }
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        const struct group_state *state = group_replicated(hosted->group);
+        if (state->limits.inactive_ttl_ms != 0 && state->limits.ack_wait_ms == 0) {
+            first[0] = min_u64(first[0] - 1, state->floor) + 1;
+        }
+    }
+    return first[0] != 0 || first[1] != 0;
+}
+
 bool groups_apply_filters(struct groups *self, bool is_to_end)
 {
     if (self->is_settling || logd_lacks_change(self->stream)) {
@@ -192,7 +216,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
     size_t count = 0;
     uint64_t last = is_to_end ? UINT64_MAX : 0;
     uint64_t at = UINT64_MAX;
-    bool has_in_memory = false;
+    bool must_look_again = retention_is_interest(self->stream) && readers_note(self);
     struct hosted *hosted;
     for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
         const struct group_state *state = group_replicated(hosted->group);
@@ -200,7 +224,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         if (!keeps_records(self, hosted)) {
             continue;
         }
-        has_in_memory |= hosted->is_in_memory; /* retention is not told of its progress or end */
+        must_look_again |= hosted->is_in_memory; /* retention is not told of its progress or end */
         last = max_u64(last, state->floor);
         if (state->filter != NULL && !state->limits.is_keyed && !state->limits.is_exclusive &&
             !group_is_paused(hosted->group) && hosted->configs == 0 &&
@@ -220,7 +244,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         }
     }
     mem_free(wants);
-    return is_complete && !has_in_memory;
+    return is_complete && !must_look_again;
 }
 
 /* --- all groups of a stream --- */

@@ -12,7 +12,8 @@
  *                by 1 s if that is longer, but never by more than 60 s
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
  *                forces its other limits. It stops at a record that no group's filter matches
- *   INTEREST     the same, but it does not stop there, and also waits for in-memory groups
+ *   INTEREST     the same, but it does not stop there, and also waits for in-memory groups.
+ *                For a group that expires and has no deadline, it waits a few seconds longer
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
  * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease

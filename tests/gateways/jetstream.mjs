@@ -71,6 +71,18 @@ async function pull(consumer, request) {
   return seen;
 }
 
+/** Add a user, and connect as that user.
+ * @param {string[]} words */
+function login(...words) {
+  const token = /rgt1[\w.-]+/.exec(adminctl("user", "add", ...words))?.[0];
+  return connect({ servers, token });
+}
+
+/** @param {string[]} words */
+async function user(...words) {
+  return jetstreamManager(await login(...words), { timeout: PATIENCE });
+}
+
 /** @type {Record<string, () => Promise<void>>} */
 const tests = {
   async streams() {
@@ -155,9 +167,6 @@ const tests = {
     await assert.rejects(jsm.streams.purge("no", { filter: "no.a" }), refused);
     await assert.rejects(durable("no", "c", { replay_policy: "original" }), refused);
     await assert.rejects(new Kvm(nc).create("bucket"), /by Railgun, nor are key-value/);
-    const advisories = "$JS.EVENT.ADVISORY.>";
-    await assert.rejects(jsm.streams.add({ name: "dead", subjects: [advisories] }), refused);
-    assert.match(String(await nc.subscribe(advisories).closed), /advisories are not supported/);
     const copies = jsm.streams.add({ name: "copies", num_replicas: 3 });
     await assert.rejects(copies, /the specification is invalid: replicas/);
     for (const subject of ["NOTHING", "STREAM.CREATE.x", "CONSUMER.CREATE.no"]) {
@@ -430,11 +439,12 @@ const tests = {
   async refilter() {
     await jsm.streams.add({ name: "re", subjects: ["re.>"], retention: "workqueue" });
     const worker = await durable("re", "w", { filter_subject: "re.mail", ack_wait: 600 * SECOND });
-    for (const word of ["sms", "mail", "fax", "mail", "sms", "mail"]) await js.publish(`re.${word}`);
+    const words = ["sms", "mail", "fax", "mail", "sms", "mail"];
+    for (const word of words) await js.publish(`re.${word}`);
     const [done, atWork, failed] = await take(worker, 3);
     await done.ackAck({ timeout: PATIENCE });
     failed.nak();
-    assert.equal((await take(worker, 1))[0].info.deliveryCount, 2);
+    const [again] = await take(worker, 1);
     await jsm.consumers.update("re", "w", { filter_subject: "re.>" });
     const waited = await take(worker, 3);
     assert.deepEqual(sequences(waited), [1, 3, 5]);
@@ -443,11 +453,190 @@ const tests = {
     adminctl("group", "set", "re", "w", "filter=re.mail");
     await until(async () => (await worker.info()).config.filter_subjects?.[0] === "re.mail");
     waited[0].nak();
-    for (const each of [atWork, failed, ...waited.slice(1)]) await each.ackAck({ timeout: PATIENCE });
+    for (const each of [atWork, again, ...waited.slice(1)]) {
+      await each.ackAck({ timeout: PATIENCE });
+    }
     assert.deepEqual(await pull("re.w", { no_wait: true }), [404]);
     await until(async () => (await worker.info()).ack_floor.stream_seq === 6);
     adminctl("group", "set", "re", "w", "filter=re.mail,re.sms");
     assert.equal((await take(worker, 1))[0].seq, 1);
+  },
+
+  async givenUp() {
+    const subjects = ["MAX_DELIVERIES", "MSG_TERMINATED"].map(
+      (kind) => `$JS.EVENT.ADVISORY.CONSUMER.${kind}.up.>`,
+    );
+    await jsm.streams.add({ name: "told", subjects });
+    await jsm.streams.add({ name: "up", subjects: ["up.>"], retention: "workqueue", max_msgs: 9 });
+    const stranger = await login("stranger", "--role", "read", "--namespace", "strangers");
+    const unheard = stranger.subscribe("$JS.EVENT.>");
+    const heard = nc.subscribe("$JS.EVENT.ADVISORY.>", { max: 2 });
+    await Promise.all([nc.flush(), stranger.flush()]);
+    const extra = headers();
+    extra.set("Colour", "red");
+    for (const job of ["1", "2", "3"]) await js.publish("up.a", job, { headers: extra });
+    const poor = await user("poor", "--rule", "allow consume stream:up");
+    await poor.consumers.add("up", { durable_name: "w", ack_policy: "explicit", max_deliver: 1 });
+    const worker = await poor.jetstream().consumers.get("up", "w");
+    const [one, two, three] = await take(worker, 3);
+    one.term("bad");
+    two.nak();
+    await three.ackAck({ timeout: PATIENCE });
+    const waiting = take(worker, 1);
+    const stored = await take(await durable("told", "c"), 2);
+    const texts = [];
+    for await (const message of heard) texts.push(message.string());
+    assert.deepEqual(texts.sort(), stored.map((message) => message.string()).sort());
+    const told = stored.map((message) => JSON.parse(message.string()));
+    assert.deepEqual(
+      told.map((it) => [it.stream, it.consumer, it.stream_seq, it.deliveries, it.reason]),
+      [
+        ["up", "w", 1, 1, "bad"],
+        ["up", "w", 2, 1, undefined],
+      ],
+    );
+    await stranger.flush();
+    assert.equal(unheard.getReceived(), 0);
+
+    await until(async () => (await jsm.streams.info("up")).state.messages === 0);
+    const reader = await user("reader", "--rule", "allow sub stream:up");
+    const job = await reader.streams.getMessage("up", { seq: 2 });
+    assert.deepEqual([job?.subject, job?.string(), job?.header.keys()], ["up.a", "2", ["Colour"]]);
+    assert.equal(job?.time.getTime(), two.time.getTime());
+    assert.equal(await reader.streams.getMessage("up", { seq: 3 }), null);
+    await assert.rejects(poor.streams.getMessage("up", { seq: 2 }), /no permission/);
+
+    const limit = async () => (await jsm.streams.info("up-dead")).config.max_msgs;
+    assert.equal(await limit(), 9);
+    await jsm.streams.update("up", { max_msgs: 7 });
+    assert.equal(await limit(), 7);
+    assert.ok(!(await jsm.streams.names().next()).includes("up-dead"));
+    await jsm.streams.delete("up-dead"); // the consumer goes on
+    await js.publish("up.a", "4");
+    (await waiting)[0].term();
+    await until(async () => (await jsm.streams.info("up")).state.first_seq === 5);
+    assert.equal((await jsm.streams.getMessage("up", { seq: 4 }))?.string(), "4");
+    assert.equal((await jsm.streams.purge("up")).purged, 1);
+    await jsm.streams.delete("up");
+    await assert.rejects(limit(), { code: 10059 });
+
+    // a user's own stream of that name is left alone
+    await jsm.streams.add({ name: "up-dead", max_msgs: 3 });
+    await jsm.streams.add({ name: "up", retention: "workqueue" });
+    const config = { ack_policy: /** @type {const} */ ("explicit"), max_deliver: 1 };
+    await assert.rejects(poor.consumers.add("up", config), /no permission/);
+    await jsm.consumers.add("up", config);
+    await jsm.streams.delete("up");
+    assert.equal(await limit(), 3);
+  },
+
+  async wording() {
+    await fill("word", "a", "a", "a", "a");
+    const info = () => JSON.parse(adminctl("group", "info", "word", "c", "-o", "json"));
+    const messages = await take(await durable("word", "c", { ack_policy: "all" }), 4);
+    const replies = messages.map((message) => /** @type {any} */ (message).reply);
+    await nc.request(replies[1], "+TERM", { timeout: PATIENCE });
+    assert.equal(info().floor, 2);
+    await nc.request(replies[2], "-NAK 0.5h", { timeout: PATIENCE });
+    await nc.request(replies[3], "-NAK 9m1.5s", { timeout: PATIENCE });
+    assert.equal(info().delayed, 2);
+  },
+
+  async recreated() {
+    await fill("anew", "a");
+    const [old] = await take(await durable("anew", "c"), 1);
+    await jsm.consumers.delete("anew", "c");
+    await jsm.streams.add({ name: "filler" });
+    const others = Array.from({ length: 999 }, (_, i) => `c${i}`); // the IDs now end alike
+    for (let i = 0; i < others.length; i += 111) {
+      await Promise.all(others.slice(i, i + 111).map((name) => durable("filler", name)));
+    }
+    await jsm.streams.delete("filler");
+    const [fresh] = await take(await durable("anew", "c"), 1);
+    await assert.rejects(old.ackAck({ timeout: PATIENCE }));
+    assert.deepEqual([fresh.seq, fresh.info.deliveryCount, fresh.info.pending], [1, 1, 0]);
+    assert.ok(await fresh.ackAck({ timeout: PATIENCE }));
+  },
+
+  async ephemeral() {
+    await fill("eph", "a");
+    const quick = await connect({ servers, reconnectTimeWait: 50, maxReconnectAttempts: -1 });
+    const theirs = jetstream(quick, { timeout: PATIENCE });
+    const config = { name: "tail", inactive_threshold: 600 * SECOND };
+    await (await theirs.jetstreamManager()).consumers.add("eph", { ack_policy: "none", ...config });
+    const ordered = await theirs.consumers.getPushConsumer("eph");
+    const { name } = await ordered.info();
+    const sources = [await theirs.consumers.get("eph", "tail"), ordered];
+    const readers = [];
+    for (const source of sources) readers.push((await source.consume())[Symbol.asyncIterator]());
+    for (const reader of readers) assert.equal((await reader.next()).value.seq, 1);
+    for (const each of ["tail", name]) {
+      await until(async () => (await jsm.consumers.info("eph", each)).ack_floor.stream_seq === 1);
+    }
+    await quick.reconnect();
+    for await (const { type } of quick.status()) if (type === "reconnect") break;
+    await js.publish("eph.a");
+    for (const reader of readers) {
+      const { seq, info } = (await reader.next()).value;
+      assert.deepEqual([seq, info.deliverySequence], [2, 2]);
+    }
+    // a user who may only consume can remove a reader, but no other consumer
+    const modest = await user("modest", "--rule", "allow consume stream:eph");
+    await durable("eph", "kept", { ack_policy: "none" });
+    assert.ok(await modest.consumers.delete("eph", "tail"));
+    await assert.rejects(modest.consumers.delete("eph", "kept"), /no permission/);
+  },
+
+  async reading() {
+    await jsm.streams.add({ name: "news", subjects: ["news.*"], retention: "interest" });
+    const fast = await durable("news", "fast");
+    const config = { name: "slow_1", num_replicas: 1, inactive_threshold: 600 * SECOND };
+    await jsm.consumers.add("news", { ack_policy: "none", ...config });
+    for (const word of ["a", "b"]) await js.publish(`news.${word}`, word);
+    for (const message of await take(fast, 2)) await message.ackAck({ timeout: PATIENCE });
+    const slow = await js.consumers.get("news", "slow_1");
+    await take(slow, 1);
+    await until(async () => (await slow.info()).ack_floor.stream_seq === 1);
+  },
+
+  async readOn() {
+    await until(async () => (await jsm.streams.info("news")).state.first_seq > 1);
+    assert.deepEqual(await pull("news.slow_1", { batch: 9, no_wait: true }), ["b", 408]);
+  },
+
+  async everybody() {
+    const count = 300;
+    await fill("all", ...Array.from({ length: count }, () => "a"));
+    const connections = await Promise.all([0, 1, 2].map(() => connect({ servers })));
+    const readers = connections.map((each, i) =>
+      each.subscribe(i < 2 ? "show.all" : "show.*")[Symbol.asyncIterator](),
+    );
+    await Promise.all(connections.map((each) => each.flush()));
+    const config = { durable_name: "p", deliver_subject: "show.all", max_ack_pending: 100 };
+    await jsm.consumers.add("all", { ack_policy: "explicit", ...config });
+    for (let seq = 1; seq <= count; seq++) {
+      for (const [i, reader] of readers.entries()) {
+        const { value } = await reader.next();
+        assert.deepEqual([value.subject, value.string()], ["all.a", `${seq}`]);
+        if (i === seq % 3) value.respond("+ACK");
+      }
+    }
+    await until(async () => (await jsm.consumers.info("all", "p")).ack_floor.stream_seq === count);
+    // when the one that takes the messages leaves, another goes on
+    const members = () =>
+      JSON.parse(adminctl("group", "info", "all", "p", "-o", "json")).members.filter(
+        (/** @type {{consumer: string}} */ member) => member.consumer.startsWith("nats push"),
+      );
+    const newcomer = await connect({ servers });
+    readers.push(newcomer.subscribe("show.all")[Symbol.asyncIterator]());
+    await until(async () => members().length === 3);
+    await Promise.all(connections.slice(0, 2).map((each) => each.close()));
+    await until(async () => members().length === 1);
+    await js.publish("all.b", "last", { msgID: "m" });
+    for (const reader of readers.slice(2)) {
+      const { value } = await reader.next();
+      assert.deepEqual([value.subject, value.headers.get("Nats-Msg-Id")], ["all.b", "m"]);
+    }
   },
 
   async limits() {
@@ -507,11 +696,6 @@ const tests = {
   },
 
   async rights() {
-    /** @param {string[]} words */
-    async function user(...words) {
-      const token = /rgt1[\w.-]+/.exec(adminctl("user", "add", ...words))?.[0];
-      return jetstreamManager(await connect({ servers, token }), { timeout: PATIENCE });
-    }
     await fill("mine", "a");
     await fill("theirs", "a");
     const ruled = await user("ruled", "--rule", "allow pub,consume stream:mine");

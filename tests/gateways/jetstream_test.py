@@ -81,6 +81,34 @@ def test_a_wider_filter_gets_the_jobs_that_have_waited(node: Node) -> None:
     node.javascript("jetstream.mjs", "refilter")
 
 
+def test_a_job_that_is_given_up_is_announced_and_kept_like_its_queue(node: Node) -> None:
+    node.javascript("jetstream.mjs", "givenUp")
+
+
+def test_delays_have_fractions_and_term_covers_what_an_ack_would(node: Node) -> None:
+    node.javascript("jetstream.mjs", "wording")
+
+
+def test_an_ephemeral_consumer_outlasts_a_reconnect(node: Node) -> None:
+    node.javascript("jetstream.mjs", "ephemeral")
+
+
+def test_an_interest_stream_waits_for_an_ordered_consumer_after_a_restart(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        node.javascript("jetstream.mjs", "reading")
+        node.adminctl("down")
+        node.up()
+        node.javascript("jetstream.mjs", "readOn")
+
+
+def test_all_subscribers_of_a_push_consumer_get_each_message(node: Node) -> None:
+    node.javascript("jetstream.mjs", "everybody")
+
+
+def test_an_old_acknowledgement_is_refused_a_thousand_consumers_later(node: Node) -> None:
+    node.javascript("jetstream.mjs", "recreated")
+
+
 def test_waiting_pulls_and_counting_have_limits(node: Node) -> None:
     node.javascript("jetstream.mjs", "limits")
 

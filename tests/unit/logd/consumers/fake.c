@@ -174,6 +174,12 @@ struct logd *stream_logd(const struct stream *self)
     return NULL;
 }
 
+bool retention_is_queue(const struct stream *stream)
+{
+    (void) stream;
+    return false;
+}
+
 bool retention_is_interest(const struct stream *stream)
 {
     (void) stream;

@@ -1,0 +1,137 @@
+/* copies: gives each message of a push consumer without a deliver_group to all its subscribers.
+ * Each of their connections is a member of the group, but only the oldest one takes messages, which
+ * keeps their order. It publishes copies to the deliver_subject. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/str.h"
+#include "common/base/topic.h"
+
+#include "frontd/session/auth.h"
+
+#define COPIER JET_PUSHER " to all "
+/* A NATS client cannot send a header whose name has a colon. */
+#define HEADER_SUBJECTS "nats:subjects" /* the message's subject, a space, and its reply subject */
+#define HEADER_HEADERS  "nats:headers"
+
+enum { ASK_AGAIN_MS = 250, FRAME_BYTES = 16 << 10 };
+
+void jet_copies_name(struct jet_member *self, struct buf *name)
+{
+    struct session *session = self->jet->session;
+    struct span key;
+    struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
+    bool is_inbox = topic_is_inbox(topic);
+    bool is_ordered = is_inbox && self->has_flow_control && self->policy == ACK_NONE &&
+                      pb_find_varint(buf_span(&self->spec), GROUP_SPEC__INACTIVE_TTL_MS) != 0;
+    self->takes_turns = self->is_pushing && self->deliver_group.size == 0 && !is_ordered;
+    self->copies =
+        self->takes_turns &&
+        (is_inbox ? auth_allows_topic(session, ACCESS_PUB, topic)
+                  : auth_may(session, &(struct rules_wish){ACCESS_PUB, RULES_TOPIC, topic, {0}}));
+    if (self->copies) {
+        buf_printf(name, COPIER "%" PRIx64, self->jet->id);
+    } else {
+        buf_append_text(name, self->is_pushing ? JET_PUSHER : "nats pull");
+    }
+}
+
+/* --- whose turn it is --- */
+
+static void described(struct jet_call *call, const struct jet_answer *answer)
+{
+    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct span rest = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    struct span item;
+    uint64_t oldest = UINT64_MAX;
+    bool is_ours = answer->error == 0;
+    if (self == NULL) {
+        return;
+    }
+    buf_printf(&call->data, COPIER "%" PRIx64, call->jet->id);
+    while (answer->error == 0 && pb_next_bytes(&rest, GROUP_INFO__MEMBERS, &item)) {
+        struct span name = pb_find_bytes(item, MEMBER_INFO__CONSUMER);
+        uint64_t number = pb_find_varint(item, MEMBER_INFO__MEMBER);
+        if (number < oldest && pb_find_varint(item, MEMBER_INFO__DRAINING) == 0 &&
+            span_begins_with(name, span_of(COPIER))) {
+            oldest = number;
+            is_ours = span_equal(name, buf_span(&call->data));
+        }
+    }
+    self->turn = is_ours ? TURN_OURS : TURN_UNKNOWN;
+    self->retry_ms = is_ours ? 0 : loop_now_ms(call->jet->frontd->loop) + ASK_AGAIN_MS;
+    jet_member_wake(self);
+}
+
+bool jet_copies_has_turn(struct jet_member *self)
+{
+    if (self->takes_turns && self->turn == TURN_UNKNOWN) {
+        struct jet_call *call = jet_call_new(self->jet, (struct span){0});
+        buf_append(&call->stream, buf_span(&self->stream));
+        buf_append(&call->group, buf_span(&self->group));
+        call->channel = self->channel;
+        self->turn = TURN_ASKED;
+        jet_consumer_describe(call, described);
+    }
+    return !self->takes_turns || self->turn == TURN_OURS;
+}
+
+/* --- the copies --- */
+
+void jet_copies_flush(struct jet *jet)
+{
+    if (jet->copies.size != 0) {
+        jet_tell(jet, 0, SESSION_CORR_NO_ECHO | ++jet->last_corr, BODY(ES_PUBLISH),
+                 buf_span(&jet->copies));
+        buf_release(&jet->copies);
+    }
+}
+
+void jet_copies_add(struct jet_member *self, const struct nats_message *message)
+{
+    struct buf subjects = {0};
+    struct buf headers = {0};
+    struct span key;
+    struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
+    /* if a large one is refused, the others are not */
+    if (self->jet->copies.size + message->headers.size + message->payload.size > FRAME_BYTES) {
+        jet_copies_flush(self->jet);
+    }
+    buf_append(&subjects, message->subject);
+    buf_append_byte(&subjects, ' ');
+    buf_append(&subjects, message->reply);
+    es_header_append(&headers, span_of(HEADER_SUBJECTS), buf_span(&subjects));
+    es_header_append(&headers, span_of(HEADER_HEADERS), message->headers);
+    es_append(&self->jet->copies, topic, message->payload, key, buf_span(&headers),
+              (struct span){0});
+    buf_release(&subjects);
+    buf_release(&headers);
+}
+
+bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message)
+{
+    enum { WORDS_BEFORE_SEQUENCE = 6 };
+    struct span rest = native->raw;
+    struct span name;
+    struct span reply;
+    struct span headers;
+    if (es_header_next(&rest, &name, &reply) != 1 || !span_is(name, HEADER_SUBJECTS) ||
+        es_header_next(&rest, &name, &headers) != 1) {
+        return false;
+    }
+    struct span subject = str_take(&reply, ' ');
+    if (subject.size == 0 || topic_check(subject) != NULL || topic_check(reply) != NULL) {
+        return false;
+    }
+    *message = (struct nats_message){subject, reply, headers, native->payload};
+    struct span words[TOPIC_WORDS_MAX];
+    if (topic_split(reply, words) > WORDS_BEFORE_SEQUENCE) { /* heartbeats must tell the same */
+        struct jet_member *member =
+            hash_get(self->members, span_make(words[2].data, words[2].size + 1 + words[3].size));
+        if (member != NULL && member->takes_turns) {
+            (void) str_to_u64(words[WORDS_BEFORE_SEQUENCE], &member->sequence);
+        }
+    }
+    return true;
+}

@@ -1,0 +1,234 @@
+/* dead: the stream NAME-dead, which keeps the jobs that a queue has given up. nats-server leaves
+ * them in the queue. So this stream follows the queue's limits and lifetime, is in no list, and is
+ * read when a client asks the queue for such a job. Its frames need no rights: a caller must have
+ * checked the user's right for the queue. Must never change another stream of that name. */
+#include "frontd/jetstream/private.h"
+
+#include "common/base/err.h"
+#include "common/base/str.h"
+
+#include "frontd/session/spec_rights.h"
+
+#define HEADER    "rg-dlq-"
+#define WINDOW_MS UINT64_C(2592000000) /* as for every dead-letter stream */
+
+enum { AGAIN_MS = 1000 };
+enum { NEWEST_COUNT = 1000 }; /* a search looks at these first */
+
+static const struct catalog_stream *dead_of(const struct jet *jet, struct span queue)
+{
+    struct buf name = {0};
+    buf_append(&name, queue);
+    buf_append_text(&name, DEAD_SUFFIX);
+    const struct catalog_stream *dead = jet_find_stream(jet, buf_span(&name));
+    buf_release(&name);
+    return dead;
+}
+
+static void name_append(struct buf *out, uint32_t field, struct span queue)
+{
+    size_t begin = pb_begin(out, field);
+    buf_append(out, queue);
+    buf_append_text(out, DEAD_SUFFIX);
+    pb_end(out, begin);
+}
+
+void jet_dead_append(struct buf *spec, struct span queue)
+{
+    size_t dlq = pb_begin(spec, GROUP_SPEC__DLQ);
+    name_append(spec, DLQ_SPEC__STREAM, queue);
+    pb_append_varint(spec, DLQ_SPEC__MAX_FAILED, 0); /* the member counts the attempts */
+    pb_end(spec, dlq);
+}
+
+/* Has JetStream given this group its dead letters? */
+static bool uses_dead(struct span queue, struct span spec)
+{
+    struct span dlq = pb_find_bytes(spec, GROUP_SPEC__DLQ);
+    return spec_names_dead_of(pb_find_bytes(dlq, DLQ_SPEC__STREAM), queue) &&
+           pb_find_varint(dlq, DLQ_SPEC__MAX_FAILED) == 0 &&
+           jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG).size != 0;
+}
+
+bool jet_dead_exists(const struct jet *jet, struct span queue)
+{
+    const struct span none = {0};
+    const struct catalog_stream *dead = dead_of(jet, queue);
+    const struct catalog_group *group = NULL;
+    if (dead == NULL || pb_find_bytes(dead->spec, STREAM_SPEC__LABELS).size != 0) {
+        return spec_is_dead_of_queue(dead);
+    }
+    do { /* version 0.2.0 has set no label */
+        group = catalog_next_group(jet->frontd->catalog, jet->session->namespace_,
+                                   group != NULL ? queue : none, group != NULL ? group->name : none,
+                                   queue, none);
+    } while (group != NULL && !uses_dead(queue, group->spec));
+    return group != NULL && dead->version == 1;
+}
+
+bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stream)
+{
+    return spec_is_dead_of_queue(stream) && stream->name.size > strlen(DEAD_SUFFIX) &&
+           jet_find_stream(
+               jet, span_make(stream->name.data, stream->name.size - strlen(DEAD_SUFFIX))) != NULL;
+}
+
+/* --- following the queue --- */
+
+void jet_dead_ensure(struct jet_call *call, jet_done_fn *done)
+{
+    static const uint32_t limits[] = {STREAM_SPEC__MAX_AGE_MS, STREAM_SPEC__MAX_BYTES,
+                                      STREAM_SPEC__MAX_RECORDS};
+    const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
+    const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
+    bool is_labelled = spec_is_dead_of_queue(dead);
+    bool differs = !is_labelled;
+    struct buf body = {0};
+    pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
+    name_append(&body, ENSURE__NAME, buf_span(&call->stream));
+    pb_append_varint(&body, ENSURE__VERSION, dead != NULL ? dead->version + 1 : 1);
+    pb_append_varint(&body, ENSURE__MODE,
+                     dead != NULL ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
+                                  : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
+    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, dead != NULL);
+    size_t spec = pb_begin(&body, ENSURE__STREAM);
+    for (size_t i = 0; queue != NULL && i < sizeof(limits) / sizeof(limits[0]); i++) {
+        uint64_t limit = pb_find_varint(queue->spec, limits[i]);
+        differs = differs || limit != pb_find_varint(dead->spec, limits[i]);
+        pb_append_varint(&body, limits[i], limit);
+    }
+    if (!is_labelled) {
+        pb_append_bytes(&body, STREAM_SPEC__LABELS, span_of(DEAD_LABEL));
+    }
+    if (dead == NULL && queue != NULL) {
+        pb_append_varint(&body, STREAM_SPEC__REPLICAS,
+                         pb_find_varint(queue->spec, STREAM_SPEC__REPLICAS));
+        size_t dedup = pb_begin(&body, STREAM_SPEC__DEDUP);
+        pb_append_varint(&body, DEDUP_SPEC__MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
+        pb_append_varint(&body, DEDUP_SPEC__WINDOW_MS, WINDOW_MS);
+        pb_append_varint(&body, DEDUP_SPEC__SHRINK_WHEN_FULL, 1);
+        pb_end(&body, dedup);
+    }
+    pb_end(&body, spec);
+    if (queue != NULL && differs && (dead == NULL || jet_dead_exists(call->jet, queue->name))) {
+        jet_ask_own(call, BODY(ENSURE), &body, done);
+    } else {
+        buf_release(&body);
+        done(call, &(struct jet_answer){0});
+    }
+}
+
+static void ignored(struct jet_call *call, const struct jet_answer *answer)
+{
+    (void) call;
+    (void) answer;
+}
+
+void jet_dead_check(struct jet_member *member)
+{
+    struct span queue = buf_span(&member->stream);
+    uint64_t now_ms = loop_now_ms(member->jet->frontd->loop);
+    if (uses_dead(queue, buf_span(&member->spec)) && now_ms >= member->dead_check_ms &&
+        dead_of(member->jet, queue) == NULL) {
+        member->dead_check_ms = now_ms + AGAIN_MS;
+        struct jet_call *call = jet_call_new(member->jet, (struct span){0});
+        buf_append(&call->stream, queue);
+        jet_dead_ensure(call, ignored); /* after a failure, the next check tries again */
+        jet_call_leave(call);
+    }
+}
+
+void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
+{
+    struct buf body = {0};
+    if (type == BODY(DELETE)) {
+        pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
+    }
+    name_append(&body, type == BODY(DELETE) ? DELETE__NAME : PURGE__STREAM,
+                buf_span(&call->stream));
+    jet_ask_own(call, type, &body, done);
+}
+
+/* --- finding a job --- */
+
+/* If the record is the copy of the job, answer as if the job had been read from the queue. */
+static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
+{
+    struct buf headers = {0};
+    struct buf body = {0};
+    struct buf batch = {0};
+    struct span rest = copy->raw;
+    struct span name;
+    struct span value;
+    uint64_t offset = 0;
+    uint64_t ts_us = 0;
+    while (span_begins_with(copy->id, buf_span(&call->info)) &&
+           batch_header_next(&rest, &name, &value) == 1) {
+        if (!span_begins_with(name, span_of(HEADER))) {
+            batch_header_append(&headers, name, value);
+        } else if (span_is(name, HEADER "offset") || span_is(name, HEADER "ts")) {
+            (void) str_to_u64(value, span_is(name, HEADER "ts") ? &ts_us : &offset);
+        }
+    }
+    if (offset == call->scan.last) {
+        batch_append(&batch, copy->payload, (struct span){0}, copy->key, buf_span(&headers));
+        pb_append_varint(&body, READ_OK__BASE_OFFSET, offset);
+        size_t time = pb_begin(&body, READ_OK__TIMES);
+        pb_append_fixed64(&body, TIME_MARK__TS_US, ts_us);
+        pb_end(&body, time);
+        call->scan.done(call,
+                        &(struct jet_answer){BODY(READ_OK), buf_span(&body), buf_span(&batch), 0});
+    }
+    buf_release(&headers);
+    buf_release(&body);
+    buf_release(&batch);
+    return offset == call->scan.last;
+}
+
+static jet_done_fn searched;
+
+static void search(struct jet_call *call, Railgun__Start__At at, uint64_t number)
+{
+    struct buf body = {0};
+    name_append(&body, READ__STREAM, buf_span(&call->stream));
+    size_t start = pb_begin(&body, READ__START);
+    pb_append_varint(&body, START__AT, at);
+    pb_append_varint(&body, START__OFFSET, number);
+    pb_end(&body, start);
+    jet_ask_own(call, BODY(READ), &body, searched);
+}
+
+static void searched(struct jet_call *call, const struct jet_answer *answer)
+{
+    uint64_t next = pb_find_varint(answer->body, READ_OK__NEXT_OFFSET);
+    for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); call->scan.count++) {
+        if (copy_answer(call, &walk.record)) {
+            return;
+        }
+    }
+    if (answer->error != 0) {
+        call->scan.done(call, answer);
+    } else if (next < pb_find_varint(answer->body, READ_OK__END_OFFSET)) {
+        search(call, RAILGUN__START__AT__AT_OFFSET, next);
+    } else if (call->scan.count >= NEWEST_COUNT && call->scan.retries++ == 0) {
+        search(call, RAILGUN__START__AT__AT_FIRST, 0);
+    } else {
+        call->scan.done(call, &(struct jet_answer){.error = ERR_OUT_OF_RANGE});
+    }
+}
+
+bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
+{
+    const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
+    char id[UUID_TEXT_SIZE];
+    if (queue == NULL || dead_of(call->jet, queue->name) == NULL) {
+        return false;
+    }
+    uuid_format(&queue->id, id); /* only the ID of a true copy can begin with it */
+    buf_reset(&call->info);
+    buf_printf(&call->info, "%s/", id);
+    call->scan.done = done;
+    call->scan.last = offset;
+    search(call, RAILGUN__START__AT__AT_LAST_N, NEWEST_COUNT);
+    return true;
+}
