@@ -4,6 +4,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/bus/mesh.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -61,7 +62,11 @@ static void info_put_behind(struct buf *meta, const struct stream *stream)
         size_t item = pb_begin(meta, STREAM_INFO__BEHIND);
         pb_append_varint(meta, REPLICA_BEHIND__NODE, id.node);
         pb_append_varint(meta, REPLICA_BEHIND__ENTRIES, entries);
-        pb_append_varint(meta, REPLICA_BEHIND__DOWN, is_down);
+        /* a node that others reach is not down, but behind a cut link */
+        const struct bus *bus = stream->logd->bus;
+        struct bus_way way = bus != NULL ? bus_mesh_way(bus, id.node) : (struct bus_way){0};
+        bool is_cut = way.has_link && !way.link_works && way.next != 0;
+        pb_append_varint(meta, REPLICA_BEHIND__DOWN, is_down && !is_cut);
         pb_end(meta, item);
     }
 }

@@ -18,6 +18,7 @@ struct reports *reports_new(size_t count)
     self->nodes = MEM_NEW_ARRAY(count, struct report);
     self->count = count;
     self->streams = hash64_new();
+    self->learners = hash64_new();
     return self;
 }
 
@@ -31,6 +32,7 @@ void reports_destroy(struct reports **self)
         mem_free(state);
     }
     hash64_destroy(&(*self)->streams);
+    hash64_destroy(&(*self)->learners);
     for (size_t i = 0; i < (*self)->count; i++) {
         buf_release(&(*self)->nodes[i].message);
     }
@@ -255,10 +257,18 @@ static uint32_t voters_with(const struct reports *self, const struct replica_vot
     return bits;
 }
 
+static uint64_t learner_key(uint64_t log_group, uint32_t node)
+{
+    return hash_bytes(span_make(&log_group, sizeof(log_group)), node);
+}
+
 static void stream_take(struct reports *self, struct span message, uint32_t sender)
 {
     struct stream_state told;
     uint64_t log_group = stream_read(message, sender, &told);
+    if (told.leader == 0) {
+        (void) hash64_put(self->learners, learner_key(log_group, sender), self); /* a set */
+    }
     if (told.leader != sender) {
         if (logd_at(self, told.leader) != REPORT_LOGD_SILENT) {
             return; /* the leader is down, or speaks for itself */
@@ -314,6 +324,28 @@ bool reports_lacks_replicas(const struct reports *self, const struct catalog_str
     return stream_wanted_nodes(stream, nodes) < due && self->count >= CATALOG_REPLICAS_USUAL;
 }
 
+/* No leader says who votes. While a stream moves, its records are not where it is wanted, but with
+ * its members, except those that say that they still copy. */
+static void guess_voters(const struct reports *self, const struct catalog_stream *stream,
+                         struct replica_voters *voters)
+{
+    const struct catalog_placement *placement = stream->placement;
+    bool moves = placement != NULL && !placement->is_settled && !placement->repair.is_pending;
+    for (unsigned i = 0; moves && i < placement->member_count; i++) {
+        uint32_t node = placement->members[i].node;
+        bool is_left_out = hash64_get(self->learners, learner_key(stream->log_group, node)) != NULL;
+        for (unsigned k = 0; k < voters->count; k++) {
+            is_left_out = is_left_out || voters->nodes[k] == node;
+        }
+        if (!is_left_out) {
+            voters->nodes[voters->count++] = node;
+        }
+    }
+    if (voters->count == 0) {
+        voters->count = stream_wanted_nodes(stream, voters->nodes);
+    }
+}
+
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,
                     struct stream_state *ret_state)
 {
@@ -323,7 +355,7 @@ void reports_stream(const struct reports *self, const struct catalog_stream *str
         *ret_state = *told;
     } else {
         *ret_state = (struct stream_state){0};
-        voters->count = stream_wanted_nodes(stream, voters->nodes);
+        guess_voters(self, stream, voters);
         uint32_t silent = voters_with(self, voters, REPORT_LOGD_SILENT);
         if (silent != 0 && voters_with(self, voters, REPORT_LOGD_REPORTS) == 0) {
             /* Nobody can tell, so assume that the replicas that are up work. */

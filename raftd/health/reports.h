@@ -48,7 +48,8 @@ struct reports {
     /* The catalogue's voters. Only its leader knows which are caught up; others assume that all
      * are. */
     struct replica_voters voters;
-    struct hash64 *streams; /* struct stream_state by log group */
+    struct hash64 *streams;  /* struct stream_state by log group */
+    struct hash64 *learners; /* the replicas that have said that they do not vote yet */
 };
 
 struct stream_state {

@@ -33,6 +33,7 @@ static const char *state_of(struct raftd *raftd, const struct reports *reports,
 {
     return report->is_up                                                     ? "up"
            : membership_is_refused_by(raftd_membership(raftd), report->node) ? "refuses this node"
+           : reports_reach(reports, report->node, span_of("raftd-0"))        ? "link cut"
            : health_has_catalog_leader(reports)                              ? "down"
                                                                              : "unknown";
 }

@@ -56,6 +56,23 @@ static void place(struct catalog *catalog, uint32_t third)
     ck_assert_int_eq(apply(catalog, &command), 0);
 }
 
+/* The stream's leader adds the replicas on the nodes 2 and 3 to its first one. */
+static void add_members(struct catalog *catalog)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    size_t replicas = pb_begin(&command, CATALOG_COMMAND__REPLICAS);
+    pb_append_varint(&command, CATALOG_REPLICAS__LOG_GROUP, GROUP);
+    pb_append_varint(&command, CATALOG_REPLICAS__REPORT, 1);
+    for (uint32_t node = 2; node <= 3; node++) {
+        size_t add = pb_begin(&command, CATALOG_REPLICAS__ADDS);
+        pb_append_varint(&command, CATALOG_REPLICA__NODE, node);
+        pb_append_varint(&command, CATALOG_REPLICA__INCARNATION, node);
+        pb_end(&command, add);
+    }
+    pb_end(&command, replicas);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
 static void world_begin(struct world *self)
 {
     struct buf command CLOSED_BY(buf_release) = {0};
@@ -216,6 +233,8 @@ TEST_WITH(world, a_stream_without_a_leader_means_no_quorum_only_after_the_time_o
 {
     world->reporter = 0;
     ck_assert_str_eq(health(world), "degraded no_stream_leader:0");
+    ck_assert(says(world, "only replica on node 1")); /* the others are only wanted so far */
+    add_members(world->catalog);
     world->now_ms += HEALTH_ELECTION_MS;
     ck_assert_str_eq(health(world), "no quorum no_stream_leader:0");
     ck_assert(says(world, "replicas on nodes 1, 2, 3 => their nodes run"));
