@@ -72,11 +72,25 @@ static void put_disk(const struct logd *logd, struct buf *out)
     }
 }
 
+static bool is_learner(const struct replica *replica)
+{
+    struct raft_members members;
+    (void) replica_members(replica, &members); /* they need not be committed */
+    const struct raft_member *own = raft_members_find(&members, replica_id(replica));
+    return replica_is_member(replica) && (own == NULL || (own->set & RAFT_LEARNER) != 0);
+}
+
 static void put_stream(const struct stream *stream, struct span ask, struct buf *out)
 {
     struct replica_voters voters;
     struct raft_id leader = replica_leader(stream->replica);
     bool leads = stream_leads(stream);
+    if (!leads && is_learner(stream->replica)) {
+        size_t item = pb_begin(out, STREAM_REPORTS__STREAMS);
+        pb_append_varint(out, STREAM_REPORT__LOG_GROUP, stream->log_group);
+        pb_append_varint(out, STREAM_REPORT__LEADER, 0);
+        pb_end(out, item);
+    }
     if (!leads && (leader.node == 0 || leader.node == replica_id(stream->replica).node ||
                    !is_silent(ask, leader.node))) {
         return;
@@ -180,17 +194,20 @@ void report_write(void *ud, struct span ask, struct buf *out)
                           lag_overdue_s(logd->lag));
     put_stuck(logd, out);
     uint64_t stopped = 0;
+    uint64_t leaving = 0;
     put_missing(logd, out);
     put_disk(logd, out);
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
         stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
+        leaving += stream->leaving != STREAM_STAYS && !stream->is_removed && !stream->deleted;
         if (has_replica(stream)) {
             put_stream(stream, ask, out);
         }
     }
     pb_end(out, streams);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, stopped);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING, leaving);
 }
 
 static uint64_t count_replicas(const struct logd *logd, bool only_leaders)

@@ -44,6 +44,7 @@
 #include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
 #include "logd/recovery/seal.h"
+#include "logd/repair/gather.h"
 #include "logd/repair/reports.h"
 #include "logd/repair/survivor.h"
 #include "logd/ship/lag.h"
@@ -709,6 +710,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->sealer = sealer_new(self);
     self->wants = wants_new();
     self->shipper = shipper_new(self);
+    self->gatherer = gatherer_new(self);
     self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
     self->deadletter = deadletter_new(self);
@@ -785,6 +787,7 @@ void logd_close(struct logd **self)
     parking_destroy(&logd->parking);
     reports_destroy(&logd->reports);
     survivors_destroy(&logd->survivors);
+    gatherer_destroy(&logd->gatherer);
     release_destroy(&logd->release);
     sealer_destroy(&logd->sealer);
     rereader_destroy(&logd->rereader);

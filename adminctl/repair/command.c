@@ -9,13 +9,10 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/chunk/recent.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
 #include "adminctl/base/options.h"
-#include "adminctl/store/recent.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/store.h"
 
@@ -134,37 +131,6 @@ static int has_store(struct ctl *ctl, bool *ret_has_store)
     *ret_has_store = result == 0 && answer->store != NULL && answer->store->address != NULL;
     SCAN_FREE(&answer);
     return result;
-}
-
-/* A repair does not get back the store's recent changes, so it is refused if they have more. */
-static void read_recents(struct repairing *self)
-{
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    ProtobufCMessage *answer = NULL;
-    Railgun__Error *refusal = NULL;
-    struct ctl root = *self->census.ctl;
-    char folder[] = RECENT_FOLDER;
-    size_t i = 0;
-    while (i < self->count && !repair_is_needed(self->repairs[i].stream, &self->census)) {
-        i++;
-    }
-    if (i == self->count) {
-        return;
-    }
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STORE_LIST;
-    request.object = folder;
-    root.client = NULL; /* a connection of its own, so that the repair keeps its rights */
-    bool may_read = ctl_open(&root, &root.client) == 0 && access_connect_root(&root, NULL) == 0 &&
-                    ask_quietly(&root, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                                &answer, &refusal) == 0;
-    scan_free(&answer);
-    SCAN_FREE(&refusal);
-    if (!may_read || recents_read(&root, &self->options.recents) != 0) {
-        ctl_note("the store's recent changes may have records that a repair loses. To check it, "
-                 "this command needs the role root, and a store that answers");
-    }
-    rg_close(&root.client);
 }
 
 /* --- output --- */
@@ -303,9 +269,6 @@ static int run(struct repairing *self, bool without_store)
     if (result != 0) {
         return result;
     }
-    if (self->options.with_store) {
-        read_recents(self);
-    }
     result = repair_all(self);
     for (unsigned look = 2; result == 0 && has_outdated(self); look++) {
         self->options.is_last_look = look == LOOKS_MAX;
@@ -358,7 +321,6 @@ int stream_repair(struct ctl *ctl, int argc, char **argv)
     for (size_t i = 0; i < self.count; i++) {
         buf_release(&self.repairs[i].replicas);
     }
-    recents_destroy(&self.options.recents);
     mem_free(self.repairs);
     census_release(&self.census);
     return result;

@@ -9,13 +9,11 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/chunk/recent.h"
 #include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 #include "adminctl/repair/histories.h"
-#include "adminctl/store/recent.h"
 
 enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
@@ -301,7 +299,18 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
     request.has_stream_id = 1;
     request.stream_id = id_of(self, census);
     int error = census_ask(census, &request, &answer, &refusal);
-    if (error != 0) {
+    while (error == ERR_OVERLOADED) {
+        ctl_note("node %" PRIu32 " is still reading the store's recent changes", node);
+        SCAN_FREE(&refusal);
+        error = census_ask(census, &request, &answer, &refusal);
+    }
+    if (error == 0 && (answer->store == NULL || !answer->store->has_recent_end)) {
+        fail(self, ERR_UNSUPPORTED,
+             "the node of its best replica runs a version that would lose the store's newest "
+             "records",
+             "install this version there, then " AGAIN);
+        SCAN_FREE(&answer);
+    } else if (error != 0) {
         fail(self, ERR_TIER_UNAVAILABLE,
              refusal != NULL && refusal->detail != NULL ? refusal->detail
                                                         : "the object store does not answer",
@@ -310,34 +319,6 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
     }
     SCAN_FREE(&refusal);
     return answer;
-}
-
-/* logd reads only the stream's own objects. Refuse if the store's recent changes have more records,
- * and return true. `count`: the number of this repair. */
-static bool refuse_recent(struct repair *self, const struct census *census,
-                          const struct recents *recents, uint64_t count)
-{
-    ProtobufCBinaryData known = id_of(self, census);
-    struct uuid id = {{0}};
-    char text[UUID_TEXT_SIZE];
-    char detail[160];
-    char remedy[240];
-    (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays nil */
-    const struct recent_state *newest = recents != NULL ? recents_newest(recents, &id) : NULL;
-    if (newest == NULL || newest->end <= self->next_offset || newest->repairs + 1 < count) {
-        return false;
-    }
-    uuid_format(&id, text);
-    (void) snprintf(detail, sizeof(detail),
-                    "a repair loses the records %" PRIu64 " to %" PRIu64
-                    ", which the store has among its recent changes",
-                    self->next_offset, newest->end - 1);
-    (void) snprintf(remedy, sizeof(remedy),
-                    "delete the stream, and run `adminctl restore` with --id %s. To keep only what "
-                    "a replica has, add --without-store",
-                    text);
-    fail(self, ERR_DIFFERS, detail, remedy);
-    return true;
 }
 
 /* The groups of a replica, of which the catalogue takes those that it has lost. Free both results.
@@ -520,9 +501,11 @@ static void begin_with(struct repair *self, struct census *census,
     uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
-    if (refuse_recent(self, census, options->recents, choice.count)) {
-        SCAN_FREE(&store);
-        return;
+    if (store != NULL && store->store->recent_end > self->next_offset) {
+        ctl_note("stream '%s' in namespace '%s': the records %" PRIu64 " to %" PRIu64
+                 " were uploaded, but the store has lost objects with recent changes. Unless you "
+                 "put them back, a repair loses these records",
+                 self->name, self->namespace_, self->next_offset, store->store->recent_end - 1);
     }
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;

@@ -9,13 +9,10 @@
 
 #include "adminctl/repair/census.h"
 
-struct recents;
-
 struct repair_options {
     uint32_t from; /* the node that the operator chose; 0: none */
     bool with_store;
-    struct recents *recents; /* of the store (recent.h); NULL: they are not known */
-    bool is_last_look;       /* refuse instead of REPAIR_OUTDATED */
+    bool is_last_look; /* refuse instead of REPAIR_OUTDATED */
 };
 
 enum repair_state {

@@ -48,8 +48,6 @@ struct restore_all {
     bool drops_max_age;
     struct lost_wish wish;
     struct lost_live live;
-    uint64_t *ends; /* for each stream: where it ends in this cluster; 0: it does not exist there */
-    bool *are_open; /* for each stream: it was there before, and everybody can use it */
     uint64_t existing;
     uint64_t doubts; /* notes about what may be missing */
     struct lost_counts counts;
@@ -265,8 +263,6 @@ static int find_streams(struct restore_all *self, const char *url)
                           "Correct its name, or leave out --namespace",
                           self->wish.namespace_);
     }
-    self->ends = MEM_NEW_ARRAY(live->count + 1, uint64_t);
-    self->are_open = MEM_NEW_ARRAY(live->count + 1, bool);
     return 0;
 }
 
@@ -333,9 +329,9 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
                                 "stream '%s' exists: restore to an empty cluster, or delete it",
                                 stream->path);
         } else if (result == 0) {
-            self->ends[i] = answer->stream->next_offset;
-            self->are_open[i] = answer->stream->spec == NULL || !answer->stream->spec->restoring;
-            self->existing += self->are_open[i];
+            stream->end = answer->stream->next_offset;
+            stream->is_open = answer->stream->spec == NULL || !answer->stream->spec->restoring;
+            self->existing += stream->is_open;
         }
         SCAN_FREE(&answer);
     }
@@ -349,12 +345,8 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
 
 /* --- new streams --- */
 
-static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
+static void note_doubts(struct restore_all *self, const struct lost_stream *stream)
 {
-    struct lost_stream *stream = &self->live.items[index];
-    const struct backup *backup = &stream->backup;
-    struct uuid id;
-    bool is_new = false;
     if (stream->is_older) {
         ctl_note("stream '%s': its newest state in the store is damaged, so newer records, groups "
                  "and positions may be missing",
@@ -374,21 +366,45 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
             stream->path, output_time_us(stream->time_us, time));
     }
     self->doubts += stream->is_older || stream->is_forked || stream->time_us == 0;
+}
+
+/* Say again what an earlier run has found missing: that one may have been interrupted, or nobody
+ * has read what it said. */
+static int check_stream(struct restore_all *self, struct ctl *ctl, struct lost_stream *stream)
+{
+    note_doubts(self, stream);
+    int result = lost_records_send(ctl, buf_span(&self->keys), self->live.recents, stream, NULL,
+                                   UINT64_MAX, &self->counts);
+    if (result == 0 && stream->end < stream->backup.next_offset) {
+        self->doubts++;
+        ctl_note("stream '%s' exists, but lacks the records %" PRIu64 " to %" PRIu64
+                 ", which the store has now. To get them, delete it, and repeat the command",
+                 stream->path, stream->end, stream->backup.next_offset - 1);
+    }
+    return result;
+}
+
+static int add_stream(struct restore_all *self, struct ctl *ctl, struct lost_stream *stream)
+{
+    const struct backup *backup = &stream->backup;
+    struct uuid *id = &stream->id;
+    bool is_new = false;
+    note_doubts(self, stream);
     if (self->drops_max_age && backup->spec->max_age_ms != 0) {
         ctl_note("stream '%s' gets no max_age. To set it again: adminctl stream set %s "
                  "max_age_ms=%" PRIu64 " --allow-data-loss",
                  stream->path, backup->name, backup->spec->max_age_ms);
         backup->spec->max_age_ms = 0;
     }
-    int result = rebuild_create_from(ctl, backup->name, backup, &backup->stream_id, &id, &is_new);
-    if (result == 0 && !is_new && self->ends[index] == 0) {
+    int result = rebuild_create_from(ctl, backup->name, backup, &backup->stream_id, id, &is_new);
+    if (result == 0 && !is_new && stream->end == 0) {
         return ctl_refuse(ERR_DIFFERS,
                           "stream '%s' was created during the restore: stop the program that does "
                           "it, delete the stream, and repeat the command",
                           stream->path);
     }
     for (size_t i = 0;
-         result == 0 && !relatives_are(&id, &backup->stream_id) && i < backup->group_count; i++) {
+         result == 0 && !relatives_are(id, &backup->stream_id) && i < backup->group_count; i++) {
         if (backup->groups[i].epoch != 0) {
             self->doubts++;
             ctl_note(
@@ -398,7 +414,7 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, size_t index)
         }
     }
     return result == 0 ? lost_records_send(ctl, buf_span(&self->keys), self->live.recents, stream,
-                                           &id, self->ends[index], &self->counts)
+                                           id, stream->end, &self->counts)
                        : result;
 }
 
@@ -427,25 +443,33 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
 /* Groups come after all streams, because they may name dead-letter streams. */
 static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, size_t end)
 {
+    struct lost_stream *all = &self->live.items[first];
+    size_t count = end - first;
+    bool checks = !self->wish.is_own; /* else the store has what this cluster has done since */
     int result = 0;
-    for (size_t i = first; result == 0 && i < end; i++) {
-        result = self->are_open[i] ? 0 : add_stream(self, ctl, i);
+    for (size_t i = 0; result == 0 && i < count; i++) {
+        result = !all[i].is_open ? add_stream(self, ctl, &all[i])
+                 : checks        ? check_stream(self, ctl, &all[i])
+                                 : 0;
     }
-    for (size_t i = first; result == 0 && i < end; i++) {
-        struct lost_stream *stream = &self->live.items[i];
-        const struct backup *backup = &stream->backup;
-        if (!self->are_open[i]) {
-            self->doubts += lost_rewind(stream, &self->live.items[first], end - first);
+    for (size_t i = 0; result == 0 && i < count; i++) {
+        self->doubts += !all[i].is_open || checks ? lost_rewind(&all[i], all, count) : 0;
+    }
+    for (size_t i = 0; result == 0 && i < count; i++) {
+        const struct backup *backup = &all[i].backup;
+        if (all[i].is_open) {
+            continue;
         }
-        for (size_t j = 0; result == 0 && !self->are_open[i] && j < backup->group_count; j++) {
+        result = lost_outputs_send(ctl, &all[i], all, count);
+        for (size_t j = 0; result == 0 && j < backup->group_count; j++) {
             result = rebuild_group_from(ctl, backup->name, &backup->groups[j], &backup->stream_id);
         }
-        if (result == 0 && !self->are_open[i] && stream->entry != NULL) {
-            result = lost_access_locks(ctl, stream->entry);
+        if (result == 0 && all[i].entry != NULL) {
+            result = lost_access_locks(ctl, all[i].entry);
         }
     }
-    for (size_t i = first; result == 0 && i < end; i++) {
-        result = self->are_open[i] ? 0 : open_stream(ctl, &self->live.items[i]);
+    for (size_t i = 0; result == 0 && i < count; i++) {
+        result = all[i].is_open ? 0 : open_stream(ctl, &all[i]);
     }
     return result;
 }
@@ -564,7 +588,7 @@ static void put_streams(const struct restore_all *self, struct output *out)
     output_list(out, "restored");
     for (size_t i = 0; i < self->live.count; i++) {
         const struct lost_stream *stream = &self->live.items[i];
-        if (!self->are_open[i]) {
+        if (!stream->is_open) {
             output_object(out, NULL);
             output_text(out, "namespace", name_path_namespace(span_of(stream->path)));
             output_text(out, "stream", span_of(stream->backup.name));
@@ -623,8 +647,8 @@ static int show(const struct restore_all *self)
     uint64_t records = 0;
     uint64_t missing = 0;
     for (size_t i = 0; i < live->count; i++) {
-        records += self->are_open[i] ? 0 : records_of(&live->items[i]);
-        missing += self->are_open[i] ? 0 : live->items[i].missing;
+        records += live->items[i].is_open ? 0 : records_of(&live->items[i]);
+        missing += live->items[i].is_open ? 0 : live->items[i].missing;
     }
     output_object(out, NULL);
     output_number(out, "streams", live->count - self->existing);
@@ -723,7 +747,5 @@ int cmd_restore(struct ctl *ctl, int argc, char **argv)
     OPENSSL_cleanse(self.keys.data, self.keys.size);
     buf_release(&self.keys);
     lost_live_release(&self.live);
-    mem_free(self.ends);
-    mem_free(self.are_open);
     return result;
 }

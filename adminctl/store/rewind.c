@@ -4,9 +4,12 @@
 #include <inttypes.h>
 
 #include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/rewind.h"
 
 #include "adminctl/base/ctl.h"
+#include "adminctl/store/recent.h"
 #include "adminctl/store/saved_streams.h"
 
 struct targets {
@@ -14,15 +17,40 @@ struct targets {
     size_t count;
 };
 
-static uint64_t end_of(void *ud, struct span stream_id)
+static const struct lost_stream *find(const struct targets *self, struct span stream_id)
 {
-    const struct targets *self = ud;
     for (size_t i = 0; i < self->count; i++) {
         if (span_equal(uuid_span(&self->all[i].backup.stream_id), stream_id)) {
-            return self->all[i].backup.next_offset;
+            return &self->all[i];
         }
     }
-    return 0;
+    return NULL;
+}
+
+static uint64_t end_of(void *ud, struct span stream_id)
+{
+    const struct lost_stream *target = find(ud, stream_id);
+    return target != NULL ? target->backup.next_offset : 0;
+}
+
+/* The same as rewind_floor, for outputs whose target is not restored together with the source. */
+static uint64_t floor_without_target(const struct lost_stream *source, uint64_t group_id,
+                                     const struct targets *targets)
+{
+    uint64_t floor = UINT64_MAX;
+    struct span item;
+    for (struct span rest = buf_span(&source->outbox);
+         pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
+        if (pb_find_varint(item, TXN_OUTPUT__GROUP_ID) != group_id) {
+            continue;
+        }
+        const struct lost_stream *target =
+            find(targets, pb_find_bytes(item, TXN_OUTPUT__STREAM_ID));
+        if (target == NULL || (target->is_open && !source->is_open)) {
+            floor = min_u64(floor, pb_find_varint(item, TXN_OUTPUT__FLOOR));
+        }
+    }
+    return floor;
 }
 
 uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, size_t count)
@@ -33,6 +61,7 @@ uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, 
     for (size_t i = 0; i < source->backup.group_count; i++) {
         struct backup_group *group = &source->backup.groups[i];
         uint64_t floor = rewind_floor(buf_span(&source->outbox), group->id, end_of, &targets);
+        floor = min_u64(floor, floor_without_target(source, group->id, &targets));
         if (floor < removed) {
             lacking++;
             ctl_note("stream '%s': outputs of group '%s' may be missing, and their inputs %" PRIu64
@@ -40,13 +69,77 @@ uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, 
                      source->path, group->name, floor + 1, removed);
         }
         floor = max_u64(floor, removed);
-        if (floor < group->position) {
+        if (floor < group->position && !source->is_open) {
             ctl_note(
                 "stream '%s': group '%s' gets the messages %" PRIu64 " to %" PRIu64
                 " again, because the store may lack their outputs. Some may be published twice",
                 source->path, group->name, floor + 1, group->position);
-            group->position = floor;
         }
+        group->position = min_u64(group->position, floor);
     }
     return lacking;
+}
+
+/* --- outputs that waited --- */
+
+/* The last transaction of the source whose outputs are among the target's records. */
+static uint64_t received_index(const struct lost_stream *target, const struct lost_stream *source)
+{
+    struct span item;
+    for (struct span rest = buf_span(&target->outbox);
+         target->is_whole && pb_next_bytes(&rest, STREAM_STATE__RECEIVED, &item);) {
+        if (span_equal(pb_find_bytes(item, RECEIVED__SENDER), uuid_span(&source->sender))) {
+            return pb_find_varint(item, RECEIVED__INDEX);
+        }
+    }
+    return 0;
+}
+
+/* Does the group get all inputs of this output again? */
+static bool is_made_again(const struct lost_stream *source, struct span output)
+{
+    const struct backup *backup = &source->backup;
+    uint64_t first = pb_find_varint(output, TXN_OUTPUT__FIRST);
+    for (size_t i = 0; i < backup->group_count; i++) {
+        if (backup->groups[i].id == pb_find_varint(output, TXN_OUTPUT__GROUP_ID)) {
+            return first > backup->groups[i].position && first >= backup->first_offset &&
+                   pb_find_varint(output, TXN_OUTPUT__LAST) < backup->next_offset &&
+                   source->holes == 0;
+        }
+    }
+    return false;
+}
+
+/* Each run gives the outputs the same offsets, so one that is repeated sends only the rest. */
+int lost_outputs_send(struct ctl *ctl, const struct lost_stream *target,
+                      const struct lost_stream *all, size_t count)
+{
+    const struct backup *backup = &target->backup;
+    struct refill refill = {.ctl = ctl,
+                            .name = backup->name,
+                            .id = &target->id,
+                            .next = max_u64(target->end, backup->next_offset)};
+    struct chunk_batch batch = {.base = backup->next_offset, .ts_us = target->end_us};
+    struct span item;
+    for (const struct lost_stream *source = all; source < all + count; source++) {
+        uint64_t received = source->outbox.size != 0 ? received_index(target, source) : 0;
+        for (struct span rest = buf_span(&source->outbox);
+             pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
+            batch.batch = pb_find_bytes(item, TXN_OUTPUT__BATCH);
+            batch.count = (uint32_t) pb_find_varint(item, TXN_OUTPUT__COUNT);
+            batch.ts_us = max_u64(batch.ts_us, source->time_us);
+            if (span_equal(pb_find_bytes(item, TXN_OUTPUT__STREAM_ID),
+                           uuid_span(&backup->stream_id)) &&
+                batch.batch.size != 0 && pb_find_varint(item, TXN_OUTPUT__INDEX) > received &&
+                !is_made_again(source, item) && refill_add(&refill, &batch)) {
+                batch.base += batch.count;
+            }
+        }
+    }
+    int result = refill_end(&refill);
+    if (result == 0 && batch.base != backup->next_offset) {
+        ctl_note("stream '%s' gets %" PRIu64 " outputs of transactions that waited for it",
+                 target->path, batch.base - backup->next_offset);
+    }
+    return result;
 }

@@ -23,7 +23,9 @@ struct sending {
     struct ctl *ctl;
     struct lost_objects *objects;
     struct lost_counts *counts;
-    uint64_t left; /* bytes of the objects that follow, before compression */
+    uint64_t has;   /* the stream has got the records below this offset in an earlier run */
+    uint64_t ts_us; /* of the last record so far; 0: it is not known */
+    uint64_t left;  /* bytes of the objects that follow, before compression */
 };
 
 /* The store has lost records of the stream. */
@@ -211,16 +213,23 @@ static int add_object(struct sending *self, struct lost_stream *stream, const st
     bool is_last = piece.mark == &stream->marks[stream->mark_count - 1];
     uint64_t end = is_last ? stream->backup.next_offset : piece.mark[1].from;
     end = piece.object.last < end ? piece.object.last + 1 : end;
+    self->ts_us = end == piece.object.last + 1 ? piece.object.last_ts_us : 0;
+    stream->end_us = piece.object.last_ts_us;
+    uint64_t from = first;
+    if (self->has > first) {
+        first = *next = self->has < end ? self->has : end;
+    }
     uint64_t begin = *next;
-    if (piece.problem == NULL && first == begin) {
+    if (piece.problem == NULL && first == begin && first < end) {
         result = copy_newest(self, stream, &piece, id, end, next);
     }
     self->left -= self->left < piece.object.raw_bytes ? self->left : piece.object.raw_bytes;
     begin = *next < end ? *next : begin;
-    result = result == 0 ? add_stored(self, stream, &piece, id, end, &begin) : result;
+    result =
+        result == 0 && first < end ? add_stored(self, stream, &piece, id, end, &begin) : result;
     *next = begin;
     if (result == 0 && piece.problem != NULL) {
-        note_refused(self, stream, &piece, first, *next);
+        note_refused(self, stream, &piece, from, *next);
     }
     lost_close(&piece);
     return result;
@@ -259,34 +268,42 @@ static int begin_stream(struct sending *self, const struct lost_stream *stream,
 }
 
 int lost_records_send(struct ctl *ctl, struct span masters, struct recents *recents,
-                      struct lost_stream *stream, const struct uuid *id, uint64_t next,
+                      struct lost_stream *stream, const struct uuid *id, uint64_t has,
                       struct lost_counts *counts)
 {
     struct backup *backup = &stream->backup;
-    struct sending self = {.ctl = ctl, .counts = counts};
+    struct sending self = {.ctl = ctl, .counts = counts, .has = has};
     int result = lost_objects_open(ctl, masters, stream, &self.objects);
     uint64_t end = backup->next_offset + stream->missing; /* of the lost stream */
     uint64_t uploaded = recents_end(recents, &backup->stream_id);
     uploaded = uploaded > backup->next_offset ? uploaded : backup->next_offset;
-    next = next > backup->first_offset ? next : backup->first_offset;
-    if (result == 0 && next != backup->first_offset) {
-        result = note_copied(&self, stream, id, next);
+    uint64_t next = backup->first_offset;
+    if (result == 0 && has > next && has != UINT64_MAX) {
+        result = note_copied(&self, stream, id, has);
     }
     self.left = lost_objects_bytes(self.objects, next);
     while (result == 0 && next < backup->next_offset) {
         result = add_object(&self, stream, id, &next);
     }
-    if (result == 0 && next == backup->first_offset) { /* no object has records for it */
+    if (result == 0 && next == backup->first_offset &&
+        has <= next) { /* no object has records for it */
         result = begin_stream(&self, stream, id, next);
     }
     if (result == 0) {
-        result = recents_send(recents, ctl, &backup->stream_id, backup->name, id, &next);
+        struct refill refill = {
+            .ctl = ctl, .name = backup->name, .id = id, .next = has > next ? has : next};
+        struct recents_walk walk = {next, self.ts_us, refill_add, &refill};
+        recents_walk(recents, &backup->stream_id, &walk);
+        result = refill_end(&refill);
+        next = walk.next;
+        stream->end_us = walk.ts_us > stream->end_us ? walk.ts_us : stream->end_us;
     }
     if (result == 0 && next < uploaded) {
         note_end_lost(&self, stream, next, recents_next(recents, &backup->stream_id, next),
                       uploaded);
     }
     backup->next_offset = next;
+    stream->is_whole = next >= end;
     stream->missing = end > uploaded ? end - uploaded : 0;
     limit_positions(backup);
     lost_objects_close(&self.objects);

@@ -10,11 +10,12 @@ struct lost_counts {
     uint64_t refused; /* records that the store does not give now */
 };
 
-/* The stream `id` is being restored, and has the records below `next`. Names the records that it
- * cannot get, and counts them. Afterwards `stream` says where it ends, and no group is behind that.
- * Returns 0, or an exit code after printing the error. */
+/* The stream `id` is being restored, and has the records below `has`; UINT64_MAX: it is complete,
+ * so nothing is sent. Names all records that it cannot get, also those of earlier runs, and counts
+ * them. Afterwards `stream` says where it ends, and no group is behind that. Returns 0, or an exit
+ * code after printing the error. */
 int lost_records_send(struct ctl *ctl, struct span masters, struct recents *recents,
-                      struct lost_stream *stream, const struct uuid *id, uint64_t next,
+                      struct lost_stream *stream, const struct uuid *id, uint64_t has,
                       struct lost_counts *counts);
 
 #endif

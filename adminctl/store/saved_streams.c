@@ -133,6 +133,9 @@ static int read_stream(struct span state, struct lost_stream *stream)
     }
     (void) uuid_from_bytes(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID),
                            &backup->stream_id); /* else it stays nil */
+    stream->sender = backup->stream_id;
+    (void) uuid_from_bytes(pb_find_bytes(config, ENTRY_CONFIG__SENDER_ID),
+                           &stream->sender); /* only after a repair */
     (void) PB_READ(state, PB_TO(STREAM_STATE__LAST_TS_US, &stream->last_ts_us)); /* else 0 */
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
@@ -146,7 +149,8 @@ static int read_stream(struct span state, struct lost_stream *stream)
     stream->missing = end > *next ? end - *next : 0;
     struct pb_field field;
     while (pb_next(&state, &field) == 1) {
-        if (field.number == STREAM_STATE__OUTBOX || field.number == STREAM_STATE__REWINDS) {
+        if (field.number == STREAM_STATE__OUTBOX || field.number == STREAM_STATE__REWINDS ||
+            field.number == STREAM_STATE__RECEIVED) {
             pb_append_bytes(&stream->outbox, field.number, field.bytes);
         }
     }

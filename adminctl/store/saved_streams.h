@@ -46,7 +46,13 @@ struct lost_stream {
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
     uint64_t *group_ids;  /* of the groups in the state */
-    struct buf outbox;    /* the fields of its StreamState that common/wire/rewind.h reads */
+    struct buf outbox;    /* the fields of its StreamState that are about outputs (rewind.h) */
+    struct uuid sender;   /* its ID in the targets of its outputs */
+    bool is_whole;        /* the store has its records up to the end of its state */
+    bool is_open;         /* it was restored before, and everybody can use it */
+    uint64_t end;         /* where it ends in this cluster; 0: it does not exist here */
+    uint64_t end_us;      /* no record that it gets from the store is later */
+    struct uuid id;       /* in this cluster */
     uint64_t missing;     /* newer records that were not uploaded */
     uint64_t holes;       /* records before next_offset that the store has lost */
     struct lost_mark *marks;

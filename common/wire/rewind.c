@@ -10,7 +10,8 @@ uint64_t rewind_floor(struct span state, uint64_t group_id, rewind_end_fn *end_o
     uint64_t floor = UINT64_MAX;
     struct span item;
     for (struct span rest = state; pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
-        if (pb_find_varint(item, TXN_OUTPUT__GROUP_ID) == group_id) {
+        if (pb_find_varint(item, TXN_OUTPUT__GROUP_ID) == group_id &&
+            pb_find_bytes(item, TXN_OUTPUT__BATCH).size == 0) {
             floor = min_u64(floor, pb_find_varint(item, TXN_OUTPUT__FLOOR));
         }
     }

@@ -1,6 +1,8 @@
 /* rewind: how far a group must go back if its stream continues from a state in the object store.
- * That state has no outputs of transactions, and their targets were uploaded at other moments. So
- * the inputs of outputs that may be missing are processed again. */
+ * The targets of its transactions were uploaded at other moments. The state may also lack the
+ * outputs that waited: if they were too many, or an earlier release has saved it. So the inputs of
+ * outputs that may be missing are processed again. The caller must deliver the outputs that it
+ * has. */
 #ifndef COMMON_WIRE_REWIND_H
 #define COMMON_WIRE_REWIND_H
 

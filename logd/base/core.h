@@ -50,6 +50,7 @@ struct parking;
 struct readers;
 struct rereader;
 struct regroup;
+struct gatherer;
 struct release;
 struct retention;
 struct sealer;
@@ -182,10 +183,12 @@ struct logd {
     struct repairer *repairer;
     bool has_damage; /* that other replicas may repair */
     struct regroup *regroup;
+    struct gatherer *gatherer;
     struct reports *reports;
     struct survivors *survivors;
     struct hash64 *removed; /* see cluster/removed.h */
     bool has_removed;       /* this list has changed since it was written */
+    bool has_given_up;      /* a stream may be in STREAM_GIVEN_UP */
     struct state *state;
     /* struct stream by log group; never removed while the daemon runs */
     struct hash64 *streams;

@@ -377,7 +377,9 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         struct buf *copy = MEM_NEW(struct buf);
         buf_append(copy, bytes);
         (void) hash64_put(self->later, told.log_group, copy); /* it was just removed */
-        loop_timer_start(logd->loop, &self->later_timer, CATALOG_LATER_MS);
+        /* many may wait for the object store, and for long */
+        loop_timer_start(logd->loop, &self->later_timer,
+                         CATALOG_LATER_MS + hash64_count(self->later) / 4);
     }
     if (place != PLACE_ALONE) {
         elsewhere_put(deadletter_elsewheres(logd->deadletter), told.log_group, told.path, bytes,

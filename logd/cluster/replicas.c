@@ -327,6 +327,27 @@ static void remove_replica(struct stream *stream)
     logd->look_for_unused_files = true;
 }
 
+/* Must the replica wait until its records were seen elsewhere? A repair has chosen another history,
+ * and a damaged replica does not know what it has. */
+static bool must_stay(struct stream *stream, const struct placed *placed, uint32_t node,
+                      bool is_given_up)
+{
+    struct raft_id id = {node, place_incarnation(stream)};
+    if (stream->replica == NULL || stream->deleted || id.incarnation < placed->repair.incarnation ||
+        stream->shipped.end <= stream->first_offset) {
+        stream->leaving = STREAM_STAYS;
+    } else if (!is_given_up) {
+        bool is_wanted = !placed->is_changed || raft_members_find(&placed->wanted, id) != NULL;
+        stream->leaving = is_wanted ? STREAM_STAYS : STREAM_UNWANTED;
+    } else if (stream->leaving != STREAM_MAY_GO) {
+        stream->leaving = STREAM_GIVEN_UP;
+        stream->logd->has_given_up = true;
+    } else {
+        logd_start_saving(stream->logd); /* calls place_end */
+    }
+    return stream->leaving == STREAM_GIVEN_UP;
+}
+
 enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node)
 {
     struct stream *stream = streams_find(logd, log_group);
@@ -336,6 +357,9 @@ enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_gr
         stopped_add(stream, placed.repair.incarnation - 1);
     }
     uint32_t upto = stream != NULL && !stream->is_removed ? given_up(stream, &placed, node) : 0;
+    if (stream != NULL && !stream->is_removed && must_stay(stream, &placed, node, upto != 0)) {
+        return PLACE_OPENS_LATER;
+    }
     if (upto != 0) {
         removed_add(logd, log_group, upto);
         stream->is_removed = true;

@@ -83,7 +83,7 @@ bool place_refuse(const struct stream *stream, uint64_t ticket);
  * replica. */
 enum place_next {
     PLACE_OPENS,        /* a replica may be opened */
-    PLACE_OPENS_LATER,  /* the old replica is still in the way of the new one: call it again */
+    PLACE_OPENS_LATER,  /* the old replica is not removed yet: call it again */
     PLACE_STAYS_CLOSED, /* the catalogue has no replica for this disk newer than a removal */
 };
 enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node);

@@ -18,6 +18,7 @@
 
 enum {
     SNAPSHOT_PART_BYTES = 256 << 10,
+    STORED_OUTPUTS_BYTES_MAX = 48 << 20, /* a head is read with one request */
 };
 
 /* --- writing --- */
@@ -54,7 +55,7 @@ void snapshot_make(struct snapshot *self, struct stream *stream)
 
 void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, false);
+    make(self, stream, stream->outbox.bytes <= STORED_OUTPUTS_BYTES_MAX);
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
     pb_append_fixed64(&self->content, STATE_CONTENT__SAVED_US, clocks_real_us(self->stream->logd));

@@ -4,7 +4,9 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/chunk/writer.h"
+#include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/rewind.h"
@@ -14,6 +16,8 @@
 #include "logd/group/epoch.h"
 #include "logd/group/limits.h"
 #include "logd/stream/body.h"
+
+#define NO_GROUP INT64_MAX /* no group has this ID */
 
 /* Returns the payload of a new entry; valid until the next call. */
 static struct buf *add(struct repair_entries *self, uint8_t kind, uint64_t ts_us)
@@ -74,6 +78,27 @@ static int add_piece(struct repair_entries *self, const struct stream *stream,
     return error;
 }
 
+/* Recent records are in no object of the stream, so they become entries again. */
+static int add_batch(struct repair_entries *self, const struct stream *stream,
+                     const struct stored_batch *batch, uint64_t *ts_us)
+{
+    uint64_t base = max_u64(batch->base, stream->next_offset);
+    struct span records;
+    uint32_t count = 0;
+    if (base >= batch->base + batch->count) {
+        return 0;
+    }
+    if (batch_slice(buf_span(&batch->records), (uint32_t) (base - batch->base), UINT32_MAX,
+                    UINT64_MAX, &records, &count) != 0) {
+        return ERR_OUT_OF_RANGE;
+    }
+    *ts_us = max_u64(*ts_us, batch->ts_us);
+    buf_append(add(self, LOG_KIND_BATCH, batch->ts_us), records);
+    self->items[self->count - 1].base = base;
+    self->items[self->count - 1].count = count;
+    return 0;
+}
+
 static int add_records(struct repair_entries *self, const struct stream *stream,
                        const struct stored_stream *stored, uint64_t *ts_us)
 {
@@ -93,7 +118,59 @@ static int add_records(struct repair_entries *self, const struct stream *stream,
             error = add_piece(self, stream, stored, &stored->pieces[i], ts_us);
         }
     }
+    uint64_t end =
+        stored->count != 0 ? stored->pieces[stored->count - 1].end : stored->first_offset;
+    if (stored->batch_count != 0 && stored->batches[0].base > max_u64(end, stream->next_offset)) {
+        return ERR_OUT_OF_RANGE;
+    }
+    for (size_t i = 0; i < stored->batch_count && error == 0; i++) {
+        error = add_batch(self, stream, &stored->batches[i], ts_us);
+    }
     return error;
+}
+
+/* --- outputs that waited --- */
+
+static uint64_t output_key(uint64_t log_group, uint64_t first, struct span batch)
+{
+    return hash_bytes(batch, hash_bytes(span_make(&log_group, sizeof(log_group)), first));
+}
+
+/* Enter the outputs of a StreamState that the replica lacks, each as a transaction of no group. */
+static void add_outputs(struct repair_entries *self, const struct stream *stream, struct span state)
+{
+    struct hash64 *own = hash64_new();
+    struct span item;
+    LIST_FOREACH (&stream->outbox.targets, node) {
+        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+        for (const struct outbox_output *output = outbox_after(target, 0); output != NULL;
+             output = outbox_next(target, output)) {
+            (void) hash64_put(own,
+                              output_key(target->log_group, output->first, output->batch.bytes),
+                              target); /* a set */
+        }
+    }
+    while (pb_next_bytes(&state, STREAM_STATE__OUTBOX, &item)) {
+        uint64_t log_group = pb_find_varint(item, TXN_OUTPUT__LOG_GROUP);
+        uint64_t first = pb_find_varint(item, TXN_OUTPUT__FIRST);
+        struct span batch = pb_find_bytes(item, TXN_OUTPUT__BATCH);
+        if (batch.size == 0 || hash64_get(own, output_key(log_group, first, batch)) != NULL) {
+            continue;
+        }
+        struct buf *out = add(self, LOG_KIND_TXN, 0);
+        size_t begin = pb_begin(out, ENTRY_TXN__ACKS);
+        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, NO_GROUP);
+        range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, first, first);
+        pb_end(out, begin);
+        pb_append_varint(out, ENTRY_TXN__REVISION, pb_find_varint(item, TXN_OUTPUT__REVISION));
+        begin = pb_begin(out, ENTRY_TXN__OUTPUTS);
+        pb_append_varint(out, TXN_OUTPUT__LOG_GROUP, log_group);
+        pb_append_bytes(out, TXN_OUTPUT__STREAM_ID, pb_find_bytes(item, TXN_OUTPUT__STREAM_ID));
+        pb_append_varint(out, TXN_OUTPUT__COUNT, pb_find_varint(item, TXN_OUTPUT__COUNT));
+        pb_append_bytes(out, TXN_OUTPUT__BATCH, batch);
+        pb_end(out, begin);
+    }
+    hash64_destroy(&own);
 }
 
 /* --- groups --- */
@@ -119,7 +196,7 @@ static uint64_t position_of(const struct grouping *self, struct span state)
                              : 0;
         floor = first != 0 && first <= floor ? first - 1 : floor;
     }
-    /* The head lacks the outputs that waited: their inputs must not count as done. */
+    /* The head may lack the outputs that waited: their inputs must not count as done. */
     uint64_t safe =
         rewind_floor(pb_find_bytes(self->head, STATE_CONTENT__STREAM), group_id, NULL, NULL);
     floor = floor < safe ? floor : safe;
@@ -223,6 +300,9 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
         grouping.head = buf_span(&stored->state);
         grouping.last =
             stored->next_offset > stream->next_offset ? stored->next_offset - 1 : grouping.last;
+    }
+    if (is_newer) { /* before their inputs count as done */
+        add_outputs(self, stream, pb_find_bytes(grouping.head, STATE_CONTENT__STREAM));
     }
     add_groups(&grouping, stream);
     /* The last entry has the present time. Otherwise the stream's clock would continue from that of

@@ -10,6 +10,8 @@
 struct repair_entry {
     uint8_t kind;
     uint64_t ts_us;
+    uint64_t base; /* of a batch */
+    uint32_t count;
     struct buf payload;
 };
 
@@ -21,7 +23,7 @@ struct repair_entries {
 
 /* Call it when the replica has applied all its entries. `stored`: NULL if the store adds nothing.
  * `is_newer`: its head is newer than the replica, so its positions of groups count. Returns 0, or
- * ERR_OUT_OF_RANGE if the store has an object with an impossible name. */
+ * ERR_OUT_OF_RANGE if the store has an object with an impossible name or content. */
 int repair_entries_make(struct repair_entries *self, struct stream *stream,
                         const struct placed *placed, const struct stored_stream *stored,
                         bool is_newer);

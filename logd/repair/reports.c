@@ -12,6 +12,7 @@
 #include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/chunk/chunks.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
@@ -25,6 +26,7 @@ enum {
     CORRUPT_MAX = 1000, /* ranges of a stream */
     PAUSE_MS = 60000,
     QUESTIONS_MAX = 16,
+    PATIENCE_MS = 3000,
     LOOK_MS = 10,
     IDLE_MS = 1000,
 };
@@ -38,6 +40,7 @@ struct pause {
 struct question {
     uint64_t ticket;
     uint64_t log_group;
+    uint64_t until_ms; /* then the sender is told to ask again, if there is much to read */
     struct stored_stream *stored; /* NULL: this slot is free */
 };
 
@@ -177,6 +180,21 @@ static void put_corrupt(struct buf *out, const struct ranges *corrupt)
     }
 }
 
+/* The offset after the last record that is evicted or damaged. */
+static uint64_t local_from(const struct stream *stream)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    const struct chunk_place *place;
+    struct range damaged = {0};
+    uint64_t from =
+        stream->corrupt != NULL && ranges_highest(stream->corrupt, &damaged) ? damaged.last + 1 : 1;
+    for (uint64_t at = from; (place = chunks_find(chunks, &stream->id, at)) != NULL;) {
+        at = place->last + 1;
+        from = chunks_is_evicted(chunks, &stream->id, place->last) ? at : from;
+    }
+    return from;
+}
+
 /* Append the fields of a ReplicaReport. */
 static void put_report(struct buf *out, const struct logd *logd, uint64_t log_group)
 {
@@ -291,9 +309,9 @@ static int ask_store(struct reports *self, const Railgun__Repair *request, uint6
     }
     for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
         if (self->questions[i].stored == NULL) {
-            uint64_t from = stream != NULL && stream->replica != NULL ? stream->shipped.end : 0;
             self->questions[i] = (struct question){
-                ticket, request->log_group, stored_read(self->logd, &self->stored, &id, from)};
+                ticket, request->log_group, loop_now_ms(self->logd->loop) + PATIENCE_MS,
+                stored_read(self->logd, &self->stored, &id, stream)};
             return 0;
         }
     }
@@ -304,9 +322,15 @@ static void answer_store(struct logd *logd, const struct question *question)
 {
     const struct stored_stream *stored = question->stored;
     struct buf ok = {0};
+    if (stored->error == ERR_AGAIN) {
+        answer_error(logd, question->ticket, &(struct answer_error){.error = ERR_OVERLOADED});
+        return;
+    }
     if (stored->error != 0) {
         const char *detail =
-            stored->error == ERR_TIER_UNAVAILABLE
+            stored->error == ERR_STORAGE_FULL
+                ? "logd's disk has no room for the store's recent changes"
+            : stored->error == ERR_TIER_UNAVAILABLE
                 ? "the object store does not answer"
                 : "the stream's state in the object store is damaged, or needs another master key";
         answer_error(logd, question->ticket,
@@ -318,6 +342,7 @@ static void answer_store(struct logd *logd, const struct question *question)
                      stored_compare(stored, find(logd, question->log_group)));
     pb_append_varint(&ok, STORE_VERDICT__FIRST_OFFSET, stored->first_offset);
     pb_append_varint(&ok, STORE_VERDICT__NEXT_OFFSET, stored->next_offset);
+    pb_append_varint(&ok, STORE_VERDICT__RECENT_END, stored->recent_end);
     pb_end(&ok, verdict);
     answer(logd, question->ticket, &ok);
 }
@@ -328,7 +353,9 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     bool is_asking = false;
     for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
         struct question *question = &self->questions[i];
-        if (question->stored != NULL && question->stored->error != ERR_AGAIN) {
+        bool is_late = gatherer_is_busy(self->logd->gatherer) &&
+                       loop_now_ms(self->logd->loop) >= question->until_ms;
+        if (question->stored != NULL && (question->stored->error != ERR_AGAIN || is_late)) {
             answer_store(self->logd, question);
             stored_drop(&question->stored);
         }
@@ -367,6 +394,9 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
     } else if (stream != NULL) {
         put_groups(out, stream);
         put_corrupt(out, stream->corrupt);
+        if (stream->leaving < STREAM_GIVEN_UP) {
+            pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, local_from(stream));
+        }
     }
     pb_end(out, report);
 }

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
@@ -19,6 +20,11 @@ enum { LIST_MAX = 1000 };
 static void stored_free(struct stored_stream *self)
 {
     list_remove(&self->link);
+    list_remove(&self->wait.link);
+    for (size_t i = 0; i < self->batch_count; i++) {
+        buf_release(&self->batches[i].records);
+    }
+    mem_free(self->batches);
     buf_release(&self->state);
     shipped_release(&self->shipped);
     mem_free(self->pieces);
@@ -60,6 +66,39 @@ static bool next_name(struct stored_stream *self, struct span *rest)
         }
     }
     return false;
+}
+
+/* --- recent records --- */
+
+static bool add_batch(void *ud, const struct chunk_batch *batch)
+{
+    struct stored_stream *self = ud;
+    self->batches = mem_resize(self->batches, self->batch_count + 1, sizeof(*self->batches));
+    struct stored_batch *own = &self->batches[self->batch_count++];
+    *own = (struct stored_batch){batch->base, batch->count, batch->ts_us, {0}};
+    buf_append(&own->records, batch->batch);
+    self->next_offset = batch->base + batch->count;
+    return true;
+}
+
+/* The last step. The replica's records may bridge an object that the store has lost. */
+static void read_recent(struct stored_stream *self)
+{
+    struct recents *recents = gatherer_recents(self->logd->gatherer);
+    struct recents_walk walk = {self->next_offset, 0, add_batch, self};
+    self->error = recents != NULL ? 0 : ERR_TIER_UNAVAILABLE;
+    if (recents == NULL) {
+        return;
+    }
+    const struct stored_piece *last = self->count != 0 ? &self->pieces[self->count - 1] : NULL;
+    walk.ts_us = last != NULL && last->end == last->object.last + 1 ? last->object.last_ts_us : 0;
+    if (self->own_end > walk.next) {
+        walk.next = self->own_end - 1;
+        recents_walk(recents, &self->id, &walk);
+        walk.next = max_u64(walk.next, self->own_end);
+    }
+    recents_walk(recents, &self->id, &walk);
+    self->recent_end = recents_end(recents, &self->id);
 }
 
 /* --- objects --- */
@@ -105,7 +144,7 @@ static void begin_mark(struct stored_stream *self)
     uint64_t end;
     const struct shipped_mark *mark = next_mark(self, &end);
     if (mark == NULL) {
-        self->error = 0;
+        read_recent(self);
         return;
     }
     chunk_object_before(&mark->stream, self->offset, self->after);
@@ -140,7 +179,7 @@ static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_mess
     }
     add_missing(self, mark, certain);
     if (mark == &self->shipped.marks[self->shipped.count - 1]) {
-        self->error = 0;
+        read_recent(self);
     } else {
         begin_mark(self);
     }
@@ -161,7 +200,11 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     }
     struct span masters = store_master_keys(shipper_store(self->logd->shipper));
     int error = stream_head_read(masters, reply->body.bytes, &self->state);
+    struct recents *recents = gatherer_recents(self->logd->gatherer);
+    error = recents != NULL ? error : ERR_TIER_UNAVAILABLE;
     if (error == 0) {
+        /* of two histories, a restore takes the same one */
+        (void) recents_take_state(recents, &self->id, masters, reply->body.bytes, &self->state);
         error =
             shipped_read(&self->shipped, pb_find_bytes(head_state(self), STREAM_STATE__SHIPPED));
     }
@@ -169,6 +212,9 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         self->error = error;
         return;
     }
+    /* the key in a recent state may need an older master key */
+    memcpy(self->shipped.key, pb_find_bytes(reply->body.bytes, STREAM_HEAD__WRAPPED).data,
+           CHUNK_WRAPPED_BYTES);
     uint64_t first = pb_find_varint(head_state(self), STREAM_STATE__FIRST_OFFSET);
     self->first_offset = first != 0 ? first : 1;
     self->next_offset = self->shipped.end > first ? self->shipped.end : self->first_offset;
@@ -195,25 +241,40 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
 }
 
+static void on_gathered(struct gather_wait *wait, int error)
+{
+    struct stored_stream *self = LIST_ENTRY(&wait->link, struct stored_stream, wait.link);
+    if (error != 0) {
+        self->error = error;
+    } else {
+        list(self, &self->id, on_heads);
+    }
+}
+
 struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
-                                  uint64_t from)
+                                  const struct stream *stream)
 {
     struct stored_stream *self = MEM_NEW(struct stored_stream);
     self->error = ERR_AGAIN;
     self->logd = logd;
     self->id = *id;
-    self->offset = from;
+    if (stream != NULL && stream->replica != NULL) {
+        self->offset = stream->shipped.end;
+        self->own_end = stream->next_offset;
+    }
+    self->wait.done = on_gathered;
+    list_init(&self->wait.link);
     list_init(&self->link);
     list_push_back(all, &self->link);
     chunk_object_folder(id, self->after);
     self->after[0] = 'h';
-    list(self, id, on_heads);
+    gather(logd->gatherer, &self->wait);
     return self;
 }
 
 void stored_drop(struct stored_stream **self)
 {
-    if (*self != NULL && (*self)->error == ERR_AGAIN) {
+    if (*self != NULL && (*self)->error == ERR_AGAIN && !list_is_linked(&(*self)->wait.link)) {
         (*self)->is_dropped = true; /* freed when its request ends */
     } else if (*self != NULL) {
         stored_free(*self);
@@ -272,9 +333,18 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
 }
 
 /* A name tells the time of the object's last record, in microseconds. Another record at that offset
- * has another time. Compares the last object that ends below `end`. */
+ * has another time. Compares the last recent record below `end`, or the last object that ends
+ * there. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
+    for (size_t i = self->batch_count; i-- > 0;) {
+        const struct stored_batch *batch = &self->batches[i];
+        uint64_t last = min_u64(batch->base + batch->count, end) - 1;
+        uint64_t ts_us = batch->base < end ? stored_own_time_us(stream, last) : 0;
+        if (ts_us != 0) {
+            return ts_us != batch->ts_us;
+        }
+    }
     for (size_t i = self->count; i-- > 0;) {
         const struct stored_piece *piece = &self->pieces[i];
         if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {

@@ -9,6 +9,7 @@
 #include "common/chunk/object.h"
 #include "common/wire/repair.pb-c.h"
 #include "logd/chunk/shipped.h"
+#include "logd/repair/gather.h"
 
 struct logd;
 struct stream;
@@ -21,29 +22,44 @@ struct stored_piece {
     bool is_missing; /* the store has no such object */
 };
 
+struct stored_batch {
+    uint64_t base;
+    uint32_t count;
+    uint64_t ts_us;
+    struct buf records;
+};
+
 struct stored_stream {
-    /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; or why a head is useless */
+    /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; ERR_STORAGE_FULL; or why a head is
+     * useless */
     int error;
-    struct buf state; /* the StateContent of the newest head; empty: there is none */
+    struct buf state; /* the newest StateContent; empty: there is no head */
     struct shipped shipped;
     uint64_t first_offset;
     uint64_t next_offset;
-    struct stored_piece *pieces; /* without gaps, up to next_offset */
+    struct stored_piece *pieces; /* without gaps */
     size_t count;
+    /* The recent records that follow the pieces or the replica's own, up to next_offset. They begin
+     * with the replica's last one, if they have it. */
+    struct stored_batch *batches;
+    size_t batch_count;
+    uint64_t recent_end; /* as in StoreVerdict */
 
     /* private: */
     struct list link;
     struct logd *logd;
+    struct gather_wait wait;
     bool is_dropped;
+    uint64_t own_end; /* of the replica */
     struct uuid id;
     uint64_t offset; /* of the next piece */
     char after[CHUNK_OBJECT_NAME_BYTES];
 };
 
-/* Begin to read the stream's newest head, and to list the objects with its records from this offset
- * on. The result is kept in `all` until stored_drop. */
+/* Begin to read the stream's newest state, and to find the records that this replica, which may be
+ * NULL, does not know to be uploaded. The result is kept in `all` until stored_drop. */
 struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
-                                  uint64_t from);
+                                  const struct stream *stream);
 void stored_drop(struct stored_stream **self); /* accepts NULL */
 /* Free what is left. Call it when the bus is closed. */
 void stored_destroy_all(struct list *all);

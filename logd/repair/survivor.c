@@ -109,6 +109,8 @@ static int write_entry(const struct survivor *self, const struct repair_entry *o
         .term = self->placed.repair.term,
         .index = replica_copy_begin(stream->replica, stream->applied_index) + 1,
         .ts_us = own->ts_us,
+        .base = own->base,
+        .count = own->count,
         .payload = {copy, payload_span(copy)}};
     int error = replica_copy(stream->replica, &entry);
     payload_unref(&copy);
@@ -152,8 +154,7 @@ static int run_stage(struct survivors *all, struct survivor *self, unsigned read
             return ERR_AGAIN;
         }
         if (self->placed.repair.with_store) {
-            self->stored =
-                stored_read(all->logd, &all->stored, &self->id, self->stream->shipped.end);
+            self->stored = stored_read(all->logd, &all->stored, &self->id, self->stream);
         }
         return 0;
     case READING:

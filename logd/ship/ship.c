@@ -10,6 +10,7 @@
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
 #include "logd/ship/evict.h"
+#include "logd/ship/leave.h"
 #include "logd/ship/load.h"
 #include "logd/ship/store.h"
 #include "logd/ship/upload.h"
@@ -22,6 +23,7 @@ struct shipper {
     struct uploader *uploader;
     struct loader *loader;
     struct evictor *evictor;
+    struct leaver *leaver;
     struct auditor *auditor;
     struct cleaner *cleaner;
     struct wheel_timer timer;
@@ -72,6 +74,7 @@ void shipper_turn(struct shipper *self)
         evictor_look(self->evictor);
     }
     evictor_turn(self->evictor);
+    leaver_turn(self->leaver);
     loader_turn(self->loader);
     cleaner_turn(self->cleaner);
 }
@@ -83,6 +86,7 @@ struct shipper *shipper_new(struct logd *logd)
     self->store = store_new(logd);
     self->loader = loader_new(logd, self->store);
     self->evictor = evictor_new(logd, self->store);
+    self->leaver = leaver_new(logd, self->store);
     self->cleaner = cleaner_new(logd, self->store);
     due_init(&self->due, logd, self->store);
     self->auditor = auditor_new(logd, self->store, &self->due);
@@ -101,6 +105,7 @@ void shipper_destroy(struct shipper **self)
     cleaner_destroy(&(*self)->cleaner);
     loader_destroy(&(*self)->loader);
     evictor_destroy(&(*self)->evictor);
+    leaver_destroy(&(*self)->leaver);
     auditor_destroy(&(*self)->auditor);
     store_destroy(&(*self)->store);
     MEM_FREE(*self);
@@ -149,6 +154,7 @@ void shipper_receive(struct shipper *self, const struct bus_message *message)
     }
     store_take_state(self->store, message->meta);
     evictor_forget(self->evictor);
+    leaver_forget(self->leaver);
     auditor_forget(self->auditor);
     if (!wheel_timer_is_running(&self->timer)) {
         self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;

@@ -52,6 +52,14 @@ struct stream_rate { /* bytes of batches, by the time of their entries: see stre
 
 enum { STREAM_MEMBERS_MAX = 8 }; /* that the catalogue lists */
 
+/* The steps of a replica that moves away, if it has records that were uploaded (ship/leave.h). */
+enum stream_leaving {
+    STREAM_STAYS,
+    STREAM_UNWANTED, /* it is still a member */
+    STREAM_GIVEN_UP, /* but it may have the last copy of some records */
+    STREAM_MAY_GO,
+};
+
 struct stream {
     struct logd *logd;
     uint64_t log_group;
@@ -99,6 +107,7 @@ struct stream {
     uint32_t holds;       /* copies and chunk jobs that work for the replica: see stream_reset */
     uint64_t sent_bytes;  /* that other replicas have copied from this one */
     struct stream_rate rate;
+    enum stream_leaving leaving;
 
     /* deleted in the catalogue, but can be undeleted: no reads, publishes or consumers. This is not
      * in the log */

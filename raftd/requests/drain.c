@@ -111,8 +111,10 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
 
 /* --- remove --- */
 
-/* How many streams whose replicas are changing have one on this node. */
-static uint64_t count_moving(const struct catalog *catalog, uint32_t node)
+/* How many streams whose replicas are changing have one on this node. *ret_is_needed: one of them
+ * cannot go on without the node. */
+static uint64_t count_moving(const struct catalog *catalog, const struct reports *reports,
+                             uint32_t node, bool *ret_is_needed)
 {
     const struct catalog_stream *stream;
     uint64_t count = 0;
@@ -124,6 +126,7 @@ static uint64_t count_moving(const struct catalog *catalog, uint32_t node)
             has_node = has_node || placement->members[i].node == node;
         }
         count += has_node;
+        *ret_is_needed = *ret_is_needed || (has_node && spare_is_needed(reports, stream, node));
     }
     return count;
 }
@@ -137,11 +140,17 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
 {
     const struct report *report = reports_find(reports, node);
     bool is_saved = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN;
-    uint64_t left = count_moving(raftd_catalog(self), node);
-    if (report->logd == REPORT_LOGD_DOWN && (left == 0 || !is_saved)) {
+    bool is_needed = false;
+    uint64_t left = count_moving(raftd_catalog(self), reports, node, &is_needed);
+    struct daemon_report logd;
+    if (report->logd == REPORT_LOGD_DOWN && (left == 0 || !is_saved || is_needed)) {
         return false;
     }
     left += reconciler_empty(raftd_reconciler(self), node);
+    bool has_moved = left == 0;
+    if (has_moved && report_find_daemon(report, span_of("logd-0"), &logd)) {
+        left = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING);
+    }
     if (left != 0 && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
         Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
         change.has_drain_node = change.has_drained = 1;
@@ -154,8 +163,9 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
     }
     if (left != 0) {
         struct buf text = {0};
-        buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s left to move",
-                   node, left, left == 1 ? "" : "s");
+        buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s %s", node,
+                   left, left == 1 ? "" : "s",
+                   has_moved ? "with records to find in the object store first" : "left to move");
         answer_waiting(self, ticket, buf_span(&text), is_saved);
         buf_release(&text);
     }

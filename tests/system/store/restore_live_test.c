@@ -133,14 +133,34 @@ TEST_WITHIN(a_restore_finds_the_objects_whose_mark_was_only_in_a_lost_head, 300)
              "restore; is 1 $A read known; is 1 $A read later");
 }
 
-TEST_WITHIN(a_repair_is_refused_if_only_a_restore_gets_the_recent_records_back, 300)
+/* `wipe` loses logd's disk; `repair` is that of an operator, who may not read the store. */
+#define REPAIRS                                                                                    \
+    "wipe() { $A down; rm -r $a/data/logd; up $A || :; }; "                                        \
+    "repair() { until ends 4 $A stream repair $1; do sleep 0.1; done; "                            \
+    "$A user add u$RANDOM --role operator > $a/oncall; "                                           \
+    "ends 0 $ctl --server file:$a/oncall stream repair $1 --accept-loss; }; "
+
+TEST_WITHIN(a_repair_by_an_operator_keeps_the_recent_records_and_positions, 300)
 {
-    play(SHORT_LAG, "$A stream ensure s; $A pub s 1; ship; seq 2 3 | $A pub s; uploaded $a; "
-                    "old=$(id s); $A down; rm -r $a/data/logd; up $A || :; "
-                    "until ends 4 $A stream repair s && ! said root; do sleep 0.1; done; "
-                    "ends 4 $A stream repair s --accept-loss; "
-                    "said 'loses the records 2 to 3'; said \"--id $old\"; "
-                    "$A stream delete s --yes s; restore --id $old; is '1 2 3' $A read s");
+    play(SHORT_LAG, REPAIRS
+         "$A stream ensure s --dedup optional; $A group ensure s g; $A pub s 1; ship; "
+         "for i in 2 3; do $A pub s $i --id $i; uploaded $a; done; "
+         "is '1 2' $A consume s -g g -n 2; uploaded $a; wipe; repair s; "
+         "$A pub s 3 --id 3; $A pub s 4; is '1 2 3 4' $A read s; is '3 4' $A consume s -g g -n 2; "
+         /* a replica that has a part of them */
+         "uploaded $a; $A down; cp -a $a/data $b/data; up $A; take; uploaded $a; "
+         "seq 5 6 | $A pub s; uploaded $a; $A down; "
+         "rm -r $a/data; mv $b/data $a; $ctl node restored $a; up $A || :; "
+         "repair s; is '1 2 3 4 5 6' $A read s; $A stream verify s");
+}
+
+TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
+{
+    play(SHORT_LAG,
+         REPAIRS "$A stream ensure s; $A pub s 1; ship; uploaded $a; ls $S/r/*/* > $a/early || :; "
+                 "$A pub s 2; uploaded $a; lost=$(ls $S/r/*/* | grep -vxFf $a/early); "
+                 "$A pub s 3; uploaded $a; wipe; rm $lost; "
+                 "repair s; said 'the records 2 to 3 were uploaded'; is 1 $A read s");
 }
 
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)

@@ -234,7 +234,9 @@ TEST_WITHIN(records_that_the_store_has_lost_do_not_prevent_a_restore, 120)
     start(&cluster, 1);
     ck_assert_int_eq(shell_with(&cluster, &old, "$A restore --from dir:$O --key $O.key"), 1);
     ck_assert(process_complained(&cluster.said, "stream 'a': the store has lost the records 2 to"));
-    ck_assert_int_eq(shell_with(&cluster, &old, "$A restore --from dir:$O --key $O.key"), 0);
+    ck_assert_int_eq(shell_with(&cluster, &old, "$A restore --from dir:$O --key $O.key"), 1);
+    ck_assert(process_complained(&cluster.said, "stream 'a': the store has lost the records 2 to"));
+    ck_assert(process_complained(&cluster.said, "stream 'b': the store has lost the records 3 to"));
     ck_assert_int_eq(
         shell(&cluster, 0,
               "$A pub b 4 && cmp <($A read b | tr -d '\\n') <(printf 124) && "

@@ -191,3 +191,57 @@ TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
     rg_consumer_close(&late);
     rg_close(&client);
 }
+
+/* --- outputs that wait when their source is lost --- */
+
+/* The target has the output 1. The outputs 2 to 4 wait, and their inputs are removed. */
+static void upload_waiting_outputs(struct cluster *cluster)
+{
+    RUN(cluster, 0,
+        "mkdir $D/store && $A store set dir:$D/store && $A store key > $D/key && "
+        "$A stream ensure in --retention acked && $A group ensure in stage");
+    struct rg_client *client CLOSED_BY(rg_close) = stage_client(cluster->addresses[0], 0);
+    stage_ensure_narrow(client, "out");
+    RUN(cluster, 0, "seq 4 | $A pub in");
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "stage", RG_MODE_SHARED);
+    for (uint64_t offset = 1; offset <= 4; offset++) {
+        struct rg_record record = stage_next(consumer, offset);
+        struct rg_message message = {.payload = record.payload, .id = record.payload};
+        struct rg_txn txn = {&record.offset, 1, &(struct rg_output){"out", &message, 1}, 1};
+        EXPECT_OK(rg_commit_async(consumer, &txn, NULL, NULL));
+        ck_assert(WAIT_FOR(stage_records(client, "out") == 1, STAGE_WAIT_S));
+    }
+    ck_assert(WAIT_FOR(stage_records(client, "in") == 0, STAGE_WAIT_S));
+    RUN(cluster, 0, "$A store ship --wait");
+}
+
+TEST_WITHIN(a_restore_delivers_the_outputs_that_waited_once, 240)
+{
+    struct cluster old CLOSED_BY(cluster_close);
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_started(&old, 1);
+    cluster_open_started(&cluster, 1);
+    upload_waiting_outputs(&old);
+    cluster_crash(&old, 0);
+    for (int run = 0; run < 2; run++) {
+        RUN(&cluster, 0,
+            "$A restore --from dir:%s/store --key %s/key && cmp <($A read out) <(seq 4)",
+            old.homes[0].dir, old.homes[0].dir);
+    }
+}
+
+TEST_WITHIN(a_repair_from_the_store_keeps_the_outputs_that_waited, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_started(&cluster, 1);
+    upload_waiting_outputs(&cluster);
+    cluster_down(&cluster, 0);
+    cluster_wipe_disk(&cluster, 0, "data/logd");
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
+    RUN(&cluster, 0, "until $A stream repair --all --accept-loss; do sleep 0.1; done");
+    struct rg_client *client CLOSED_BY(rg_close) = stage_client(cluster.addresses[0], 0);
+    stage_widen(client, "out");
+    ck_assert(WAIT_FOR(stage_records(client, "out") == 4, STAGE_WAIT_S));
+    RUN(&cluster, 0, "cmp <($A read out) <(seq 4)");
+}

@@ -1,0 +1,310 @@
+/* recents: see the header. Owns the temporary file, and the keys of the streams. Must never
+ * continue a stream with records of another history. */
+#include "common/chunk/recents.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#include <openssl/crypto.h>
+
+#include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/chunk/key.h"
+#include "common/store/fs.h"
+#include "common/wire/batch.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+enum { NAMED_MAX = 100 }; /* objects in a message */
+
+struct place { /* of a part in the file */
+    uint64_t position;
+    uint64_t size;
+    uint64_t series;
+    struct recent_state state;
+};
+
+struct parts { /* of one stream */
+    struct uuid stream;
+    struct place newest;
+    struct buf places; /* an array: the parts that have records */
+    bool is_needed;    /* the head does not replace the newest one */
+    bool is_older;     /* the head is newer than all */
+    uint8_t key[CHUNK_KEY_BYTES];
+};
+
+struct recents {
+    struct hash *streams; /* struct parts by ID */
+    struct hash *names;   /* the objects that were read */
+    int fd;
+    uint64_t size;
+    struct buf problems;
+    size_t problem_count;
+    struct buf stored;  /* a part, */
+    struct buf content; /* and its RecentContent */
+};
+
+void recents_add_problem(struct recents *self, const char *name, const char *problem)
+{
+    if (++self->problem_count <= NAMED_MAX) {
+        buf_printf(&self->problems, "\n  %s: %s", name, problem);
+    }
+}
+
+const char *recents_problems(struct recents *self)
+{
+    return buf_text(&self->problems);
+}
+
+/* --- objects --- */
+
+struct recents *recents_new(const char *folder)
+{
+    struct recents *self = MEM_NEW(struct recents);
+    self->streams = hash_new();
+    self->names = hash_new();
+    self->fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    /* A container may have no folder that can be written. */
+    self->fd = self->fd >= 0 ? self->fd : memfd_create("recent", MFD_CLOEXEC);
+    return self;
+}
+
+bool recents_lack(const struct recents *self, struct span name)
+{
+    struct uuid disk;
+    uint64_t time_us = 0;
+    return recent_parse_name(name, ".rgr", &disk, &time_us) && hash_get(self->names, name) == NULL;
+}
+
+static void add_part(struct recents *self, const struct recent_part *part, uint64_t position)
+{
+    struct place place = {position, part->stored.size, part->series, part->state};
+    struct parts *parts = hash_get(self->streams, uuid_span(&part->stream));
+    if (parts == NULL) {
+        parts = MEM_NEW(struct parts);
+        *parts = (struct parts){.stream = part->stream, .newest = place};
+        (void) hash_put(self->streams, uuid_span(&parts->stream), parts); /* it was not there */
+    }
+    if (recent_is_newer(&place.state, &parts->newest.state)) {
+        parts->newest = place;
+    }
+    if (place.state.first != place.state.end) {
+        buf_append(&parts->places, span_make(&place, sizeof(place)));
+    }
+}
+
+int recents_add(struct recents *self, const char *name, struct span object)
+{
+    struct recent_reader reader = {.rest = object};
+    struct recent_part part;
+    struct iovec all = {(void *) (uintptr_t) object.data, object.size}; /* only read */
+    int error = object.size != 0 ? fs_pwritev_all(NULL, self->fd, &all, 1, self->size) : 0;
+    if (error != 0) {
+        return error;
+    }
+    if (hash_get(self->names, span_of(name)) == NULL) {
+        char *copy = mem_strdup(name);
+        (void) hash_put(self->names, span_of(copy), copy); /* it was not there */
+    }
+    while (object.size != 0 && recent_next(&reader, &part)) {
+        add_part(self, &part, self->size + (uint64_t) (part.stored.data - object.data));
+    }
+    if (reader.is_damaged) {
+        recents_add_problem(self, name, "it is damaged");
+    }
+    self->size += object.size;
+    return 0;
+}
+
+void recents_destroy(struct recents **self)
+{
+    struct parts *parts;
+    char *name;
+    if (*self == NULL) {
+        return;
+    }
+    for (size_t at = 0; (parts = hash_next((*self)->streams, &at)) != NULL;) {
+        OPENSSL_cleanse(parts->key, sizeof(parts->key));
+        buf_release(&parts->places);
+        mem_free(parts);
+    }
+    for (size_t at = 0; (name = hash_next((*self)->names, &at)) != NULL;) {
+        mem_free(name);
+    }
+    fs_close((*self)->fd);
+    hash_destroy(&(*self)->streams);
+    hash_destroy(&(*self)->names);
+    buf_release(&(*self)->problems);
+    buf_release(&(*self)->stored);
+    buf_release(&(*self)->content);
+    MEM_FREE(*self);
+}
+
+/* --- the state of a stream --- */
+
+/* Decrypt a part into self->content. */
+static bool open_part(struct recents *self, const struct parts *parts, const struct place *place)
+{
+    struct recent_part part;
+    char id[UUID_TEXT_SIZE];
+    buf_reset(&self->stored);
+    uint8_t *bytes = buf_reserve(&self->stored, place->size);
+    int error = fs_pread_all(NULL, self->fd, bytes, place->size, place->position);
+    error = error == 0 ? recent_part_read(span_make(bytes, place->size), &part) : error;
+    error = error == 0 ? recent_open(&part, parts->key, &self->content) : error;
+    if (error != 0) {
+        uuid_format(&parts->stream, id);
+        recents_add_problem(self, id, "the key of this stream does not open its recent changes");
+    }
+    return error == 0;
+}
+
+/* By series, then by offset. */
+static int compare_places(const void *a, const void *b)
+{
+    const struct place *left = a;
+    const struct place *right = b;
+    if (left->series != right->series) {
+        return left->series < right->series ? -1 : 1;
+    }
+    return left->state.first < right->state.first ? -1 : left->state.first > right->state.first;
+}
+
+const struct recent_state *recents_newest(const struct recents *self, const struct uuid *id)
+{
+    const struct parts *parts = hash_get(self->streams, uuid_span(id));
+    return parts != NULL ? &parts->newest.state : NULL;
+}
+
+bool recents_take_state(struct recents *self, const struct uuid *id, struct span masters,
+                        struct span head, struct buf *state)
+{
+    struct recent_state of_head;
+    struct uuid key_id;
+    struct span stream = pb_find_bytes(buf_span(state), STATE_CONTENT__STREAM);
+    struct span config = pb_find_bytes(stream, STREAM_STATE__CONFIG);
+    struct parts *parts = hash_get(self->streams, uuid_span(id));
+    if (parts == NULL || recent_state_read(buf_span(state), &of_head) != 0 ||
+        uuid_from_bytes(pb_find_bytes(head, STREAM_HEAD__KEY_ID), &key_id) != 0 ||
+        chunk_key_unwrap(masters, &key_id, pb_find_bytes(head, STREAM_HEAD__WRAPPED), parts->key) !=
+            0) {
+        return false;
+    }
+    if (!span_equal(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID), uuid_span(id))) {
+        of_head = (struct recent_state){0}; /* of a relative: each part is newer */
+    }
+    parts->is_needed = !recent_is_replaced(&parts->newest.state, &of_head);
+    parts->is_older = !recent_is_newer(&parts->newest.state, &of_head);
+    if (!parts->is_older && open_part(self, parts, &parts->newest)) {
+        buf_reset(state);
+        buf_append(state, pb_find_bytes(buf_span(&self->content), RECENT_CONTENT__STATE));
+    }
+    return !parts->is_older && parts->newest.state.saved_us < of_head.saved_us;
+}
+
+/* --- its records --- */
+
+static const struct parts *find_needed(const struct recents *self, const struct uuid *lost)
+{
+    const struct parts *parts = hash_get(self->streams, uuid_span(lost));
+    return parts != NULL && parts->is_needed ? parts : NULL;
+}
+
+uint64_t recents_end(const struct recents *self, const struct uuid *lost)
+{
+    const struct parts *parts = find_needed(self, lost);
+    return parts != NULL ? parts->newest.state.end : 0;
+}
+
+uint64_t recents_next(const struct recents *self, const struct uuid *lost, uint64_t offset)
+{
+    const struct parts *parts = find_needed(self, lost);
+    uint64_t next = UINT64_MAX;
+    for (size_t i = 0; parts != NULL && i < parts->places.size / sizeof(struct place); i++) {
+        const struct place *place = (const struct place *) (const void *) parts->places.data + i;
+        if (place->series == parts->newest.series && place->state.first > offset &&
+            place->state.first < next) {
+            next = place->state.first;
+        }
+    }
+    return next;
+}
+
+/* The parts of one series. */
+struct series {
+    const struct place *places;
+    size_t count;
+    uint64_t end; /* they have all wanted records before this offset */
+};
+
+/* The series of the newest part has everything, unless the store has lost an object. Then an
+ * earlier one may have more. */
+static struct series choose_series(const struct parts *parts, uint64_t from)
+{
+    const struct place *places = (const struct place *) (const void *) parts->places.data;
+    const struct recent_state *newest = &parts->newest.state;
+    size_t count = parts->places.size / sizeof(struct place);
+    struct series best = {.end = from};
+    for (size_t i = 0; i < count;) {
+        struct series series = {&places[i], 0, from};
+        for (; i < count && places[i].series == series.places->series; i++) {
+            const struct recent_state *state = &places[i].state;
+            bool is_same_history = state->repairs == newest->repairs && state->end <= newest->end &&
+                                   state->applied_index <= newest->applied_index;
+            if (is_same_history && state->first <= series.end && state->end > series.end) {
+                series.end = state->end;
+            }
+            series.count++;
+        }
+        if (series.end > best.end ||
+            (series.end == best.end && series.places->series == parts->newest.series)) {
+            best = series;
+        }
+    }
+    return best;
+}
+
+/* Visit the records of the open part from walk->next on. Returns false if the walk ends here. */
+static bool walk_part(const struct recents *self, const struct place *place,
+                      struct recents_walk *walk)
+{
+    struct chunk_batch batch = {.base = place->state.first};
+    for (struct span rest = buf_span(&self->content); recent_batch_next(&rest, &batch);) {
+        struct chunk_batch new = {.base = walk->next, .ts_us = batch.ts_us};
+        if (walk->next >= batch.base + batch.count) {
+            continue;
+        }
+        /* After a data directory was set back, the stream's objects have later records than the
+         * parts from before. These do not continue them. */
+        if (batch.ts_us < walk->ts_us ||
+            batch_slice(batch.batch, (uint32_t) (walk->next - batch.base), UINT32_MAX, UINT64_MAX,
+                        &new.batch, &new.count) != 0 ||
+            !walk->visit(walk->ud, &new)) {
+            return false;
+        }
+        walk->next += new.count;
+        walk->ts_us = new.ts_us;
+    }
+    return true;
+}
+
+void recents_walk(struct recents *self, const struct uuid *id, struct recents_walk *walk)
+{
+    const struct parts *parts = find_needed(self, id);
+    if (parts == NULL || parts->places.size == 0) {
+        return;
+    }
+    qsort(parts->places.data, parts->places.size / sizeof(struct place), sizeof(struct place),
+          compare_places);
+    struct series series = choose_series(parts, walk->next);
+    for (size_t i = 0; i < series.count; i++) {
+        const struct place *place = &series.places[i];
+        if (place->state.first <= walk->next && place->state.end > walk->next &&
+            place->state.end <= series.end &&
+            (!open_part(self, parts, place) || !walk_part(self, place, walk))) {
+            return;
+        }
+    }
+}

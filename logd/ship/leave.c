@@ -1,0 +1,168 @@
+/* leave: see the header. Owns the check of one stream at a time. Must never rely on a replica that
+ * is given up, too: two of them would rely on each other. */
+#include "logd/ship/leave.h"
+
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "common/wire/repair.pb-c.h"
+#include "logd/chunk/chunks.h"
+#include "logd/cluster/neighbours.h"
+#include "logd/consumers/dead_move.h"
+#include "logd/consumers/elsewhere.h"
+#include "logd/ship/proof.h"
+#include "logd/stream/body.h"
+
+enum { TIMEOUT_MS = 5000, PAUSE_MS = 1000 };
+
+struct leaver {
+    struct logd *logd;
+    struct store *store;
+    struct proof *proof;
+    size_t cursor; /* each stream gets its turn in a round */
+    uint64_t pause_until_ms;
+    struct stream *stream; /* NULL: none is being checked */
+    unsigned asked;        /* how many nodes */
+    bool is_proving;
+    uint64_t offset; /* the records before it have another copy, or will after the proof */
+    uint64_t end;    /* so have those from here on */
+};
+
+/* Records that this disk lacks are not its concern. */
+static uint64_t skip(const struct leaver *self, uint64_t offset, bool those_here)
+{
+    const struct chunks *chunks = self->logd->chunks;
+    const struct stream *stream = self->stream;
+    while (offset < self->end) {
+        const struct chunk_place *place = chunks_find(chunks, &stream->id, offset);
+        uint64_t last = place == NULL           ? self->end
+                        : place->first > offset ? place->first - 1
+                                                : place->last;
+        bool is_here = !stream_is_corrupt(stream, offset, &last) &&
+                       !chunks_is_evicted(chunks, &stream->id, offset);
+        if (is_here != those_here) {
+            break;
+        }
+        offset = last + 1;
+    }
+    return min_u64(offset, self->end);
+}
+
+static void ask_next(struct leaver *self);
+
+/* Read the next records in the store. If that is of no use now, another node may have them. */
+static void prove_next(struct leaver *self)
+{
+    uint64_t first = skip(self, self->offset, false);
+    self->offset = skip(self, first, true);
+    if (first >= self->end) {
+        self->stream->leaving = STREAM_MAY_GO;
+        self->stream = NULL;
+    } else if (!store_is_readable(self->store) ||
+               proof_has_any(self->stream->ship.missing, first, self->offset - 1)) {
+        ask_next(self);
+    } else {
+        self->is_proving = true;
+        proof_begin(self->proof, self->stream, first, self->offset, SHIP_CHECK_ALL);
+    }
+}
+
+static void on_report(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct leaver *self = ud;
+    const struct stream *stream = self->stream;
+    struct span ok = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct span report = pb_find_bytes(pb_find_bytes(ok, CLUSTER_OK__REPAIR), REPAIR_OK__REPLICAS);
+    uint64_t state = pb_find_varint(report, REPLICA_REPORT__STATE);
+    uint64_t local_from = pb_find_varint(report, REPLICA_REPORT__LOCAL_FROM);
+    if ((state != RAILGUN__REPLICA_REPORT__STATE__VOTES &&
+         state != RAILGUN__REPLICA_REPORT__STATE__LEADS) ||
+        pb_find_varint(report, REPLICA_REPORT__NEXT_OFFSET) < stream->shipped.end) {
+        ask_next(self);
+        return;
+    }
+    /* The stream may have removed records since this replica has left it. */
+    self->offset =
+        max_u64(stream->first_offset, pb_find_varint(report, REPLICA_REPORT__FIRST_OFFSET));
+    self->end = min_u64(stream->shipped.end, local_from != 0 ? local_from : UINT64_MAX);
+    prove_next(self);
+}
+
+/* If no node is left, the stream waits for the next round. */
+static void ask_next(struct leaver *self)
+{
+    struct logd *logd = self->logd;
+    const struct elsewhere *away =
+        elsewhere_find_any(deadletter_elsewheres(logd->deadletter), self->stream->log_group);
+    struct buf meta = {0};
+    bool is_sent = false;
+    pb_append_varint(&meta, REPAIR__STEP, RAILGUN__REPAIR__STEP__REPORT);
+    pb_append_varint(&meta, REPAIR__LOG_GROUP, self->stream->log_group);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, .meta = buf_span(&meta)};
+    while (!is_sent && away != NULL && self->asked < away->node_count) {
+        struct bus_link *link = neighbours_link(logd->neighbours, away->nodes[self->asked++]);
+        is_sent = bus_request(link, &out, TIMEOUT_MS, on_report, self, NULL) == 0;
+    }
+    buf_release(&meta);
+    self->stream = is_sent ? self->stream : NULL;
+}
+
+static void take_proof(struct leaver *self, const struct proof_result *result)
+{
+    struct range gap = {0};
+    self->is_proving = false;
+    for (uint64_t from = 0; !result->has_failed && ranges_find_from(result->gaps, from, &gap);
+         from = gap.last + 1) {
+        proof_note_missing(self->stream, gap.first, gap.last);
+    }
+    if (result->has_failed || ranges_count(result->gaps) != 0) {
+        self->stream = NULL;
+    } else {
+        prove_next(self);
+    }
+}
+
+void leaver_turn(struct leaver *self)
+{
+    struct logd *logd = self->logd;
+    while (self->is_proving && proof_result(self->proof) != NULL) {
+        take_proof(self, proof_result(self->proof));
+    }
+    while (self->stream == NULL && (logd->has_given_up || self->cursor != 0) && logd->bus != NULL &&
+           loop_now_ms(logd->loop) >= self->pause_until_ms) {
+        struct stream *stream = hash64_next(logd->streams, &self->cursor);
+        if (stream == NULL) {
+            self->cursor = 0;
+            self->pause_until_ms = loop_now_ms(logd->loop) + PAUSE_MS;
+            logd->has_given_up = false; /* place_leave sets it again */
+        } else if (stream->leaving == STREAM_GIVEN_UP && !stream->is_removed) {
+            self->stream = stream;
+            self->asked = 0;
+            ask_next(self);
+        }
+    }
+}
+
+void leaver_forget(struct leaver *self)
+{
+    proof_outdate(self->proof);
+}
+
+struct leaver *leaver_new(struct logd *logd, struct store *store)
+{
+    struct leaver *self = MEM_NEW(struct leaver);
+    self->logd = logd;
+    self->store = store;
+    self->proof = proof_new(store);
+    return self;
+}
+
+void leaver_destroy(struct leaver **self)
+{
+    if (*self != NULL) {
+        proof_destroy(&(*self)->proof);
+        MEM_FREE(*self);
+    }
+}

@@ -1,0 +1,23 @@
+/* leave: lets a replica that the catalogue has given up delete its files only after another copy of
+ * its uploaded records was seen. The other replicas may have evicted them, and the store may have
+ * lost them since.
+ *
+ * It asks a replica that stays which records are on its disk. The others are read in the store, as
+ * before an eviction. What the store lacks is uploaded again first (audit.h). Nothing of this is
+ * saved: after a restart, it begins again. */
+#ifndef LOGD_SHIP_LEAVE_H
+#define LOGD_SHIP_LEAVE_H
+
+#include "logd/ship/store.h"
+
+struct leaver;
+
+struct leaver *leaver_new(struct logd *logd, struct store *store);
+void leaver_destroy(struct leaver **self); /* call it when the bus is closed; accepts NULL */
+
+/* Go on with the streams in STREAM_GIVEN_UP. Call it at the end of each turn. */
+void leaver_turn(struct leaver *self);
+/* The store or its state has changed: what is being read there does not count. */
+void leaver_forget(struct leaver *self);
+
+#endif
