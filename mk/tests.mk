@@ -152,7 +152,7 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 	    KILLS=$$((i < 200 ? i : 200)) CK_TIMEOUT_MULTIPLIER=10 $(SYSTEM_BIN) survives_killed_leaders 2>> $(B)/kills.log || exit 1; done
 	@awk '/^pause:/ { print $$2 }' $(B)/kills.log | sort -n | awk '{ ms[NR] = $$1 } END { \
 	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
-partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times three storms, from seed FIRST (1) on
+partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
 	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \

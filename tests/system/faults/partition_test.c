@@ -99,6 +99,24 @@ TEST_WITHIN(replicated_streams_survive_failing_links_and_nodes, 240)
     storm_end(&storm);
 }
 
+TEST_WITHIN(replicated_streams_survive_failing_stores_and_majorities, 300)
+{
+    uint64_t seed = setting("PARTITION_SEED", 1);
+    uint64_t rounds = setting("PARTITION_LONG_FAULTS", 1);
+    struct storm storm;
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_MAX_LAG", "2s", 1), 0);
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_LOOK_EVERY", "500ms", 1), 0);
+    if (!storm_begin(&storm, seed, LONG_PAUSE_US)) {
+        return;
+    }
+    disaster_set_store(&storm);
+    for (uint64_t i = 0; i < rounds; i++) {
+        disaster_lose_objects(&storm, some_node(&storm));
+        disaster_lose_majority(&storm, some_node(&storm), (seed + i) % 2 != 0);
+    }
+    storm_end(&storm);
+}
+
 TEST_WITHIN(replicated_streams_survive_failing_daemons_while_an_operator_works, 300)
 {
     static const enum fault faults[] = {RAFTD_HANGS,  PARTED,  LOGD_HANGS,    CUT_OFF,

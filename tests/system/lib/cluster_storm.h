@@ -3,7 +3,8 @@
  *
  *   cluster_storm.c          the nodes and the programs
  *   cluster_storm_faults.c   the faults, and what an operator is told during them
- *   cluster_storm_catalog.c  changes of the catalogue during a fault */
+ *   cluster_storm_catalog.c  changes of the catalogue during a fault
+ *   cluster_storm_disasters.c  lost objects and lost majorities, which an operator mends */
 #ifndef TESTS_SYSTEM_LIB_CLUSTER_STORM_H
 #define TESTS_SYSTEM_LIB_CLUSTER_STORM_H
 
@@ -84,6 +85,15 @@ void fault_check_health(struct storm *self, enum fault fault, int node);
 /* After fault_wait_noticed: if the fault has left two replicas, an operator who tries to drain or
  * remove one of them must be stopped. */
 void fault_check_operator(struct storm *self, enum fault fault, int node);
+
+/* --- disasters, in a cluster without another fault --- */
+
+void disaster_set_store(struct storm *self);
+/* Remove objects from the store, and have them uploaded again through this node. */
+void disaster_lose_objects(struct storm *self, int node);
+/* The other two nodes lose the disks of logd, which needs `stream repair`; or everything, which
+ * needs `cluster recover`, too. */
+void disaster_lose_majority(struct storm *self, int survivor, bool with_catalog);
 
 /* --- changes of the catalogue: one that was answered with OK is in effect on all nodes --- */
 
