@@ -175,7 +175,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     }
     pb_append_varint(meta, CONSUME_OK__CREATED, attach->created);
     pb_append_varint(meta, CONSUME_OK__START_IGNORED, attach->start_given && !attach->created);
-    if (member->counts_remaining) {
+    if (attach->counts_remaining) {
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
     }
     pb_append_varint(meta, CONSUME_OK__FLOOR, numbers.floor);
