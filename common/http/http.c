@@ -503,7 +503,7 @@ static int http_listen(struct http *self, const struct http_options *options)
     address_make_local(&address);
     address_format(&address, self->address_text, sizeof(self->address_text));
     int result = fd >= 0 ? file_write(options->file, self->address_text) : 0;
-    if (result != 0) {
+    if (result != 0 && result != ERR_STORAGE_FULL) { /* then the metrics are needed most */
         (void) close(fd); /* a failed close loses nothing: nothing was sent */
         return result;
     }

@@ -8,7 +8,10 @@
 
 #include "common/store/fs.h"
 
-enum { PLENTY = 2 }; /* create the file only if this many times its size is free */
+enum {
+    PLENTY = 2, /* create the file only if this many times its size is free */
+    URGENT_BYTES = 256 << 10,
+};
 
 static bool room_exists(int dir_fd)
 {
@@ -49,14 +52,29 @@ bool bdb_room_give(const char *dir)
     return had_some;
 }
 
-bool bdb_room_is_short(const char *dir)
+static bool has_less(const char *dir, uint64_t bytes)
 {
     uint64_t free_bytes = 0;
     int dir_fd = fs_open_dir(dir);
     if (dir_fd < 0) {
         return false;
     }
-    bool is_short = fs_free_bytes(dir_fd, &free_bytes) == 0 && free_bytes < BDB_ROOM_BYTES;
+    bool is_short = fs_free_bytes(dir_fd, &free_bytes) == 0 && free_bytes < bytes;
     (void) close(dir_fd);
     return is_short;
+}
+
+bool bdb_room_is_short(const char *dir)
+{
+    return has_less(dir, BDB_ROOM_BYTES);
+}
+
+bool bdb_room_allows_writing(const char *dir, bool is_urgent)
+{
+    bool is_short = bdb_room_is_short(dir);
+    if (is_short && is_urgent) {
+        (void) bdb_room_give(dir); /* it may have been given before */
+        return !has_less(dir, URGENT_BYTES);
+    }
+    return !is_short;
 }

@@ -12,6 +12,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
+#include "common/store/bdb_room.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/removed.h"
@@ -47,6 +48,8 @@ struct state {
     uint64_t sweeps_done;
     int load_error; /* error of a visit; needed because bdb_walk does not return it */
     struct buf value;
+    uint64_t urgent_sweep; /* the last number that state_hurry has returned */
+    char path[4100];
 };
 
 static const char *const state_tables[] = {"streams", "groups", "applied",
@@ -88,9 +91,9 @@ int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *r
     struct state *self = MEM_NEW(struct state);
     self->logd = logd;
     list_init(&self->sweep);
-    char path[4100];
+    const char *path = self->path;
     /* cannot be cut off: data_dir has at most 4,000 characters */
-    (void) snprintf(path, sizeof(path), "%s/db", dir);
+    (void) snprintf(self->path, sizeof(self->path), "%s/db", dir);
     int error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
     while (error == ERR_STORAGE_FULL && give_room(dir)) {
         error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
@@ -284,7 +287,8 @@ uint64_t state_hurry(struct state *self)
     self->is_hurried = true;
     self->next_sweep_ms = 0;
     logd_start_saving(self->logd);
-    return self->sweeps_begun + 1;
+    self->urgent_sweep = self->sweeps_begun + 1;
+    return self->urgent_sweep;
 }
 
 bool state_has_saved(const struct state *self, uint64_t number)
@@ -523,6 +527,11 @@ int state_save(struct state *self, uint64_t now_ms)
 {
     struct list aside;
     struct list *node;
+    if (state_is_dirty(self) &&
+        !bdb_room_allows_writing(self->path, !state_has_saved(self, self->urgent_sweep))) {
+        self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
+        return 0;
+    }
     list_init(&aside);
     state_set_aside(&self->logd->unsaved_control, now_ms, &aside);
     int error = state_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);

@@ -2,8 +2,10 @@
  * the test is skipped. Publishes are refused, existing records can be read and acknowledged, and
  * publishing continues when there is room again. */
 #include "tests/lib/test.h"
+#include "tests/system/lib/ctl.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"
+#include "tests/system/lib/web.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -230,6 +232,51 @@ TEST_WITHIN(a_disk_without_a_single_byte_left_does_not_stop_a_node_for_good, 120
     expect_all(raw, last + 1);
     raw_close(&raw);
     mem_free(payload);
+    node_down(&node);
+}
+
+static bool has_metric(const struct node *node, const char *line)
+{
+    struct buf body CLOSED_BY(buf_release) = {0};
+    return web_get(node, NODE_LOGD, "/metrics", &body) == 200 && strstr(buf_text(&body), line);
+}
+
+TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
+{
+    enum { GROUPS = 40 };
+    struct node *node = node_on_small_disk();
+    struct raw_delivery delivery;
+    char path[4096];
+    int code = 0;
+    if (node == NULL) {
+        return;
+    }
+    ck_assert_int_eq(mount("none", node_path(node, "run", path), "tmpfs", 0, "size=1m,mode=0700"),
+                     0);
+    node_start_all(node);
+    struct raw *raw = raw_open(node);
+    raw_ensure(raw, "orders", NULL, 0);
+    ck_assert_uint_eq(raw_publish(raw, "orders", "first", &code), 1);
+    node_expect(node, "! cat /dev/zero > $D/data/logd/other", 0);
+    for (unsigned i = 0; i < GROUPS; i++) { /* each one gives the database something to save */
+        char group[32];
+        (void) snprintf(group, sizeof(group), "readers-%u", i);
+        raw_ensure(raw, "orders", group, 0);
+        raw_consume(raw, CHANNEL + i, "orders", group, 0);
+        ck_assert(raw_credit(raw, CHANNEL + i, 1));
+        ck_assert(raw_deliver(raw, CHANNEL + i, LONG, &delivery));
+        ck_assert_int_eq(raw_ack(raw, CHANNEL + i, 1, 1, true), 0);
+    }
+    ck_assert(WAIT_FOR(status_says_full(raw), LONG));
+    ck_assert(!node_logged(node, NODE_LOGD, "database failed"));
+
+    node_kill(node, NODE_LOGD); /* it starts with its metrics, although RUN_DIR is full, too */
+    node_expect(node, "! cat /dev/zero > $D/run/ballast", 0);
+    node_run(node, NODE_LOGD);
+    ck_assert(has_metric(node, "railgun_journal_full"));
+    node_expect(node, "rm $D/run/ballast $D/data/logd/other", 0);
+    ck_assert(WAIT_FOR(raw_publish(raw, "orders", "second", &code) == 2, LONG));
+    raw_close(&raw);
     node_down(&node);
 }
 
