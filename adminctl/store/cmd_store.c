@@ -17,6 +17,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
+#include "adminctl/store/key_check.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/base/options.h"
 #include "adminctl/store/store.h"
@@ -338,20 +339,67 @@ static int test_store(struct ctl *ctl)
                : result;
 }
 
+static const char SAVE_KEY[] = "save the key that `adminctl store key` prints";
+static const char KEEP_OLD_KEY[] =
+    "keep the old master key, too, until `adminctl store status` shows 0 for old_master_keys";
+static const char GIVE_KEY[] =
+    "give the cluster the key that you have saved: `adminctl store take-over --key FILE --yes`";
+
+/* Check the keys of a file, or else the key that `store key` prints. */
+static int check_keys(struct ctl *ctl, struct span given)
+{
+    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    Railgun__ClusterOk *answer = NULL;
+    Railgun__Error *refusal = NULL;
+    int result = access_connect_root(ctl, NULL);
+    if (result != 0 || given.size != 0) {
+        return result != 0 ? result : key_check_run(ctl, given, SAVE_KEY);
+    }
+    request.has_op = 1;
+    request.op = RAILGUN__CLUSTER__OP__STORE_KEY;
+    int error = ask_quietly(ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
+                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    if (error == ERR_DENIED) {
+        SCAN_FREE(&refusal);
+        ctl_note("the master key was not tested: that needs the role root");
+        return 0;
+    }
+    if (error != 0) {
+        return ask_explain(ctl, error, refusal, "get the master key");
+    }
+    const Railgun__StoreInfo *store = answer->store;
+    if (store != NULL) {
+        result = key_check_run(ctl, span_make(store->master_key.data, store->master_key.len),
+                               store->old_keys != 0 ? KEEP_OLD_KEY : GIVE_KEY);
+    }
+    SCAN_FREE(&answer);
+    return result;
+}
+
 static int store_check(struct ctl *ctl, int argc, char **argv)
 {
+    const char *file = NULL;
+    const struct option_spec specs[] = {
+        {"key", 0, OPTION_TEXT, &file, "FILE", "test the master key that you have saved"},
+    };
     const struct command_help help = {
-        "adminctl store check",
+        "adminctl store check [--key FILE]",
         "Test the store: write an object there, read it, list it and delete it. Then test its "
         "cache. Then check that it still has the objects of all streams: what it has lost is "
         "uploaded again if a disk has it, and else named. Only the newest objects are read; "
-        "`adminctl stream verify` reads all. If something fails, say why, with exit code 5."};
+        "`adminctl stream verify` reads all. With the role root, also check that the key from "
+        "`adminctl store key` opens them. If something fails, say why, with exit code 5."};
     struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
+    struct buf keys = {0};
+    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    int result = test_store(ctl);
-    return result != 0 ? result : store_missing_check_all(ctl);
+    int result = file != NULL ? key_file_open(file, &keys) : 0;
+    result = result != 0 ? result : test_store(ctl);
+    result = result != 0 ? result : store_missing_check_all(ctl);
+    result = result != 0 ? result : check_keys(ctl, buf_span(&keys));
+    buf_erase(&keys);
+    return result;
 }
 
 /* Returns 0, ERR_CLOSED or ERR_IO. */

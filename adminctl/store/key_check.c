@@ -1,0 +1,55 @@
+/* key_check: see the header. Owns nothing. Leaves damaged and missing objects to the leaders of the
+ * streams, which upload them again. */
+#include "adminctl/store/key_check.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+
+#include "adminctl/base/ctl.h"
+#include "adminctl/store/saved_catalog.h"
+#include "adminctl/store/saved_streams.h"
+
+/* Streams that were deleted or not restored are left out. */
+static int check_streams(struct ctl *ctl, struct span masters, const struct lost_copy *copy,
+                         const char *remedy)
+{
+    struct lost_folders folders = {0};
+    int result = lost_list_folders(ctl, &folders);
+    for (size_t i = 0; result == 0 && i < folders.count; i++) {
+        const struct lost_entry *entry =
+            copy->error == 0 ? lost_copy_relative(copy, &folders.items[i].id) : NULL;
+        struct lost_stream stream = {0};
+        struct buf problem = {0};
+        int error = 0;
+        if (entry != NULL
+                ? entry->stream->deleted_us == 0 && uuid_equal(&entry->id, &folders.items[i].id)
+                : copy->list == NULL || copy->list->restored == NULL) {
+            result =
+                lost_read_state(ctl, masters, NULL, &folders.items[i], &stream, &error, &problem);
+        }
+        if (result == 0 && (error == ERR_DENIED || error == ERR_TIER_UNAVAILABLE)) {
+            result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&problem), remedy,
+                                   "a restore could not read the stream %s",
+                                   entry != NULL ? entry->path : "in this object");
+        }
+        lost_stream_release(&stream);
+        buf_release(&problem);
+    }
+    mem_free(folders.items);
+    return result;
+}
+
+int key_check_run(struct ctl *ctl, struct span masters, const char *remedy)
+{
+    struct uuid cluster;
+    struct lost_copy copy = {0};
+    int result = lost_own_cluster(ctl, &cluster);
+    result = result == 0 ? lost_copy_read(ctl, masters, &cluster, &copy) : result;
+    if (result == 0 && copy.error == ERR_DENIED) {
+        result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&copy.problem), remedy,
+                               "a restore could not read the catalogue");
+    }
+    result = result == 0 ? check_streams(ctl, masters, &copy, remedy) : result;
+    lost_copy_release(&copy);
+    return result;
+}
