@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/bundle.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/store/steady.h"
@@ -60,7 +61,6 @@
 enum { OUTBOX_DISK_COPIES = 3 };
 
 enum {
-    CLUSTER_FILE_MAX = 64,
     TAIL_IDLE_SECONDS = 20, /* after this time without new records, the tail shrinks to an eighth */
     DRAIN_FLUSH_AHEAD_MS = 60000,
 };
@@ -351,7 +351,7 @@ static void logd_on_save_timer(struct wheel_timer *timer, void *ud)
 static int logd_read_cluster(struct logd *self)
 {
     struct buf text = {0};
-    int error = fs_read_file(self->dir_fd, CLUSTER_FILE, CLUSTER_FILE_MAX, &text);
+    int error = small_file_load(self->options.data_dir, CLUSTER_FILE, &text);
     if (error == 0) {
         while (text.size > 0 && text.data[text.size - 1] == '\n') {
             text.size--;
@@ -380,7 +380,7 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
     uuid_format(cluster, text);
     text[UUID_TEXT_SIZE - 1] = '\n';
     text[UUID_TEXT_SIZE] = '\0';
-    int error = fs_write_file(NULL, self->dir_fd, CLUSTER_FILE, span_of(text));
+    int error = small_file_save(self->options.data_dir, CLUSTER_FILE, span_of(text));
     if (error != 0) {
         log_error("the cluster id cannot be written",
                   "file=%s/%s error=%s reason=\"%s\" action=\"asked again later\"",
@@ -566,6 +566,7 @@ static int logd_open_dir(struct logd *self)
     if (self->lock_fd < 0) {
         return self->lock_fd;
     }
+    small_files_mend(dir);
     return logd_read_cluster(self);
 }
 

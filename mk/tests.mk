@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
-        kills partitions kafka-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
+        kills damage partitions kafka-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -152,6 +152,10 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 	    KILLS=$$((i < 200 ? i : 200)) CK_TIMEOUT_MULTIPLIER=10 $(SYSTEM_BIN) survives_killed_leaders 2>> $(B)/kills.log || exit 1; done
 	@awk '/^pause:/ { print $$2 }' $(B)/kills.log | sort -n | awk '{ ms[NR] = $$1 } END { \
 	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
+damage: ## flip a bit in each file of a node, cut it short and delete it, alone and on one node of three: SEEDS (2) times, from seed FIRST (1) on
+	@$(BUILD_NOW) all $(SYSTEM_BIN)
+	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),2) - 1))); do \
+	    DAMAGE_SEED=$$seed DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file || exit 1; done
 partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \

@@ -23,6 +23,7 @@
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/chunk/check.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/journal.h"
 
@@ -34,7 +35,6 @@
 enum {
     STREAMS_FROM = 1024, /* log groups below this one belong to the catalogue */
     FILE_PATH_MAX = NODE_PATH_MAX + 300,
-    REMOVED_BYTES_MAX = 64 << 20,
 };
 
 struct place { /* a damaged part of a file */
@@ -169,6 +169,13 @@ static void on_corrupt(void *ud, uint64_t position, uint64_t bytes,
     add_place(ud, &place);
 }
 
+static void on_flaw(void *ud, const char *name, const char *problem, const char *remedy)
+{
+    char file[FSCK_NAME_MAX];
+    (void) snprintf(file, sizeof(file), "journal/%s", name);
+    report_as(ud, file, NULL, NO_OFFSETS, problem, remedy, true);
+}
+
 static int on_frame(void *ud, const struct journal_entry *entry, uint64_t position,
                     uint32_t frame_bytes)
 {
@@ -199,7 +206,7 @@ static int compare_places(const void *a, const void *b)
 static int read_journal(struct fsck *self)
 {
     const struct journal_visitor visitor = {
-        .on_extent = on_extent, .on_corrupt = on_corrupt, .ud = self};
+        .on_extent = on_extent, .on_corrupt = on_corrupt, .on_flaw = on_flaw, .ud = self};
     const struct journal_walker walker = {on_frame, on_corrupt, self};
     struct fsck_names names = {0};
     struct pace pace;
@@ -297,6 +304,8 @@ static void on_block(void *ud, const struct uuid *id, const struct chunk_block *
         fsck_stream_has(stream, block->first, block->records);
         return;
     }
+    /* logd reads the newest chunk, even if the journal still has the records */
+    fsck_stream_forget(stream, block->first, block->records);
     struct place place = {.position = UINT64_MAX,
                           .log_group = stream->log_group,
                           .first = block->first,
@@ -342,7 +351,7 @@ static void read_chunks(struct fsck *self)
 static void take_removed(struct fsck *self)
 {
     struct buf text = {0};
-    if (fs_read_file(self->dir_fd, "removed-replicas", REMOVED_BYTES_MAX, &text) != 0) {
+    if (small_file_load(self->dir, "removed-replicas", &text) != 0) {
         return;
     }
     const char *at = buf_text(&text);

@@ -205,6 +205,12 @@ void fsck_stream_has(struct fsck_stream *self, uint64_t first, uint64_t count)
     self->run.last = first + count - 1;
 }
 
+void fsck_stream_forget(struct fsck_stream *self, uint64_t first, uint64_t count)
+{
+    end_run(self);
+    (void) ranges_clear_range(self->intact, first, first + count - 1);
+}
+
 bool fsck_stream_lacks(struct fsck_stream *self, uint64_t from, uint64_t last,
                        struct range *ret_range)
 {

@@ -39,6 +39,8 @@ void fsck_stream_free(struct fsck_stream *self);
 void fsck_stream_take(struct fsck_stream *self, const struct journal_entry *entry);
 /* These records are intact. */
 void fsck_stream_has(struct fsck_stream *self, uint64_t first, uint64_t count);
+/* These records are not, whatever was said before. */
+void fsck_stream_forget(struct fsck_stream *self, uint64_t first, uint64_t count);
 /* Find the next records from `from` to `last` that are needed, but not intact. Returns false if
  * there are none. */
 bool fsck_stream_lacks(struct fsck_stream *self, uint64_t from, uint64_t last,

@@ -8,13 +8,12 @@
 
 #include "common/base/err.h"
 #include "common/chunk/key.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "adminctl/base/node_folder.h"
-
-enum { FILE_MAX = 1 << 16 };
 
 bool stored_key_is_wanted(const struct ctl *ctl)
 {
@@ -25,10 +24,9 @@ bool stored_key_is_wanted(const struct ctl *ctl)
 
 /* Open raftd's data directory: in the folder of `adminctl up`, in that of the package, or
  * itself. */
-static int open_data_dir(const char *dir)
+static int open_data_dir(const char *dir, char path[NODE_PATH_MAX])
 {
     static const char *const places[] = {"data/raftd/.", "raftd/.", "."};
-    char path[NODE_PATH_MAX];
     for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
         int fd = node_path(dir, places[i], path) == 0 ? fs_open_dir(path) : ERR_TOO_LARGE;
         if (fd < 0 ? fd != ERR_NOT_FOUND
@@ -43,16 +41,17 @@ static int open_data_dir(const char *dir)
 int stored_key_read(const struct ctl *ctl, struct buf *out)
 {
     struct buf settings = {0};
-    int dir_fd = open_data_dir(ctl->dir);
+    char path[NODE_PATH_MAX];
+    int dir_fd = open_data_dir(ctl->dir, path);
     if (dir_fd == ERR_NOT_FOUND) {
         return ctl_refuse(ERR_CLOSED,
                           "no node runs in %s, and it has no data of raftd. Give the folder of a "
                           "node, or /var/lib/railgun, with --dir",
                           ctl->dir);
     }
-    int error = dir_fd < 0 ? dir_fd : fs_read_file(dir_fd, "object-store", FILE_MAX, &settings);
+    int error = dir_fd < 0 ? dir_fd : small_file_load(path, "object-store", &settings);
     struct span key = pb_find_bytes(buf_span(&settings), STORE_SETTINGS__MASTER_KEY);
-    if (error == 0 && key.size != CHUNK_KEY_BYTES) {
+    if (error == ERR_BAD_FORMAT || (error == 0 && key.size != CHUNK_KEY_BYTES)) {
         error = ERR_CORRUPT;
     } else if (error == 0) {
         buf_append(out, key);

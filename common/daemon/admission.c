@@ -15,6 +15,7 @@
 #include "common/bus/join.h"
 #include "common/bus/keys.h"
 #include "common/daemon/nodes.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/fields.h"
@@ -160,7 +161,7 @@ void admission_owner(const char *data_dir, char ret_cluster[UUID_TEXT_SIZE])
 {
     struct buf text = {0};
     ret_cluster[0] = '\0';
-    if (fs_load(data_dir, "cluster-id", 64, &text) == 0 && text.size >= UUID_TEXT_SIZE - 1) {
+    if (small_file_load(data_dir, "cluster-id", &text) == 0 && text.size >= UUID_TEXT_SIZE - 1) {
         (void) snprintf(ret_cluster, UUID_TEXT_SIZE, "%s", buf_text(&text));
     }
     buf_release(&text);

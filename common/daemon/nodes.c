@@ -9,32 +9,32 @@
 #include "common/base/mem.h"
 #include "common/bus/mesh.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 #include "common/wire/changes.h"
 #include "common/wire/fields.h"
 #include "common/wire/mode.h"
 #include "common/wire/pb.h"
 
-enum { IDENTITY_FILE_MAX = 4096, LEVEL_MESH = 3 };
+enum { LEVEL_MESH = 3 };
 
 static const char IDENTITY_FILE[] = "node-key";
 
 int nodes_read_identity(const char *dir, struct cluster_identity *ret_identity)
 {
     struct buf content = {0};
-    int error = fs_load(dir, IDENTITY_FILE, IDENTITY_FILE_MAX, &content);
+    int error = small_file_load(dir, IDENTITY_FILE, &content);
     if (error == 0) {
         error = cluster_identity_read(buf_span(&content), ret_identity);
     }
     buf_release(&content);
-    return error == ERR_TOO_LARGE ? ERR_BAD_FORMAT : error;
+    return error;
 }
 
 int nodes_write_identity(const char *dir, const struct cluster_identity *identity)
 {
     struct buf content = {0};
     cluster_identity_write(identity, &content);
-    int error = fs_save(dir, IDENTITY_FILE, buf_span(&content));
+    int error = small_file_save(dir, IDENTITY_FILE, buf_span(&content));
     buf_release(&content);
     return error;
 }

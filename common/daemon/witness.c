@@ -14,8 +14,9 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/run/log.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
-#include "common/store/saver.h"
+#include "common/run/saver.h"
 #include "common/daemon/starts.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"
@@ -24,14 +25,13 @@ enum {
     SAVE_MS = 1000,
     TELL_MS = 100,
     RECORD_MS = 250,
-    FILE_BYTES_MAX = 64 << 20,
     VERDICT_BYTES_MAX = 128,
     LEVEL_WITH_LISTS = 3
 };
 /* The meta of BUS_STARTS. */
 enum { TOLD_OWN = 1, TOLD_IS_OLD, TOLD_SEEN };
 
-static const char OWN_FILE[] = "starts";
+static const char OWN_FILE[] = "journal/starts";
 static const char VERDICT_FILE[] = "old-copy";
 static const char SEEN_FILE[] = "starts-seen";
 
@@ -45,7 +45,6 @@ struct meeting {
 
 struct witness {
     struct witness_options options;
-    int dir_fd;
     struct starts own;
     bool is_unrecorded; /* this start could not be added to the own list yet */
     uint64_t recovered; /* the position when that was first tried */
@@ -90,18 +89,14 @@ static int put_file(const char *data_dir, const char *name, const struct span *c
 }
 
 /* A file that is missing has no lists. So has a damaged one, because the daemon can do without. */
-static int read_lists(const struct witness *self, int dir_fd, const char *name,
-                      struct starts_seen *ret_lists)
+static int read_lists(const struct witness *self, const char *name, struct starts_seen *ret_lists)
 {
     struct buf content = {0};
     *ret_lists = (struct starts_seen){0};
-    int error = fs_read_file(dir_fd, name, FILE_BYTES_MAX, &content);
-    if (error == 0 && starts_read_file(buf_span(&content), ret_lists) != 0) {
-        log_warn("a file with start lists is damaged", "dir=\"%s\" file=%s action=\"begun anew\"",
-                 self->options.data_dir, name);
-    }
+    int error = small_file_load(self->options.data_dir, name, &content);
+    error = error != 0 ? error : starts_read_file(buf_span(&content), ret_lists);
     buf_release(&content);
-    return error == ERR_NOT_FOUND ? 0 : error;
+    return error == ERR_NOT_FOUND || error == ERR_BAD_FORMAT ? 0 : error;
 }
 
 static void put_verdict(const struct witness *self, const struct span *content)
@@ -152,7 +147,7 @@ static int read_own(struct witness *self, const struct uuid *disk)
     if (fd < 0) {
         return fd;
     }
-    int error = read_lists(self, fd, OWN_FILE, &lists);
+    int error = read_lists(self, OWN_FILE, &lists);
     self->own.disk = *disk;
     if (lists.count == 1 && uuid_equal(&lists.items[0].disk, disk)) {
         self->own = lists.items[0];
@@ -180,8 +175,7 @@ static int record_start(struct witness *self)
     self->recovered = witness_position(self);
     starts_begin(&next, entropy_u64(), self->recovered, timesource_real_us(timesource_system()));
     starts_write_file(&next, 1, &content);
-    struct span bytes = buf_span(&content);
-    int error = put_file(self->options.data_dir, OWN_FILE, &bytes);
+    int error = small_file_save(self->options.data_dir, OWN_FILE, buf_span(&content));
     buf_release(&content);
     if (error == 0) {
         self->own = next;
@@ -550,18 +544,16 @@ int witness_open(const struct witness_options *options, const struct uuid *disk,
     wheel_timer_init(&self->save_timer, on_save_timer, self);
     wheel_timer_init(&self->tell_timer, on_tell_timer, self);
     wheel_timer_init(&self->record_timer, on_record_timer, self);
-    self->dir_fd = fs_open_dir(options->data_dir);
-    self->saver = saver_new(self->dir_fd, SEEN_FILE);
-    int error = self->dir_fd < 0 ? self->dir_fd : read_own(self, disk);
-    error = error != 0 ? error : read_lists(self, self->dir_fd, SEEN_FILE, &self->seen);
+    self->saver = saver_new(options->data_dir, SEEN_FILE);
+    int error = read_own(self, disk);
+    error = error != 0 ? error : read_lists(self, SEEN_FILE, &self->seen);
     if (error == 0 && self->own.count != 0) {
         error = record_start(self);
     }
     if (error != 0) {
-        log_error(
-            "the start lists cannot be read or written",
-            "dir=\"%s\" files=\"journal/%s %s\" error=%s reason=\"%s\" action=\"not started\"",
-            options->data_dir, OWN_FILE, SEEN_FILE, err_name(error), err_reason(error));
+        log_error("the start lists cannot be read or written",
+                  "dir=\"%s\" files=\"%s %s\" error=%s reason=\"%s\" action=\"not started\"",
+                  options->data_dir, OWN_FILE, SEEN_FILE, err_name(error), err_reason(error));
         witness_close(&self);
         return error;
     }
@@ -590,6 +582,5 @@ void witness_close(struct witness **self)
     }
     hash64_destroy(&witness->meetings);
     starts_release(&witness->seen);
-    fs_close(witness->dir_fd);
     MEM_FREE(*self);
 }

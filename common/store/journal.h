@@ -111,6 +111,8 @@ struct journal_visitor {
      * the frame. Otherwise `known` is NULL, and the group notices the gap in its indexes. */
     void (*on_corrupt)(void *ud, uint64_t position, uint64_t bytes,
                        const struct journal_entry *known);
+    /* A file is damaged or missing in a way that is not reported as a range. */
+    void (*on_flaw)(void *ud, const char *name, const char *problem, const char *remedy);
     void *ud;
 };
 

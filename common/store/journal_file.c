@@ -106,3 +106,16 @@ int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, i
     }
     return error;
 }
+
+/* Not synced, and errors are ignored: a name that is missing or too low raises no alarm. */
+void journal_file_begin(struct journal *journal, uint64_t seq)
+{
+    char from[JOURNAL_NAME_BYTES];
+    char to[JOURNAL_NAME_BYTES];
+    (void) snprintf(from, sizeof(from), "%010" PRIu32 ".begun", (uint32_t) journal->begun_seq);
+    (void) snprintf(to, sizeof(to), "%010" PRIu32 ".begun", (uint32_t) seq);
+    if (fs_rename(NULL, journal->dir_fd, from, to) != 0) {
+        fs_close(fs_open_file(NULL, journal->dir_fd, to, O_WRONLY | O_CREAT));
+    }
+    journal->begun_seq = seq;
+}

@@ -78,6 +78,10 @@ int journal_file_fill(const struct fs_ops *ops, int fd, uint64_t from, uint64_t 
 int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, int fd,
                        struct journal_file_header *header);
 
+/* An empty file <seq>.begun names the newest file that may have frames. Without it, a journal that
+ * has lost this file would look complete. Call this before the first frame is written. */
+void journal_file_begin(struct journal *journal, uint64_t seq);
+
 /* --- journal_index.c: what a file holds --- */
 
 struct journal_control {
@@ -279,6 +283,7 @@ struct journal {
 
     /* used by the writer thread, or by the owner's thread while writer_lent is set */
     struct journal_writer writer;
+    uint64_t begun_seq; /* see journal_file_begin; 0: none. Used by the writer thread */
     struct journal_preparer preparer; /* used by the preparer thread */
 };
 

@@ -5,7 +5,8 @@
  *   at or above it   a torn tail, never acknowledged: copied to trash/, then cut off
  *   below it         corruption: reported and left in place, never cut or deleted
  *
- * What the disk cannot read is corruption, too, wherever it is.
+ * What the disk cannot read is corruption, too, wherever it is. So is what may have been in the
+ * missing part of a file: no power failure makes a file shorter, or removes it.
  *
  * If the last file ends cleanly, new entries are appended to it. Otherwise it gets an end mark, and
  * a new file begins. Every step may be interrupted and repeated with the same result. */
@@ -36,6 +37,8 @@ enum {
 struct recovered {
     struct journal_file_header header;
     uint64_t missing;   /* number of files missing before this one */
+    uint64_t size;      /* on the disk */
+    bool is_gone;       /* the newest file that was begun is missing */
     bool is_indexed;    /* the content of the file was read from its .idx */
     bool is_headless;   /* both headers of the file are damaged */
     bool is_blank;      /* the disk cannot read the headers, and no frame was written after them */
@@ -55,6 +58,14 @@ struct recovery {
     uint64_t durable_upto;
 };
 
+static void report_flaw(const struct recovery *self, const char *name, const char *problem,
+                        const char *remedy)
+{
+    if (self->visitor->on_flaw != NULL) {
+        self->visitor->on_flaw(self->visitor->ud, name, problem, remedy);
+    }
+}
+
 /* --- 1. which files are there --- */
 
 static int compare_recovered(const void *a, const void *b)
@@ -64,25 +75,44 @@ static int compare_recovered(const void *a, const void *b)
     return left->header.seq < right->header.seq ? -1 : left->header.seq > right->header.seq;
 }
 
-static int list_files(struct recovery *self)
+static void add_file(struct recovery *self, const struct recovered *file)
 {
-    struct fs_list list = fs_list_open(self->journal->dir_fd, ".");
-    while (fs_list_next(&list)) {
-        uint64_t seq = 0;
-        if (!journal_name_seq(list.name, ".jnl", &seq)) {
-            continue;
-        }
-        MEM_GROW(self->files, self->count, self->capacity, 64);
-        self->files[self->count] = (struct recovered){.header = {.seq = seq}};
-        journal_scan_init(&self->files[self->count].scan);
-        self->count++;
-    }
+    MEM_GROW(self->files, self->count, self->capacity, 64);
+    self->files[self->count] = *file;
+    journal_scan_init(&self->files[self->count++].scan);
+}
+
+static void sort_files(struct recovery *self)
+{
     if (self->count > 1) {
         qsort(self->files, self->count, sizeof(*self->files), compare_recovered);
     }
     for (size_t i = 1; i < self->count; i++) {
         self->files[i].missing = self->files[i].header.seq - self->files[i - 1].header.seq - 1;
     }
+}
+
+static int list_files(struct recovery *self)
+{
+    struct journal *journal = self->journal;
+    struct fs_list list = fs_list_open(journal->dir_fd, ".");
+    while (fs_list_next(&list)) {
+        char name[JOURNAL_NAME_BYTES];
+        uint64_t seq = 0;
+        if (journal_name_seq(list.name, ".jnl", &seq)) {
+            add_file(self, &(struct recovered){.header = {.seq = seq}});
+        } else if (journal_name_seq(list.name, ".begun", &seq) && seq > journal->begun_seq) {
+            journal->begun_seq = seq;
+        } else if (journal_name_seq(list.name, ".idx", &seq)) {
+            journal_file_name(seq, name);
+            if (!fs_has_file(journal->dir_fd, name)) { /* a release removes the index first */
+                report_flaw(self, name, "the file is missing",
+                            "put it back if you have it. Else its records are copied from other "
+                            "nodes, or reported as damaged");
+            }
+        }
+    }
+    sort_files(self);
     return fs_list_close(&list);
 }
 
@@ -98,6 +128,7 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
     if (fstat(fd, &info) != 0) {
         return err_from_errno(errno);
     }
+    file->size = (uint64_t) info.st_size;
     int error = fs_pread_all(self->journal->ops, fd, block, sizeof(block), 0);
     if (error == 0) {
         error = journal_file_header_get(block, &header);
@@ -127,19 +158,22 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
 
 /* Returns false if there is no .idx, if it belongs to an earlier use of the file, or if the file is
  * shorter than the .idx says. */
-static bool load_index(struct recovery *self, struct recovered *file, int fd)
+static bool load_index(struct recovery *self, struct recovered *file)
 {
     char name[JOURNAL_NAME_BYTES];
     struct buf bytes = {0};
     uint64_t salt = 0;
     uint32_t end = 0;
-    struct stat info;
     journal_index_name(file->header.seq, name);
-    bool is_right = fs_read_file(self->journal->dir_fd, name, INDEX_BYTES_MAX, &bytes) == 0 &&
-                    journal_index_decode(&file->scan.index, buf_span(&bytes), file->header.seq,
-                                         &salt, &end) == 0 &&
-                    (file->is_headless || salt == file->header.salt) && fstat(fd, &info) == 0 &&
-                    (uint64_t) info.st_size >= end && end <= file->header.file_bytes;
+    int error = fs_read_file(self->journal->dir_fd, name, INDEX_BYTES_MAX, &bytes);
+    error = error != 0 ? error
+                       : journal_index_decode(&file->scan.index, buf_span(&bytes), file->header.seq,
+                                              &salt, &end);
+    if (error == ERR_CORRUPT) {
+        report_flaw(self, name, "damaged", "none: it is made again");
+    }
+    bool is_right = error == 0 && (file->is_headless || salt == file->header.salt) &&
+                    file->size >= end && end <= file->header.file_bytes;
     buf_release(&bytes);
     if (!is_right) {
         journal_index_release(&file->scan.index);
@@ -204,7 +238,7 @@ static int load_one(struct recovery *self, struct recovered *file)
         error = 0;
     }
     if (error == 0) {
-        file->is_indexed = load_index(self, file, fd);
+        file->is_indexed = load_index(self, file);
         if (!file->is_indexed) {
             error = scan_one(self, file, name, fd);
         }
@@ -222,6 +256,56 @@ static bool is_unused(const struct recovered *file)
     const struct journal_scan *scan = &file->scan;
     return !file->is_indexed && (!file->is_headless || file->is_blank) && scan->frames == 0 &&
            scan->bad_count == 0 && scan->dirty_end == 0;
+}
+
+static bool is_short(const struct recovered *file)
+{
+    return file->size < file->header.file_bytes;
+}
+
+/* Was the file cut within its frames, or so near their end that more may have followed? */
+static bool has_lost_its_end(const struct recovered *file)
+{
+    uint32_t end = file->scan.dirty_end > file->scan.end ? file->scan.dirty_end : file->scan.end;
+    end = end > JOURNAL_FILE_HEADER_BYTES ? end : JOURNAL_FILE_HEADER_BYTES;
+    return is_short(file) && !file->is_indexed && !file->scan.has_end_mark &&
+           file->size < (uint64_t) end + JOURNAL_FRAME_BYTES;
+}
+
+/* May this file, which is not the first, be given up? One that was cut short had no frames if the
+ * file before it was still in use. */
+static bool is_spare(const struct recovery *self, const struct recovered *file)
+{
+    const struct recovered *before = file - 1;
+    if (file->header.seq <= self->journal->begun_seq && !file->is_blank) {
+        return false;
+    }
+    if (!has_lost_its_end(file)) {
+        return is_unused(file);
+    }
+    return file->scan.frames == 0 && !before->is_indexed && !before->is_headless &&
+           !before->scan.has_end_mark && before->scan.dirty_end == 0 && !has_lost_its_end(before);
+}
+
+/* Add the newest file that was begun, if it is missing. If a later one has frames, release 0.2.0
+ * has continued the journal, and may have released it. */
+static void add_gone(struct recovery *self)
+{
+    uint64_t seq = self->journal->begun_seq;
+    for (size_t i = 0; i < self->count; i++) {
+        const struct recovered *file = &self->files[i];
+        if (file->header.seq == seq || (file->header.seq > seq && !is_unused(file))) {
+            return;
+        }
+    }
+    if (seq != 0) {
+        add_file(self, &(struct recovered){
+                           .header = {.seq = seq, .file_bytes = self->journal->file_bytes},
+                           .is_gone = true,
+                           .is_headless = true,
+                           .is_unreadable = true});
+        sort_files(self);
+    }
 }
 
 /* The end of the range that must consist of intact frames, because it is known to be durable. */
@@ -315,10 +399,20 @@ static void report_missing(struct recovery *self, const struct recovered *file)
     }
 }
 
+static void report_short(const struct recovery *self, const struct recovered *file)
+{
+    char name[JOURNAL_NAME_BYTES];
+    if (is_short(file) && !file->is_corrupt) {
+        journal_file_name(file->header.seq, name);
+        report_flaw(self, name, "cut short", "none: no entry is missing");
+    }
+}
+
 static void report_one(struct recovery *self, const struct recovered *file)
 {
     const struct journal_scan *scan = &file->scan;
     report_missing(self, file);
+    report_short(self, file);
     uint64_t from = 0;
     for (size_t i = 0; i < scan->bad_count; i++) {
         journal_index_visit(&scan->index, self->visitor, from, scan->bad[i].position);
@@ -453,6 +547,13 @@ static int write_index(struct recovery *self, const struct recovered *file)
 static int repair_one(struct recovery *self, struct recovered *file, bool is_active)
 {
     int error = 0;
+    if (file->is_gone) { /* an empty file in its place is reported at every start, too */
+        char name[JOURNAL_NAME_BYTES];
+        journal_file_name(file->header.seq, name);
+        int fd = fs_open_file(self->journal->ops, self->journal->dir_fd, name, O_WRONLY | O_CREAT);
+        fs_close(fd);
+        return fd < 0 ? fd : fs_sync_dir(self->journal->ops, self->journal->dir_fd);
+    }
     if (file->is_indexed || is_active || file->is_unreadable) {
         return 0;
     }
@@ -469,11 +570,12 @@ static int repair_one(struct recovery *self, struct recovered *file, bool is_act
 /* Turn files that were prepared but never used into spare files. */
 static int drop_unused(struct recovery *self)
 {
-    while (self->count > 1 && is_unused(&self->files[self->count - 1])) {
+    while (self->count > 1 && is_spare(self, &self->files[self->count - 1])) {
         struct recovered *file = &self->files[self->count - 1];
         if (file->missing != 0) {
             return 0; /* keep the file: its number shows which files of the sequence are missing */
         }
+        report_short(self, file);
         if (!self->journal->read_only) {
             int error = journal_prepare_recycle(self->journal, &file->header);
             if (error != 0) {
@@ -539,7 +641,7 @@ static int take_over(struct recovery *self)
 {
     struct recovered *last = self->count > 0 ? &self->files[self->count - 1] : NULL;
     bool go_on = last != NULL && !last->is_indexed && !last->is_corrupt && last->cut_at == 0 &&
-                 !last->scan.has_end_mark && !last->scan.is_unreadable;
+                 !last->scan.has_end_mark && !last->scan.is_unreadable && !is_short(last);
     for (size_t i = 0; i < self->count; i++) {
         int error = repair_one(self, &self->files[i], go_on && i + 1 == self->count);
         if (error != 0) {
@@ -553,10 +655,12 @@ static int take_over(struct recovery *self)
     if (error != 0) {
         return error;
     }
-    if (last == NULL) {
-        return begin_new_file(self, 1);
+    error = go_on ? continue_file(self, last)
+                  : begin_new_file(self, last != NULL ? last->header.seq + 1 : 1);
+    if (error == 0) {
+        journal_file_begin(self->journal, self->journal->writer.file.header.seq);
     }
-    return go_on ? continue_file(self, last) : begin_new_file(self, last->header.seq + 1);
+    return error;
 }
 
 static int recover_files(struct recovery *self)
@@ -566,14 +670,19 @@ static int recover_files(struct recovery *self)
         error = load_one(self, &self->files[i]);
     }
     if (error == 0) {
+        add_gone(self);
         error = drop_unused(self);
     }
     if (error != 0) {
         return error;
     }
     for (size_t i = 0; i < self->count; i++) {
-        if (self->files[i].scan.durable_upto > self->durable_upto) {
-            self->durable_upto = self->files[i].scan.durable_upto;
+        const struct recovered *file = &self->files[i];
+        uint64_t durable_upto = has_lost_its_end(file)
+                                    ? journal_position(file->header.seq, file->header.file_bytes)
+                                    : file->scan.durable_upto;
+        if (durable_upto > self->durable_upto) {
+            self->durable_upto = durable_upto;
         }
     }
     for (size_t i = 0; i < self->count; i++) {

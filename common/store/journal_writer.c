@@ -289,6 +289,7 @@ static int writer_rotate(struct journal *journal, uint64_t size)
     journal->next.fd = -1;
     journal_files_add(journal, &self->file.header);
     pthread_mutex_unlock(&journal->lock);
+    journal_file_begin(journal, self->file.header.seq);
     self->end = JOURNAL_FILE_HEADER_BYTES;
     self->is_ended = false;
     self->next_asked = false;

@@ -92,7 +92,10 @@ int chunks_take(struct chunks *self, const char *name)
     }
     buf_release(&heads);
     if (error != 0) {
-        log_error("a chunk file cannot be read", "file=%s error=%s", file->name, err_name(error));
+        log_error(
+            "a chunk file cannot be read",
+            "file=chunks/%s error=%s remedy=\"adminctl cluster status says if records are lost\"",
+            file->name, err_name(error));
         file->is_damaged = true;
     }
     self->bytes += file->bytes;

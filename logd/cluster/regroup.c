@@ -19,6 +19,7 @@ enum {
     STEP_MS = 20,
     TELL_MS = 20000,
     PAUSE_MS = 100,
+    LEAVE_PAUSE_MS = 1000,
     BLOCKED_MS = 1000, /* see is_blocked */
 };
 
@@ -54,6 +55,21 @@ static void on_told(void *ud, enum bus_outcome outcome, const struct bus_message
     }
 }
 
+/* Releases `meta`. */
+static void send_request(struct change *self, struct buf *meta, uint64_t pause_ms)
+{
+    struct regroup *regroup = self->regroup;
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS,
+                               .meta = buf_span(meta)};
+    self->next_ms = loop_now_ms(regroup->logd->loop) + pause_ms;
+    if (bus_request(bus_peer_link(regroup->raftd), &out, TELL_MS, on_told, self, &self->request) !=
+        0) {
+        self->request = 0;
+        self->adds_term = 0;
+    }
+    buf_release(meta);
+}
+
 /* Report these members to the catalogue, in this field of CatalogReplicas. Does nothing if the
  * catalogue cannot be reached. A report has a higher number than all earlier ones of this leader,
  * and of earlier leaders. */
@@ -74,15 +90,29 @@ static void tell(struct change *self, uint32_t field, const struct raft_members 
         all_vote = all_vote && (member->set & RAFT_VOTER) != 0;
     }
     pb_append_varint(&meta, CATALOG_REPLICAS__ALL_VOTE, all_vote);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS,
-                               .meta = buf_span(&meta)};
-    self->next_ms = loop_now_ms(regroup->logd->loop) + PAUSE_MS;
-    if (bus_request(bus_peer_link(regroup->raftd), &out, TELL_MS, on_told, self, &self->request) !=
-        0) {
-        self->request = 0;
-        self->adds_term = 0;
+    send_request(self, &meta, PAUSE_MS);
+}
+
+/* Is this node's replica damaged, and can the others do without it? Its files stay until they have
+ * removed it from the group (place_leave). Only then can the disk take a new one. */
+static bool must_be_replaced(const struct stream *stream, const struct placed *placed)
+{
+    return stream != NULL && stream->is_damaged && stream->incarnation != 0 &&
+           placed->wanted.count > 2 && raft_members_find(&placed->wanted, placed->own) != NULL;
+}
+
+static void ask_to_leave(struct change *self)
+{
+    const struct placed *placed = &self->placed;
+    struct buf meta = {0};
+    pb_append_varint(&meta, CATALOG_REPLICAS__LOG_GROUP, self->log_group);
+    for (unsigned i = 0; i < placed->wanted.count; i++) {
+        pb_append_varint(&meta, CATALOG_REPLICAS__BEFORE, placed->order[i]);
+        if (placed->order[i] != placed->own.node) {
+            pb_append_varint(&meta, CATALOG_REPLICAS__NODES, placed->order[i]);
+        }
     }
-    buf_release(&meta);
+    send_request(self, &meta, LEAVE_PAUSE_MS);
 }
 
 /* --- one step --- */
@@ -296,6 +326,13 @@ static bool step(struct change *self)
     if (stream != NULL && (stream->deleted || stream->deleting || stream->is_removed)) {
         return false;
     }
+    if (must_be_replaced(stream, placed)) {
+        if (self->request == 0 && loop_now_ms(logd->loop) >= self->next_ms &&
+            self->regroup->raftd != NULL && logd->bus != NULL) {
+            ask_to_leave(self);
+        }
+        return true;
+    }
     if (placed->is_settled && self->request == 0) {
         log_info("all replicas of a stream are complete", "log_group=%" PRIu64 " replicas=%u",
                  self->log_group, placed->wanted.count);
@@ -351,7 +388,7 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
 {
     struct change *change = hash64_get(self->changes, log_group);
     if (change == NULL) {
-        if (placed->is_settled) {
+        if (placed->is_settled && !must_be_replaced(streams_find(self->logd, log_group), placed)) {
             return;
         }
         change = MEM_NEW(struct change);

@@ -1,4 +1,4 @@
-/* removed: see the header. Owns the two lists and their copies. Each line has the number of a log
+/* removed: see the header. Owns the two lists. Each line has the number of a log
  * group, the highest incarnation that was removed or stopped, and the highest that began after a
  * removal (0: none). */
 #include "logd/cluster/removed.h"
@@ -11,7 +11,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 #include "logd/base/core.h"
 
 #define CHECK_FORMAT "crc32c %08" PRIx32 "\n"
@@ -22,11 +22,10 @@ enum list_kind { REMOVED, STOPPED, LIST_KINDS };
 
 static const struct list_file {
     const char *name;
-    const char *copy; /* read if the other one is damaged */
     const char *word;
 } FILES[LIST_KINDS] = {
-    [REMOVED] = {"removed-replicas", "removed-replicas.copy", "removed"},
-    [STOPPED] = {"stopped-replicas", "stopped-replicas.copy", "stopped"},
+    [REMOVED] = {"removed-replicas", "removed"},
+    [STOPPED] = {"stopped-replicas", "stopped"},
 };
 
 struct removed {
@@ -56,11 +55,11 @@ static struct removed *change(struct logd *self, uint64_t log_group, enum list_k
     return removed;
 }
 
-static void set_all_unsaved(struct logd *self, enum list_kind kind, bool is_unsaved)
+static void set_all_saved(struct logd *self, enum list_kind kind)
 {
     struct removed *removed;
     for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
-        removed->is_unsaved[kind] = is_unsaved;
+        removed->is_unsaved[kind] = false;
     }
 }
 
@@ -76,26 +75,10 @@ static bool has_unsaved(const struct logd *self, enum list_kind kind)
 }
 
 /* The last line has the checksum of those before it. */
-static bool is_intact(struct span text, size_t *ret_size)
+static void parse(struct logd *self, enum list_kind kind, struct buf *text)
 {
-    char line[CHECK_BYTES + 1];
-    if (text.size < CHECK_BYTES) {
-        return false;
-    }
-    *ret_size = text.size - CHECK_BYTES;
-    (void) snprintf(line, sizeof(line), CHECK_FORMAT,
-                    crc32c_extend(0, span_make(text.data, *ret_size)));
-    return memcmp(line, text.data + *ret_size, CHECK_BYTES) == 0;
-}
-
-static int parse(struct logd *self, enum list_kind kind, struct buf *text)
-{
-    size_t size;
     const char *at = buf_text(text);
-    if (!is_intact(buf_span(text), &size)) {
-        return ERR_BAD_FORMAT; /* after ERR_CORRUPT, logd would rebuild the database */
-    }
-    for (const char *end = at + size; at < end; at++) {
+    for (const char *end = at + text->size - CHECK_BYTES; at < end; at++) {
         char *rest;
         uint64_t log_group = strtoull(at, &rest, 10);
         struct removed *removed = get_or_make(self, log_group);
@@ -105,35 +88,19 @@ static int parse(struct logd *self, enum list_kind kind, struct buf *text)
         self->log_group_max = log_group > self->log_group_max ? log_group : self->log_group_max;
         at = rest;
     }
-    return 0;
-}
-
-static int read_file(struct logd *self, enum list_kind kind, const char *name)
-{
-    struct buf text = {0};
-    /* no limit: whatever was written has fitted into memory */
-    int error = fs_read_file(self->dir_fd, name, SIZE_MAX, &text);
-    if (error == 0) {
-        error = parse(self, kind, &text);
-    }
-    buf_release(&text);
-    return error;
 }
 
 static int read_list(struct logd *self, enum list_kind kind)
 {
     const struct list_file *file = &FILES[kind];
     char event[80];
-    int error = read_file(self, kind, file->name);
-    if (error == 0 || error == ERR_NOT_FOUND) {
-        return 0;
+    struct buf text = {0};
+    int error = small_file_load(self->options.data_dir, file->name, &text);
+    if (error == 0) {
+        parse(self, kind, &text);
     }
-    if (read_file(self, kind, file->copy) == 0) {
-        self->has_removed = true; /* write both files again */
-        set_all_unsaved(self, kind, true);
-        (void) snprintf(event, sizeof(event), "the list of %s replicas is damaged", file->word);
-        log_warn(event, "file=%s/%s error=%s action=\"its copy is used\"", self->options.data_dir,
-                 file->name, err_name(error));
+    buf_release(&text);
+    if (error == 0 || error == ERR_NOT_FOUND) {
         return 0;
     }
     (void) snprintf(event, sizeof(event), "the list of %s replicas and its copy cannot be read",
@@ -208,13 +175,10 @@ static int save_list(struct logd *self, enum list_kind kind)
         return 0; /* the lists only grow */
     }
     buf_printf(&text, CHECK_FORMAT, crc32c_extend(0, buf_span(&text)));
-    int error = fs_write_file(NULL, self->dir_fd, file->copy, buf_span(&text));
-    if (error == 0) {
-        error = fs_write_file(NULL, self->dir_fd, file->name, buf_span(&text));
-    }
+    int error = small_file_save(self->options.data_dir, file->name, buf_span(&text));
     buf_release(&text);
     if (error == 0) {
-        set_all_unsaved(self, kind, false);
+        set_all_saved(self, kind);
     } else {
         char event[80];
         (void) snprintf(event, sizeof(event), "the list of %s replicas cannot be written",

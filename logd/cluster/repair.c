@@ -139,8 +139,10 @@ static void warn_of_silence(struct repairer *self)
 /* No member has sent the next records. They are lost, unless a member did not answer. */
 static void give_up(struct repairer *self, struct stream *stream)
 {
-    if (chunks_is_evicted(self->logd->chunks, &stream->id, self->next)) {
-        /* Their object may be put back into the store: readers and groups wait for it. */
+    uint64_t stored_below = shipped_lacks(&stream->shipped, self->next).first;
+    if (self->next < stored_below) {
+        /* They are read from the store. If it has lost them, their object may be put back. */
+        self->lost_upto = self->lost_upto < stored_below ? self->lost_upto : stored_below - 1;
         (void) ranges_clear_range(stream->corrupt, self->next, self->lost_upto);
         wake(self);
         ask_first(self, self->lost_upto + 1);

@@ -10,6 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/incarnation.h"
 #include "common/wire/pb.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
@@ -26,7 +27,7 @@
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
-enum { DISK_FILE_MAX = 64, FIRST_INCARNATION = 1 };
+enum { FIRST_INCARNATION = 1 };
 
 static const char DISK_FILE[] = "disk-id";
 
@@ -39,7 +40,7 @@ int place_new_disk(struct logd *self)
     struct uuid disk = uuid_random();
     uuid_format(&disk, text);
     buf_printf(&content, "%s\n", text);
-    int error = fs_write_file(NULL, self->dir_fd, DISK_FILE, buf_span(&content));
+    int error = small_file_save(self->options.data_dir, DISK_FILE, buf_span(&content));
     buf_release(&content);
     self->disk = error == 0 ? disk : self->disk;
     return error;
@@ -50,7 +51,7 @@ int place_read_disk(struct logd *self)
     struct buf text = {0};
     /* without its journal, a directory is as empty as a new one */
     int error = fs_has_file(self->dir_fd, "journal")
-                    ? fs_read_file(self->dir_fd, DISK_FILE, DISK_FILE_MAX, &text)
+                    ? small_file_load(self->options.data_dir, DISK_FILE, &text)
                     : ERR_NOT_FOUND;
     if (error == 0) {
         while (text.size > 0 && text.data[text.size - 1] == '\n') {
@@ -141,10 +142,11 @@ static void take_replica(struct placed *self, struct raft_members *list, struct 
     }
 }
 
-static void take_first(struct placed *self, struct span replica, bool is_first)
+/* `position`: in the list of founders or of wanted replicas. */
+static void take_order(struct placed *self, struct span replica, unsigned position)
 {
-    if (is_first) {
-        self->first_node = (uint32_t) pb_find_varint(replica, CATALOG_REPLICA__NODE);
+    if (position < RAFT_MEMBERS_MAX) {
+        self->order[position] = (uint32_t) pb_find_varint(replica, CATALOG_REPLICA__NODE);
     }
 }
 
@@ -167,12 +169,13 @@ void placed_read(struct span told, uint32_t node, const struct uuid *disk,
     memset(ret_placed, 0, sizeof(*ret_placed));
     while (pb_next(&told, &field) == 1) {
         if (field.number == CATALOG_STREAM__FOUNDERS && field.type == PB_BYTES) {
-            take_first(ret_placed, field.bytes,
-                       !ret_placed->is_changed && ret_placed->founders.count == 0);
+            if (!ret_placed->is_changed) {
+                take_order(ret_placed, field.bytes, ret_placed->founders.count);
+            }
             take_replica(ret_placed, &ret_placed->founders, field.bytes, node, disk);
         } else if (field.number == CATALOG_STREAM__PLACEMENT && field.type == PB_BYTES) {
             ret_placed->own = ret_placed->is_changed ? ret_placed->own : (struct raft_id){0, 0};
-            take_first(ret_placed, field.bytes, !ret_placed->is_changed);
+            take_order(ret_placed, field.bytes, ret_placed->wanted.count);
             ret_placed->is_changed = true; /* the founders have no say any more */
             take_replica(ret_placed, &ret_placed->wanted, field.bytes, node, disk);
         } else if (field.number == CATALOG_STREAM__MEMBERS && field.type == PB_BYTES) {
@@ -478,12 +481,12 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
     for (unsigned i = 0; i < STREAM_MEMBERS_MAX; i++) {
         stream->member_nodes[i] = i < placed.members.count ? placed.members.member[i].id.node : 0;
     }
-    if (stream->first_node != placed.first_node) {
-        stream->first_node = placed.first_node;
+    if (stream->first_node != placed.order[0]) {
+        stream->first_node = placed.order[0];
         stream->stays_until_ms = 0;
         handover_look(logd->handover);
     }
-    if (placed.is_changed) {
+    if (placed.is_changed || stream->is_damaged) {
         regroup_take(logd->regroup, stream->log_group, &placed);
     }
     bool is_alone = stream->replica != NULL && !replica_is_member(stream->replica);

@@ -43,14 +43,14 @@ struct placed_repair {
 
 /* What the catalogue says about the replicas of a stream. */
 struct placed {
-    struct raft_members founders; /* none: the only replica is on node 1, and always was */
-    struct raft_members wanted;   /* the replicas that it should have */
-    struct raft_members members;  /* those that are in its group, or may be soon */
-    bool is_changed;              /* the replicas were changed since it began */
-    bool is_settled;              /* the members are the wanted ones, and all vote */
-    uint32_t incarnation;         /* the highest one that was given */
-    uint32_t first_node;          /* of the wanted ones, in the catalogue's order; 0: none */
-    struct raft_id own;           /* the replica that belongs to this disk; node 0: none */
+    struct raft_members founders;     /* none: the only replica is on node 1, and always was */
+    struct raft_members wanted;       /* the replicas that it should have */
+    struct raft_members members;      /* those that are in its group, or may be soon */
+    bool is_changed;                  /* the replicas were changed since it began */
+    bool is_settled;                  /* the members are the wanted ones, and all vote */
+    uint32_t incarnation;             /* the highest one that was given */
+    uint32_t order[RAFT_MEMBERS_MAX]; /* the nodes of the wanted ones, as in the catalogue */
+    struct raft_id own;               /* the replica that belongs to this disk; node 0: none */
     struct placed_repair repair;
 };
 /* Read a CatalogStream. `disk` is this node's disk. It is used to find ret_placed->own, and may be

@@ -17,6 +17,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
@@ -50,6 +51,7 @@ struct recovery {
     struct damaged_bytes *unknown; /* damaged ranges of unknown log groups */
     size_t unknown_count;
     int error;
+    char dir[4100]; /* of the journal */
 };
 
 /* --- what the journal reports --- */
@@ -91,9 +93,11 @@ static void recovery_on_corrupt(void *ud, uint64_t position, uint64_t bytes,
 {
     struct recovery *self = ud;
     log_error("the journal is damaged",
-              "position=%" PRIx64 " bytes=%" PRIu64 " log_group=%" PRIu64
-              " action=\"nothing is changed; reads of this part return CORRUPT\"",
-              position, bytes, known != NULL ? known->group : 0);
+              "file=\"%s/%010" PRIu64 ".jnl\" position=%" PRIx64 " bytes=%" PRIu64
+              " log_group=%" PRIu64
+              " action=\"its records are copied from other replicas; else reads return CORRUPT\""
+              " remedy=\"adminctl cluster status says if something is lost\"",
+              self->dir, position >> 32, position, bytes, known != NULL ? known->group : 0);
     founds_note_damage(self->founds, known);
     if (known == NULL) {
         self->unknown = mem_resize(self->unknown, self->unknown_count + 1, sizeof(*self->unknown));
@@ -105,6 +109,12 @@ static void recovery_on_corrupt(void *ud, uint64_t position, uint64_t bytes,
         extent.is_damaged = true;
         recovery_on_extent(self, &extent);
     }
+}
+
+static void recovery_on_flaw(void *ud, const char *name, const char *problem, const char *remedy)
+{
+    const struct recovery *self = ud;
+    small_file_log_damage(self->dir, name, problem, remedy);
 }
 
 /* --- ends and holes of a stream --- */
@@ -559,14 +569,15 @@ static void warn_of_small_disk(const struct logd *logd)
 static int recovery_open_journal(struct recovery *self)
 {
     struct logd *logd = self->logd;
-    char dir[4100];
-    (void) snprintf(dir, sizeof(dir), "%s/journal", logd->options.data_dir);
+    const char *dir = self->dir;
+    (void) snprintf(self->dir, sizeof(self->dir), "%s/journal", logd->options.data_dir);
     struct journal_options options = logd->options.journal;
     options.dir = dir;
     struct journal_visitor visitor = {
         .on_extent = recovery_on_extent,
         .on_control = recovery_on_control,
         .on_corrupt = recovery_on_corrupt,
+        .on_flaw = recovery_on_flaw,
         .ud = self,
     };
     struct journal_recovery found = {0};

@@ -45,6 +45,13 @@ static const struct stored *run_find(const struct cold_run *run, uint64_t offset
     return at < run->count && run->items[at].base <= offset ? &run->items[at] : NULL;
 }
 
+/* The name of the file, if it is a chunk. */
+static const char *place_of_damage(const struct stream *self, const struct cold_run *run)
+{
+    const struct chunk_place *place = chunks_find(self->logd->chunks, &self->id, run->first);
+    return run->in_chunk && place != NULL ? chunks_file_name(place) : "read from the disk";
+}
+
 /* The run lacks these records. Mark them as damaged, unless there is another copy. Of the record at
  * `offset` there is none that can be read: cold_get has looked for it. */
 static void note_gap(struct stream *self, const struct cold_run *run, uint64_t offset,
@@ -57,7 +64,7 @@ static void note_gap(struct stream *self, const struct cold_run *run, uint64_t o
     for (struct range lacks; (lacks = shipped_lacks(&self->shipped, first)).first < end;
          first = lacks.last + 1) {
         lacks.last = lacks.last < end ? lacks.last : end - 1;
-        stream_note_corrupt(self, lacks.first, lacks.last, "read from the disk");
+        stream_note_corrupt(self, lacks.first, lacks.last, place_of_damage(self, run));
     }
 }
 
@@ -138,6 +145,17 @@ static int read_run(struct stream *self, uint64_t offset, uint64_t stored_below,
     return error;
 }
 
+/* Where the damage at `first` ends: what can be read is not lost. */
+static uint64_t damage_end(const struct cold_run *run, uint64_t first, uint64_t end)
+{
+    end = run->end < end ? run->end : end;
+    for (size_t i = 0; i < run->count; i++) {
+        bool follows = run->items[i].base + run->items[i].count > first && run->items[i].base < end;
+        end = follows ? run->items[i].base : end;
+    }
+    return end;
+}
+
 int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_run)
 {
     struct logd *logd = self->logd;
@@ -149,6 +167,12 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
                   "log_group=%" PRIu64 " offset=%" PRIu64
                   " action=\"they are read from the object store\"",
                   self->log_group, offset);
+        if (has_others(self) && read_run(self, offset, 0, ret_run) == 0 && ret_run->damaged &&
+            run_find(ret_run, offset) == NULL) {
+            /* the disk gets them again from another replica */
+            stream_note_corrupt(self, offset, damage_end(ret_run, offset, self->shipped.end) - 1,
+                                place_of_damage(self, ret_run));
+        }
     }
     if (error != 0) {
         return error;
@@ -174,11 +198,7 @@ void stream_note_missing(struct stream *self, uint64_t first, uint64_t end)
     if (error != 0) {
         return;
     }
-    end = run.end < end ? run.end : end;
-    for (size_t i = 0; i < run.count; i++) { /* what can be read is not lost */
-        bool follows = run.items[i].base + run.items[i].count > first && run.items[i].base < end;
-        end = follows ? run.items[i].base : end;
-    }
+    end = damage_end(&run, first, end);
     if (first < end) {
         stream_note_corrupt(self, first, end - 1, "missing in the object store, too");
     }

@@ -548,8 +548,10 @@ void stream_note_corrupt(struct stream *self, uint64_t first, uint64_t last, con
     }
     stream_mark_corrupt(self, first, last);
     (*self->logd->count.corrupt_ranges)++;
-    log_error("stored records are damaged",
-              "log_group=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64
-              " why=\"%s\" action=\"the range answers CORRUPT, all else is served\"",
-              self->log_group, first, last, why);
+    log_error(
+        "stored records are damaged",
+        "log_group=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64
+        " why=\"%s\" action=\"the range answers CORRUPT, all else is served\""
+        " remedy=\"none if another replica has them; else a backup. adminctl fsck names the file\"",
+        self->log_group, first, last, why);
 }

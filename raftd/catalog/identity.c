@@ -7,7 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 
 enum { IDENTITY_FILE_MAX = 64 };
 
@@ -15,10 +15,10 @@ static const char IDENTITY_CLUSTER_FILE[] = "cluster-id";
 static const char IDENTITY_NODE_FILE[] = "node-id";
 
 /* Read the file without its newline. *ret_found: does it exist? */
-static int identity_read_file(int dir_fd, const char *name, struct buf *out, bool *ret_found)
+static int identity_read_file(const char *dir, const char *name, struct buf *out, bool *ret_found)
 {
     buf_reset(out);
-    int error = fs_read_file(dir_fd, name, IDENTITY_FILE_MAX, out);
+    int error = small_file_load(dir, name, out);
     if (error == ERR_NOT_FOUND) {
         *ret_found = false;
         return 0;
@@ -27,7 +27,7 @@ static int identity_read_file(int dir_fd, const char *name, struct buf *out, boo
         out->size--;
     }
     *ret_found = error == 0;
-    return error == ERR_TOO_LARGE ? ERR_BAD_FORMAT : error;
+    return error;
 }
 
 int identity_read(const char *data_dir, struct identity *ret_identity, struct buf *problem)
@@ -35,17 +35,13 @@ int identity_read(const char *data_dir, struct identity *ret_identity, struct bu
     struct identity identity = {0};
     struct buf content = {0};
     const char *name = IDENTITY_CLUSTER_FILE;
-    int dir_fd = fs_open_dir(data_dir);
-    int error = dir_fd < 0 ? dir_fd : 0;
-    if (error == 0) {
-        error = identity_read_file(dir_fd, name, &content, &identity.has_cluster);
-    }
+    int error = identity_read_file(data_dir, name, &content, &identity.has_cluster);
     if (error == 0 && identity.has_cluster) {
         error = uuid_parse(buf_span(&content), &identity.cluster);
     }
     if (error == 0) {
         name = IDENTITY_NODE_FILE;
-        error = identity_read_file(dir_fd, name, &content, &identity.has_node);
+        error = identity_read_file(data_dir, name, &content, &identity.has_node);
     }
     if (error == 0 && identity.has_node) {
         error = str_to_u64(buf_span(&content), &identity.node);
@@ -58,7 +54,6 @@ int identity_read(const char *data_dir, struct identity *ret_identity, struct bu
         *ret_identity = identity;
     }
     buf_release(&content);
-    fs_close(dir_fd);
     return error;
 }
 
@@ -68,10 +63,10 @@ int identity_write(const char *data_dir, const struct uuid *cluster, uint64_t no
     char text[IDENTITY_FILE_MAX];
     uuid_format(cluster, uuid);
     (void) snprintf(text, sizeof(text), "%s\n", uuid);
-    int error = fs_save(data_dir, IDENTITY_CLUSTER_FILE, span_of(text));
+    int error = small_file_save(data_dir, IDENTITY_CLUSTER_FILE, span_of(text));
     if (error == 0) {
         (void) snprintf(text, sizeof(text), "%" PRIu64 "\n", node);
-        error = fs_save(data_dir, IDENTITY_NODE_FILE, span_of(text));
+        error = small_file_save(data_dir, IDENTITY_NODE_FILE, span_of(text));
     }
     return error;
 }

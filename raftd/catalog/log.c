@@ -4,12 +4,14 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/replica/stop.h"
+#include "common/run/small_file.h"
 
 /* Times of a group. Election timeouts are long, so that a busy machine does not cause new
  * elections. Heartbeats are far apart, because they are what wakes an idle machine most often. */
@@ -25,6 +27,8 @@ struct catalog_log {
     int found_error;
     uint64_t applied_position;
     bool is_tail_damaged; /* there is a damaged range behind the last entry */
+    bool is_vote_damaged; /* a damaged range may have had the newest hard state */
+    const char *dir;      /* of the journal, while it is opened */
     bool is_disordered;   /* entries are not in order of index: several replicas wrote this log */
 };
 
@@ -49,18 +53,29 @@ static void catalog_log_on_control(void *ud, const struct journal_entry *entry)
     if (entry->type == JOURNAL_HARD_STATE && entry->group == CATALOG_LOG_GROUP) {
         int error = replica_found_hard(&self->found, entry);
         self->found_error = error != 0 ? error : self->found_error;
+        self->is_vote_damaged = false;
     }
+}
+
+static void catalog_log_on_flaw(void *ud, const char *name, const char *problem, const char *remedy)
+{
+    small_file_log_damage(((const struct catalog_log *) ud)->dir, name, problem, remedy);
 }
 
 static void catalog_log_on_corrupt(void *ud, uint64_t position, uint64_t bytes,
                                    const struct journal_entry *known)
 {
-    (void) position;
+    struct catalog_log *self = (struct catalog_log *) ud;
+    char name[32];
     (void) bytes;
+    (void) snprintf(name, sizeof(name), "%010" PRIu64 ".jnl", position >> 32);
+    catalog_log_on_flaw(self, name, "damaged, cut short or missing",
+                        "none, unless an error follows");
+    self->is_vote_damaged |= known == NULL || known->type == JOURNAL_HARD_STATE;
     /* All entries in this journal belong to this log. So damage can only be ignored if it certainly
      * did not hit an entry. */
     if (known == NULL || known->type == JOURNAL_ENTRY) {
-        ((struct catalog_log *) ud)->is_tail_damaged = true;
+        self->is_tail_damaged = true;
     }
 }
 
@@ -168,10 +183,12 @@ int catalog_log_open(const struct journal_options *options, uint32_t joined,
 {
     struct catalog_log *self = MEM_NEW(struct catalog_log);
     self->handlers = *handlers;
+    self->dir = options->dir;
     struct journal_visitor visitor = {
         .on_extent = catalog_log_on_extent,
         .on_control = catalog_log_on_control,
         .on_corrupt = catalog_log_on_corrupt,
+        .on_flaw = catalog_log_on_flaw,
         .ud = self,
     };
     int error = journal_open(options, &visitor, ret_recovery, &self->journal);
@@ -437,6 +454,11 @@ void catalog_log_submit(struct catalog_log *self)
 struct raft_id catalog_log_id(const struct catalog_log *self)
 {
     return self->id;
+}
+
+bool catalog_log_may_lack_vote(const struct catalog_log *self)
+{
+    return self->is_vote_damaged;
 }
 
 bool catalog_log_only_learns(const struct catalog_log *self)

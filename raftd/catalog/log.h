@@ -89,6 +89,8 @@ void catalog_log_submit(struct catalog_log *self);
 struct raft_id catalog_log_id(const struct catalog_log *self);
 /* Is this node only a learner without a priority? Then no other node relies on this log. */
 bool catalog_log_only_learns(const struct catalog_log *self);
+/* Was there damage where the newest hard state may have been? */
+bool catalog_log_may_lack_vote(const struct catalog_log *self);
 /* If this node is outside the group, give it a new incarnation, and keep the log. So no copy of the
  * data directory has an ID that may vote later. Call it before catalog_log_replay. Returns 0, or
  * an error of replica_open_member. */

@@ -12,6 +12,7 @@
 #include "common/base/str.h"
 #include "common/daemon/witness.h"
 #include "common/run/log.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/catalog.pb-c.h"
@@ -63,6 +64,7 @@ static int recovery_lock(struct recovery *self)
         return fd;
     }
     self->lock_fd = fd;
+    small_files_mend(self->data_dir);
     return 0;
 }
 
@@ -147,7 +149,7 @@ static int recovery_load_db(struct recovery *self)
 
 int recovery_write_copy(const struct recovery *self, struct span copy)
 {
-    return fs_save(self->data_dir, REPLACE_COPY_FILE, copy);
+    return small_file_save(self->data_dir, REPLACE_COPY_FILE, copy);
 }
 
 static int recovery_take_copy(struct recovery *self, struct span copy)
@@ -173,7 +175,7 @@ static int recovery_take_copy(struct recovery *self, struct span copy)
 static int recovery_load_copy(struct recovery *self)
 {
     struct buf copy = {0};
-    int error = fs_load(self->data_dir, REPLACE_COPY_FILE, REPLACE_COPY_MAX, &copy);
+    int error = small_file_load(self->data_dir, REPLACE_COPY_FILE, &copy);
     if (error == 0) {
         struct span state = pb_find_bytes(buf_span(&copy), CATALOG_COPY__STATE);
         /* without an ID, the copy is refused when it is taken */
@@ -236,6 +238,7 @@ static int recovery_open_log(struct recovery *self)
         log_error("the journal cannot be opened", "dir=\"%s\" error=%s reason=\"%s\" remedy=\"%s\"",
                   dir, err_name(error), err_reason(error),
                   error == ERR_BAD_FORMAT ? "start the version that wrote it, or a newer one"
+                  : error == ERR_CORRUPT  ? "restore the data directory from a copy"
                                           : "check the disk, its free space and the permissions");
         return error;
     }
@@ -402,7 +405,7 @@ static int recovery_begin_anew(struct recovery *self, const struct identity *ide
                   : self->identity != NULL ? "node-key"
                                            : "db",
                   "restore journal/ from a copy; or, to start an empty cluster, remove cluster-id, "
-                  "node-id, node-key and db");
+                  "node-id, node-key, node-key.copy and db");
         return ERR_WRONG_CLUSTER;
     }
     return recovery_bootstrap(self);
@@ -483,6 +486,35 @@ static int recovery_follow(struct recovery *self, const struct identity *identit
     return error != 0 ? error : identity_write(self->data_dir, cluster, node);
 }
 
+static int recovery_use_log(struct recovery *self, const struct identity *identity)
+{
+    int error = recovery_open_log(self);
+    return error != 0             ? error
+           : self->joined != NULL ? recovery_follow(self, identity)
+                                  : recovery_join_parts(self, identity);
+}
+
+/* Give up a damaged log if the other nodes can be a majority without this one. The new log has
+ * another incarnation, so the votes and entries that are lost do not count any more. An old copy
+ * keeps its log, because its verdict would go with it. */
+static int recovery_use_or_replace_log(struct recovery *self, const struct identity *identity)
+{
+    int error = recovery_use_log(self, identity);
+    const struct cluster_table *nodes = catalog_nodes(self->catalog);
+    bool is_damaged = error == ERR_CORRUPT || (error == 0 && catalog_log_may_lack_vote(self->log));
+    if (!is_damaged || self->identity == NULL || nodes == NULL || nodes->node_count < 3 ||
+        witness_has_verdict(self->data_dir)) {
+        return error;
+    }
+    log_warn("the damaged log of the catalogue is given up",
+             "dir=\"%s/journal\" action=\"moved to journal.bad; the other nodes send a new one\" "
+             "remedy=\"none if they have a majority; else adminctl cluster recover\"",
+             self->data_dir);
+    catalog_log_close(&self->log);
+    error = replace_put_log_aside(self->data_dir);
+    return error != 0 ? error : recovery_use_log(self, identity);
+}
+
 int recovery_run(struct recovery *self)
 {
     self->lock_fd = -1;
@@ -507,11 +539,7 @@ int recovery_run(struct recovery *self)
         error = recovery_load_mirror(self);
     }
     if (error == 0) {
-        error = recovery_open_log(self);
-    }
-    if (error == 0) {
-        error = self->joined != NULL ? recovery_follow(self, &identity)
-                                     : recovery_join_parts(self, &identity);
+        error = recovery_use_or_replace_log(self, &identity);
     }
     if (error == 0 && self->store != NULL) {
         int saved = catalog_store_commit(self->store, self->catalog);

@@ -6,8 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
-#include "common/store/saver.h"
+#include "common/run/saver.h"
 #include "common/wire/mode.h"
 #include "raftd/catalog/recovery.h"
 #include "raftd/catalog/replace.h"
@@ -18,30 +17,18 @@ enum { RETRY_MS = 60000, RENEW_MS = 100 };
 static int save_copy(struct catalog_release *self, const struct recovery *parts)
 {
     struct buf copy = {0};
-    self->dir_fd = fs_open_dir(parts->data_dir);
-    if (self->dir_fd < 0) {
-        return self->dir_fd != ERR_AGAIN ? self->dir_fd : ERR_IO;
-    }
     catalog_write_copy(parts->catalog, (struct span){0}, &copy);
-    self->saver = saver_new(self->dir_fd, REPLACE_COPY_FILE);
+    self->saver = saver_new(parts->data_dir, REPLACE_COPY_FILE);
     saver_begin(self->saver, buf_span(&copy));
     self->copy_bytes = copy.size;
     buf_release(&copy);
     return ERR_AGAIN;
 }
 
-static void save_end(struct catalog_release *self)
-{
-    if (self->saver != NULL) {
-        saver_destroy(&self->saver);
-        fs_close(self->dir_fd);
-    }
-}
-
 void catalog_release_cancel(struct catalog_release *self)
 {
     self->position = self->saver != NULL ? 0 : self->position;
-    save_end(self);
+    saver_destroy(&self->saver);
 }
 
 void catalog_release_turn(struct catalog_release *self, const struct recovery *parts,
@@ -65,7 +52,7 @@ void catalog_release_turn(struct catalog_release *self, const struct recovery *p
     if (error == ERR_AGAIN) {
         return;
     }
-    save_end(self);
+    saver_destroy(&self->saver);
     if (error != 0) {
         log_warn("the catalogue cannot be saved",
                  "dir=\"%s\" error=%s action=\"the journal keeps all entries; tried again\"",

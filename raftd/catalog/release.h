@@ -15,7 +15,6 @@ struct catalog_release {
     uint64_t copy_bytes; /* of the last copy */
     uint64_t position;   /* of the last entry in that copy; 0: the files before it are released */
     struct saver *saver; /* writes that copy, so that a slow disk delays no heartbeat; NULL: done */
-    int dir_fd;          /* of the saver */
 };
 
 /* Call it in each turn, before the log is submitted. */

@@ -11,6 +11,7 @@
 
 #include "common/base/err.h"
 #include "common/run/log.h"
+#include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/wire/fields.h"
@@ -74,6 +75,16 @@ int replace_remove_folder(const char *data_dir, const char *name)
     return error;
 }
 
+int replace_put_log_aside(const char *data_dir)
+{
+    int error = replace_remove_folder(data_dir, "journal.bad");
+    int dir_fd = error != 0 ? error : fs_open_dir(data_dir);
+    error = dir_fd < 0 ? dir_fd : fs_rename(NULL, dir_fd, "journal", "journal.bad");
+    error = error != 0 ? error : fs_sync_dir(NULL, dir_fd);
+    fs_close(dir_fd);
+    return error;
+}
+
 /* --- the generation that is awaited --- */
 
 int replace_read_awaited(const char *data_dir, uint64_t *ret_generation)
@@ -103,10 +114,10 @@ int replace_write_awaited(const char *data_dir, uint64_t generation)
 
 int replace_prepare(const char *data_dir, struct span copy)
 {
-    return put_file(data_dir, NEXT_FILE, copy);
+    return small_file_save(data_dir, NEXT_FILE, copy);
 }
 
-/* The last step renames the file, so all others may be repeated. */
+/* The last step removes the file, so all others may be repeated. */
 static int take(const char *data_dir, const struct journal_options *journal, struct span copy)
 {
     char dir[PATH_BYTES];
@@ -119,17 +130,14 @@ static int take(const char *data_dir, const struct journal_options *journal, str
         error = catalog_log_create(&options, pb_find_bytes(copy, CATALOG_COPY__LOG));
     }
     error = error != 0 ? error : replace_write_awaited(data_dir, 0);
-    int dir_fd = error != 0 ? error : fs_open_dir(data_dir);
-    error = dir_fd < 0 ? dir_fd : fs_rename(NULL, dir_fd, NEXT_FILE, REPLACE_COPY_FILE);
-    error = error != 0 ? error : fs_sync_dir(NULL, dir_fd);
-    fs_close(dir_fd);
-    return error;
+    error = error != 0 ? error : small_file_save(data_dir, REPLACE_COPY_FILE, copy);
+    return error != 0 ? error : put_file(data_dir, NEXT_FILE, (struct span){0});
 }
 
 int replace_finish(const char *data_dir, const struct journal_options *journal)
 {
     struct buf copy = {0};
-    int error = fs_load(data_dir, NEXT_FILE, REPLACE_COPY_MAX, &copy);
+    int error = small_file_load(data_dir, NEXT_FILE, &copy);
     if (error == ERR_NOT_FOUND) {
         return 0;
     }

@@ -11,7 +11,6 @@
 #include "common/store/journal.h"
 
 #define REPLACE_COPY_FILE "catalogue-copy"
-enum { REPLACE_COPY_MAX = 256 << 20 };
 
 /* Store a CatalogCopy for the next start. Returns 0 or an error of the file system. */
 int replace_prepare(const char *data_dir, struct span copy);
@@ -27,5 +26,7 @@ int replace_write_awaited(const char *data_dir, uint64_t generation);
 /* Remove a folder of the data directory, as a whole or not at all. Returns 0 also if there is
  * none. */
 int replace_remove_folder(const char *data_dir, const char *name);
+/* Rename the folder of a damaged log to journal.bad, which replaces an earlier one. */
+int replace_put_log_aside(const char *data_dir);
 
 #endif

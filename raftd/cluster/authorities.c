@@ -10,7 +10,7 @@
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 #include "common/tls/authority.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -21,7 +21,6 @@ enum {
     ACTIVE_MAX = 8, /* most authorities that sign at the same time */
     /* most authorities in all; retired ones are kept, so that no other node can bring them back */
     ALL_MAX = 1024,
-    FILE_MAX = 1 << 20,
     NAMES_MAX = 17, /* 8 of frontd, 8 of its tls.names, and one of raftd */
     NAME_SIZE = 254,
 };
@@ -157,7 +156,7 @@ static int entries_save(const struct authorities *self)
 {
     struct buf content = {0};
     entries_write(self, &content);
-    int result = fs_save(self->data_dir, FILE_NAME, buf_span(&content));
+    int result = small_file_save(self->data_dir, FILE_NAME, buf_span(&content));
     buf_erase(&content);
     if (result != 0) {
         log_error("the certificate authorities cannot be saved", "dir=\"%s\" error=%s",
@@ -231,7 +230,7 @@ int authorities_open(struct bus *bus, const char *data_dir, struct authorities *
     struct authorities *self = MEM_NEW(struct authorities);
     self->bus = bus;
     self->data_dir = mem_strdup(data_dir);
-    int result = fs_load(data_dir, FILE_NAME, FILE_MAX, &content);
+    int result = small_file_load(data_dir, FILE_NAME, &content);
     if (result == 0) {
         result = entries_merge(self, buf_span(&content), &is_changed);
     }

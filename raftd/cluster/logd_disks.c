@@ -4,12 +4,10 @@
 
 #include "common/base/err.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-
-enum { FILE_BYTES_MAX = 1 << 20 };
 
 static const char FILE_NAME[] = "logd-disks";
 
@@ -84,13 +82,13 @@ Railgun__LogdDisks *logd_disks_note(const char *data_dir, const struct catalog *
     Railgun__LogdDisks *disks = NULL;
     struct buf before = {0};
     struct buf list = {0};
-    int error = fs_load(data_dir, FILE_NAME, FILE_BYTES_MAX, &before);
+    int error = small_file_load(data_dir, FILE_NAME, &before);
     if (error == 0 && scan_check(buf_span(&before), &railgun__logd_disks__descriptor, NULL) == 0) {
         buf_append(&list, buf_span(&before)); /* a damaged list begins again */
     }
     bool is_complete = note(&list, catalog, watch);
     if (!span_equal(buf_span(&list), buf_span(&before))) {
-        error = fs_save(data_dir, FILE_NAME, buf_span(&list));
+        error = small_file_save(data_dir, FILE_NAME, buf_span(&list));
     }
     if (error != 0) {
         log_warn("the list of logd's disks cannot be written",

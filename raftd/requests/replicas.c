@@ -1,6 +1,6 @@
 /* replicas: decides which nodes have the replicas of a stream. In BUS_CATALOG_REPLICAS the leader
- * of a stream says which replicas it adds to the group of the stream's log, and which are in it. An
- * operator chooses their nodes with MOVE_STREAM. */
+ * of a stream says which replicas it adds to the group of the stream's log, and which are in it;
+ * and a damaged replica asks to leave. An operator chooses their nodes with MOVE_STREAM. */
 #include "raftd/requests/handle.h"
 
 #include <inttypes.h>
@@ -25,15 +25,32 @@ void handle_replicas_reply(struct raftd *self, uint64_t ticket,
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
 }
 
+/* May the stream do without a damaged replica? `before` has the nodes that should have one now, and
+ * `nodes` the others. The reconciler then gives the stream a new replica. */
+static int check_leaving(struct raftd *self, const Railgun__CatalogReplicas *request)
+{
+    const struct catalog *catalog = raftd_catalog(self);
+    if (request->n_before != request->n_nodes + 1 || request->n_before < CATALOG_REPLICAS_USUAL) {
+        return ERR_BAD_REQUEST; /* otherwise only raftd places replicas */
+    }
+    bool may = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN && !catalog_is_on_hold(catalog);
+    for (size_t i = 0; may && i < request->n_nodes; i++) {
+        may = survey_can_take_replicas(raftd_survey(self), request->nodes[i]);
+    }
+    return may ? 0 : ERR_NO_QUORUM;
+}
+
 void handle_replicas(struct raftd *self, const struct bus_message *message)
 {
     Railgun__CatalogReplicas *request = NULL;
     int error = SCAN_UNPACK(message->meta, railgun__catalog_replicas, &request);
-    if (error == 0 && (request->n_adds != 0) + (request->n_members != 0) != 1) {
+    if (error == 0 &&
+        (request->repair != NULL ||
+         (request->n_adds != 0) + (request->n_members != 0) + (request->n_nodes != 0) != 1)) {
         error = ERR_BAD_REQUEST;
     }
-    if (error == 0 && (request->n_nodes != 0 || request->repair != NULL)) {
-        error = ERR_BAD_REQUEST; /* only raftd places replicas */
+    if (error == 0 && request->n_nodes != 0) {
+        error = check_leaving(self, request);
     }
     if (error != 0) {
         handle_refuse(self, message->ticket, error, NULL);

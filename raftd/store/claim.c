@@ -26,6 +26,9 @@ static const char OTHER[] =
 static const char ELSEWHERE[] =
     "at this address, this node sees another store than the node that leads the catalogue: it "
     "stores and deletes nothing there. If it is a folder, mount the same file system on all nodes";
+static const char WRONG_KEY[] =
+    "this node has another master key than others, so a file `object-store` is damaged: nothing is "
+    "stored or deleted there. Start all nodes, or `adminctl store take-over --key FILE --yes`";
 static const char WAITS[] =
     "uploads begin when it is sure that no copy of this cluster uses the store: usually 2 minutes "
     "after raftd has started";
@@ -80,16 +83,17 @@ static bool is_on_hold(const struct claim *self)
 static bool may_change(const struct claim *self)
 {
     return self->owner.state != OWNER_OTHER && !is_on_hold(self) &&
-           loop_now_ms(self->loop) < self->until_ms;
+           !object_store_doubts_key(self->store) && loop_now_ms(self->loop) < self->until_ms;
 }
 
 static void allow(struct claim *self)
 {
-    const char *why = !object_store_is_set(self->store)  ? ""
-                      : is_on_hold(self)                 ? ON_HOLD
-                      : self->owner.state == OWNER_OTHER ? OTHER
-                      : self->misses >= MISSES_MAX       ? ELSEWHERE
-                                                         : "";
+    const char *why = !object_store_is_set(self->store)      ? ""
+                      : is_on_hold(self)                     ? ON_HOLD
+                      : object_store_doubts_key(self->store) ? WRONG_KEY
+                      : self->owner.state == OWNER_OTHER     ? OTHER
+                      : self->misses >= MISSES_MAX           ? ELSEWHERE
+                                                             : "";
     bool is_bad = why[0] != '\0' && !is_on_hold(self);
     bool waits = why[0] == '\0' && !may_change(self) && self->owner.has_seen;
     object_store_allow(self->store, may_change(self), waits, waits ? WAITS : why);
@@ -207,7 +211,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
 static void look(struct claim *self)
 {
     if (!self->is_busy && object_store_is_set(self->store) && raftd_leads(self->raftd) &&
-        !is_on_hold(self)) {
+        !is_on_hold(self) && !object_store_doubts_key(self->store)) {
         self->asked_ms = loop_now_ms(self->loop);
         self->is_busy = object_store_ask_owner(self->store, NULL, on_found, self) == 0;
     }
@@ -337,7 +341,11 @@ void claim_on_event(struct claim *self, struct bus_link *link, const struct bus_
         follow(self, message->meta);
         return;
     }
+    bool doubted_key = object_store_doubts_key(self->store);
     object_store_on_event(self->store, link, message);
+    if (doubted_key != object_store_doubts_key(self->store)) {
+        allow(self);
+    }
     claim_drop_old_keys(self);
     if (message->type != RAILGUN__BUS_TYPE__BUS_TIER_STATE) {
         return;

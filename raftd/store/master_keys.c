@@ -1,6 +1,10 @@
 /* master_keys: see the header. Owns nothing. Must never drop a key that a stream may need. */
 #include "raftd/store/master_keys.h"
 
+#include <string.h>
+
+#include "common/chunk/key.h"
+
 static struct span newest(const Railgun__StoreSettings *settings)
 {
     return span_make(settings->master_key.data, settings->master_key.len);
@@ -36,4 +40,19 @@ void master_keys_join(const Railgun__StoreSettings *theirs, const Railgun__Store
             buf_append(out, key);
         }
     }
+}
+
+struct master_key_sign master_key_sign(const Railgun__StoreSettings *settings)
+{
+    struct master_key_sign sign = {0};
+    if (settings != NULL && settings->master_key.len == MASTER_KEY_BYTES) {
+        sign.made_us = settings->has_key_made_us ? settings->key_made_us : settings->changed_us;
+        chunk_master_name(settings->master_key.data, sign.name);
+    }
+    return sign;
+}
+
+bool master_key_contradicts(const struct master_key_sign *a, const struct master_key_sign *b)
+{
+    return a->made_us == b->made_us && memcmp(a->name, b->name, sizeof(a->name)) != 0;
 }

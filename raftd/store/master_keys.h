@@ -19,4 +19,14 @@ bool master_keys_has(const Railgun__StoreSettings *settings, struct span key);
 void master_keys_join(const Railgun__StoreSettings *theirs, const Railgun__StoreSettings *mine,
                       bool is_done, struct buf *out);
 
+/* Tells master keys apart, without being secret. Zeroed: there is no key. */
+struct master_key_sign {
+    uint64_t made_us;
+    uint8_t name[8];
+};
+/* `settings` may be NULL. */
+struct master_key_sign master_key_sign(const Railgun__StoreSettings *settings);
+/* Two keys that were made at the same time are one key, so one of them is damaged. */
+bool master_key_contradicts(const struct master_key_sign *a, const struct master_key_sign *b);
+
 #endif

@@ -12,11 +12,12 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -26,7 +27,6 @@
 #include "raftd/store/master_keys.h"
 
 enum {
-    FILE_MAX = 1 << 16,
     CACHE_KEY_SIZE = 32,
     CHECK_MS_MAX = 8000,
     PUT_MS_MAX = 150000,
@@ -36,11 +36,11 @@ enum {
 static const char FILE_NAME[] = "object-store";
 static const char OWNER_NAME[] = "owner";
 
-/* What each node has said in this session: it needs none of the older master keys in the settings
- * with this changed_us. */
+/* What each node has said in this session. */
 struct done {
-    uint32_t node; /* 0: this one */
-    uint64_t changed_us;
+    uint32_t node;       /* 0: this one */
+    uint64_t changed_us; /* it needs none of the older master keys in these settings */
+    struct master_key_sign key;
 };
 
 struct object_store {
@@ -97,7 +97,7 @@ static int settings_take(struct object_store *self, struct span message, bool *r
 
 static int settings_save(const struct object_store *self, struct span content)
 {
-    int error = fs_save(self->data_dir, FILE_NAME, content);
+    int error = small_file_save(self->data_dir, FILE_NAME, content);
     if (error != 0) {
         log_error("the address of the object store cannot be saved", "dir=\"%s\" error=%s",
                   self->data_dir, err_name(error));
@@ -107,16 +107,21 @@ static int settings_save(const struct object_store *self, struct span content)
 
 /* --- who needs the older master keys --- */
 
-static uint64_t *find_done(struct object_store *self, uint32_t node)
+static struct done *find_node(struct object_store *self, uint32_t node)
 {
     for (size_t i = 0; i < self->done_count; i++) {
         if (self->dones[i].node == node) {
-            return &self->dones[i].changed_us;
+            return &self->dones[i];
         }
     }
     self->dones = mem_resize(self->dones, self->done_count + 1, sizeof(*self->dones));
     self->dones[self->done_count] = (struct done){.node = node};
-    return &self->dones[self->done_count++].changed_us;
+    return &self->dones[self->done_count++];
+}
+
+static uint64_t *find_done(struct object_store *self, uint32_t node)
+{
+    return &find_node(self, node)->changed_us;
 }
 
 bool object_store_has_old_keys(const struct object_store *self)
@@ -127,6 +132,28 @@ bool object_store_has_old_keys(const struct object_store *self)
 bool object_store_is_done(struct object_store *self, uint32_t node)
 {
     return *find_done(self, node) == changed_us(self);
+}
+
+/* --- whose master key is right: the file of an earlier release has no checksum --- */
+
+/* Count the other nodes that have this key, and those that have another one in its place. */
+static void count_votes(const struct object_store *self, const struct master_key_sign *key,
+                        unsigned *ret_same, unsigned *ret_other)
+{
+    *ret_same = *ret_other = 0;
+    for (size_t i = 0; i < self->done_count; i++) {
+        *ret_same += memcmp(&self->dones[i].key, key, sizeof(*key)) == 0;
+        *ret_other += master_key_contradicts(&self->dones[i].key, key);
+    }
+}
+
+bool object_store_doubts_key(const struct object_store *self)
+{
+    unsigned same = 0;
+    unsigned other = 0;
+    struct master_key_sign own = master_key_sign(self->settings);
+    count_votes(self, &own, &same, &other);
+    return other > same; /* this node's own vote must make a majority, not a tie */
 }
 
 /* --- the others --- */
@@ -196,8 +223,9 @@ static void take_state(struct object_store *self, struct span state)
     (void) str_copy(self->cache_problem, sizeof(self->cache_problem), cache_problem);
 }
 
-/* Add the master keys that only this node has to the settings of another one. */
-static int join(struct object_store *self, struct span message, struct buf *out)
+/* Add the master keys that only this node has to the settings of another one. Returns ERR_AGAIN if
+ * the two contradict each other, unless that node has the support of a third one. */
+static int join(struct object_store *self, uint32_t node, struct span message, struct buf *out)
 {
     Railgun__StoreSettings *theirs = NULL;
     struct buf old = {0};
@@ -206,7 +234,22 @@ static int join(struct object_store *self, struct span message, struct buf *out)
         return error;
     }
     Railgun__StoreSettings joined = *theirs;
-    if (self->settings != NULL && theirs->changed_us > changed_us(self)) {
+    struct master_key_sign own = master_key_sign(self->settings);
+    struct master_key_sign key = find_node(self, node)->key = master_key_sign(theirs);
+    bool contradicts = master_key_contradicts(&own, &key);
+    unsigned same = 0;
+    unsigned other = 0;
+    count_votes(self, &key, &same, &other);
+    if (contradicts && same <= other + 1) {
+        SCAN_FREE(&theirs);
+        return ERR_AGAIN;
+    }
+    if (contradicts) {
+        small_file_log_damage(self->data_dir, FILE_NAME, "it has a wrong master key",
+                              "none: the key of the other nodes is used");
+        joined.changed_us = max_u64(joined.changed_us, changed_us(self) + 1);
+    }
+    if (self->settings != NULL && joined.changed_us > changed_us(self)) {
         master_keys_join(theirs, self->settings, object_store_is_done(self, 0), &old);
         joined.has_old_keys = old.size != 0;
         joined.old_keys = (ProtobufCBinaryData){old.size, old.data};
@@ -233,8 +276,11 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
     }
     (void) PB_READ(message->meta, PB_TO(STORE_SETTINGS__CHANGED_US, &theirs_us),
                    PB_TO(STORE_SETTINGS__DONE_US, find_done(self, bus_link_node(link))));
-    if (join(self, message->meta, &content) != 0 ||
-        settings_take(self, buf_span(&content), &is_new) != 0) {
+    int error = join(self, bus_link_node(link), message->meta, &content);
+    if (error == ERR_AGAIN) {
+        return;
+    }
+    if (error != 0 || settings_take(self, buf_span(&content), &is_new) != 0) {
         log_error("the address of the object store from another node cannot be read",
                   "node=%u remedy=\"run the same version on all nodes\"", bus_link_node(link));
     } else if (is_new) {
@@ -607,7 +653,7 @@ int object_store_open(struct bus *bus, const char *data_dir, struct object_store
     self->bus = bus;
     self->data_dir = mem_strdup(data_dir);
     self->owner_problem = "";
-    int error = fs_load(data_dir, FILE_NAME, FILE_MAX, &content);
+    int error = small_file_load(data_dir, FILE_NAME, &content);
     error = error != 0 ? error : settings_take(self, buf_span(&content), &is_new);
     buf_erase(&content);
     if (error != 0 && error != ERR_NOT_FOUND) {

@@ -34,6 +34,8 @@ bool object_store_is_key(const struct object_store *self, struct span key);
  * the file system. */
 int object_store_rotate_key(struct object_store *self, struct span key);
 bool object_store_has_old_keys(const struct object_store *self);
+/* Do at least as many nodes have another master key in the place of this node's? */
+bool object_store_doubts_key(const struct object_store *self);
 /* Has this node (0: this one) said that it needs no older master key? */
 bool object_store_is_done(struct object_store *self, uint32_t node);
 void object_store_drop_old_keys(struct object_store *self);

@@ -233,7 +233,7 @@ static void on_corrupt(void *ud, uint64_t position, uint64_t bytes,
 static void look(const struct journal_options *options, const uint8_t *patched)
 {
     struct looking looking = {.patched = patched};
-    struct journal_visitor visitor = {on_extent, on_control, on_corrupt, &looking};
+    struct journal_visitor visitor = {on_extent, on_control, on_corrupt, NULL, &looking};
     struct journal *journal = NULL;
     int error = journal_open(options, &visitor, NULL, &journal);
     if (error != 0) {

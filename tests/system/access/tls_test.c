@@ -1,6 +1,7 @@
 /* Encrypted clients of a real node: a connection string is all they need, while certificates are
  * renewed and authorities change. */
 #include "tests/lib/test.h"
+#include "tests/system/lib/ctl.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/node.h"
 #include "tests/lib/files.h"
@@ -162,6 +163,8 @@ TEST_WITHIN(a_new_authority_is_the_newest_though_the_clock_was_ahead, 60)
     struct node *node = NODE_UP();
     connection_string(node, old);
     node_kill(node, NODE_RAFTD);
+    /* a file without a checksum, as release 0.2.0 writes it */
+    node_expect(node, "cd $D/data/raftd && tail -c +11 authorities.copy > authorities", 0);
     FILE *file = fopen(node_path(node, "data/raftd/authorities", path), "r+e");
     ck_assert_ptr_nonnull(file);
     ck_assert_int_eq(fseek(file, -2, SEEK_END), 0); /* it ends with the time of creation */

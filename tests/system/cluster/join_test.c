@@ -147,6 +147,7 @@ TEST_WITHIN(a_node_whose_key_cannot_be_read_does_not_start, 120)
         (void) snprintf(key, sizeof(key), "%s/data/raftd/node-key", cluster.homes[i].dir);
         (void) snprintf(copy, sizeof(copy), "%s/copy", cluster.homes[i].dir);
         ck_assert_int_eq(rename(key, copy), 0);
+        ck_assert_int_eq(cluster_shell(&cluster, i, "rm %s.copy", key), 0);
         ck_assert_int_eq(symlink(copy, key), 0);
         ck_assert_int_eq(cluster_up(&cluster, i, NULL), FAILED);
         ck_assert_msg(complained(&cluster, "node-key cannot be read"), "%s",

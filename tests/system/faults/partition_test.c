@@ -1,8 +1,8 @@
 /* Programs use two replicated streams through three nodes. Links fail, daemons and nodes hang and
- * die, disks are full, slow, empty or old, and clocks are wrong. Meanwhile an operator changes the
- * catalogue, and drains and removes nodes. Nothing acknowledged is lost, repeated or reordered, no
- * node says `ok` during an outage, and all replicas are equal in the end. A pipeline of
- * transactions, whose workers are killed, stores each output once.
+ * die, disks are full, slow, empty or old, files are damaged, and clocks are wrong. Meanwhile an
+ * operator changes the catalogue, and drains and removes nodes. Nothing acknowledged is lost,
+ * repeated or reordered, no node says `ok` during an outage, and all replicas are equal in the end.
+ * A pipeline of transactions, whose workers are killed, stores each output once.
  *
  * `make partitions` repeats these tests with more faults and other seeds. */
 #include "tests/lib/test.h"
@@ -127,6 +127,7 @@ TEST_WITHIN(replicated_streams_survive_failing_daemons_while_an_operator_works, 
 
 TEST_WITHIN(replicated_streams_survive_failing_disks_and_replaced_nodes, 300)
 {
-    static const enum fault faults[] = {OLD_WITNESS, REPLACED, LOGD_WIPED, DRAINED, OLD_COPY};
-    run_long_faults(faults, sizeof(faults) / sizeof(faults[0]), 2);
+    static const enum fault faults[] = {OLD_WITNESS, REPLACED, DAMAGED, LOGD_WIPED,
+                                        DRAINED,     DAMAGED,  OLD_COPY};
+    run_long_faults(faults, sizeof(faults) / sizeof(faults[0]), 3);
 }

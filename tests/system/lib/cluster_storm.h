@@ -36,6 +36,7 @@ enum fault {
     REPLACED,    /* the node crashes, is removed, and joins again with an empty disk */
     OLD_COPY,    /* the node crashes, and returns with an old copy of its disk */
     OLD_WITNESS, /* the same, and at first it meets only a node that has missed records, too */
+    DAMAGED,     /* the node crashes, and one of its files is damaged, cut short or deleted */
     FAULTS,
 };
 

@@ -4,8 +4,10 @@
 
 #include <inttypes.h>
 #include <signal.h>
+#include <stdio.h>
 
 #include "tests/lib/test.h"
+#include "tests/system/lib/damage.h"
 #include "tests/system/lib/links.h"
 #include "tests/system/lib/machine.h"
 #include "tests/system/lib/pipeline.h"
@@ -47,6 +49,7 @@ static const struct {
     [REPLACED] = {"replaced", .stops_replica = true},
     [OLD_COPY] = {"old copy", .stops_replica = true},
     [OLD_WITNESS] = {"old copy and old witness", .stops_replica = true},
+    [DAMAGED] = {"file damaged", .stops_replica = true},
 };
 
 static int next_node(int node)
@@ -138,6 +141,20 @@ static void replace(struct storm *self, int node)
     storm_learn_number(self, node);
 }
 
+/* Every second time, it is a journal file. */
+static void damage_some_file(struct storm *self, int node)
+{
+    char path[512];
+    enum damage_kind kind = (enum damage_kind) prng_below(&self->prng, DAMAGE_KINDS);
+    STORM_MUST(self, node,
+               "files=($(find $D/data -type f -name '%s' | sort)); printf %%s ${files[%" PRIu64
+               " %% ${#files[@]}]}",
+               prng_below(&self->prng, 2) == 0 ? "*.jnl" : "*", prng_below(&self->prng, 1 << 20));
+    (void) snprintf(path, sizeof(path), "%s", buf_text(&self->cluster.said.out));
+    off_t at = damage_file(path, kind, prng_below(&self->prng, UINT32_MAX));
+    storm_tell("%s: %s (byte %jd)", path, damage_names[kind], (intmax_t) at);
+}
+
 /* Only the next node has the newest records. The two that lack them meet first. */
 static void return_with_old_witness(struct storm *self, int node)
 {
@@ -189,6 +206,8 @@ void fault_end(struct storm *self, enum fault fault, int node)
         cluster_wipe_disk(&self->cluster, node, "data/logd");
     } else if (fault == OLD_COPY) {
         cluster_restore_disk(&self->cluster, node, "data");
+    } else if (fault == DAMAGED) {
+        damage_some_file(self, node);
     }
     if (fault == REPLACED) {
         replace(self, node);

@@ -56,3 +56,41 @@ void damage_flip(const struct damage_place *place, off_t back)
     ck_assert_int_eq(fsync(fd), 0);
     (void) close(fd);
 }
+
+/* --- any file --- */
+
+const char *const damage_names[DAMAGE_KINDS] = {"a bit is flipped", "it is cut short",
+                                                "it is deleted"};
+
+/* The size without the zeros at the end. */
+static off_t used_size(int fd)
+{
+    off_t size = lseek(fd, 0, SEEK_END);
+    uint8_t *content = mem_new((size_t) size + 1);
+    ck_assert_int_eq(pread(fd, content, (size_t) size, 0), size);
+    off_t used = size;
+    while (used != 0 && content[used - 1] == 0) {
+        used--;
+    }
+    mem_free(content);
+    return used != 0 ? used : size;
+}
+
+off_t damage_file(const char *path, enum damage_kind kind, uint64_t chance)
+{
+    uint8_t byte = 0;
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    ck_assert_msg(fd >= 0, "%s cannot be opened", path);
+    off_t used = used_size(fd);
+    off_t at = used != 0 ? (off_t) (chance / 8 % (uint64_t) used) : 0;
+    if (kind == DAMAGE_DELETE) {
+        ck_assert_int_eq(unlink(path), 0);
+    } else if (kind == DAMAGE_CUT) {
+        ck_assert_int_eq(ftruncate(fd, at), 0);
+    } else if (pread(fd, &byte, 1, at) == 1) {
+        byte ^= (uint8_t) (1 << chance % 8);
+        ck_assert_int_eq(pwrite(fd, &byte, 1, at), 1);
+    }
+    (void) close(fd);
+    return at;
+}

@@ -216,11 +216,12 @@ TEST_WITHIN(a_master_key_that_was_lost_can_be_given_back, 120)
     struct process said CLOSED_BY(process_release) = {0};
     node_run(node, NODE_TIERD);
     node_ensure(node, "logs");
-    ck_assert_int_eq(node_shell(node, &said,
-                                "mkdir $D/store $D/other && $A store set dir:$D/store && "
-                                "$A pub logs 1 && $A store ship --wait && $A store key > $D/key && "
-                                "tr 0-9 1-90 < $D/key > $D/wrong && rm $D/data/raftd/object-store"),
-                     0);
+    ck_assert_int_eq(
+        node_shell(node, &said,
+                   "mkdir $D/store $D/other && $A store set dir:$D/store && "
+                   "$A pub logs 1 && $A store ship --wait && $A store key > $D/key && "
+                   "tr 0-9 1-90 < $D/key > $D/wrong && rm $D/data/raftd/object-store*"),
+        0);
     node_restart(node, NODE_RAFTD);
     /* at first, tierd has not connected to raftd yet */
     ck_assert(WAIT_FOR(node_shell(node, &said, "$A store take-over dir:$D/store --yes") == USAGE,

@@ -219,8 +219,13 @@ TEST(a_directory_with_files_of_two_nodes_is_refused)
     char cluster[UUID_TEXT_SIZE];
     uuid_format(&right.cluster, cluster);
 
+    test_write_in(dir, "node-id", "2\n"); /* the copy shows that this is damage */
+    node = start_ok(dir);
+    stop(&node);
+    remove_tree(dir, "node-id.copy");
     test_write_in(dir, "node-id", "2\n");
     ck_assert_int_eq(node_start(dir, &node), ERR_WRONG_CLUSTER);
+    remove_tree(dir, "node-id.copy");
     test_write_in(dir, "node-id", "one\n");
     ck_assert_int_eq(node_start(dir, &node), ERR_BAD_FORMAT);
     test_write_in(dir, "node-id", "1");

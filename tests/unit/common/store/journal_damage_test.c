@@ -732,3 +732,86 @@ TEST(a_journal_is_not_opened_if_the_disk_cannot_read_anything)
     options.ops = &ops;
     ck_assert_int_eq(lib_try_open(&options, &seen, &journal), ERR_IO);
 }
+
+/* --- files that are cut short or missing --- */
+
+static void cut(const char *dir, const char *name, size_t size)
+{
+    size_t total = 0;
+    uint8_t *bytes = lib_load(dir, name, &total);
+    lib_save(dir, name, bytes, size);
+    mem_free(bytes);
+}
+
+/* Open the journal twice. Both times, the byte at this position must be in a corrupt range. */
+static void expect_corrupt_at(const char *dir, uint64_t position)
+{
+    for (unsigned start = 0; start < 2; start++) {
+        struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, &seen);
+        bool is_reported = false;
+        for (size_t i = 0; i < seen.corrupt_count; i++) {
+            is_reported |= position - seen.corrupt[i].position < seen.corrupt[i].bytes;
+        }
+        ck_assert(is_reported);
+        ck_assert_uint_eq(seen.recovery.torn_bytes, 0);
+        lib_fill(journal, 2, 1 + start, 1, 100);
+    }
+}
+
+TEST(a_file_that_was_cut_within_its_frames_is_corrupt_and_not_torn)
+{
+    static const size_t sizes[] = {
+        0, 100, FIRST, FIRST + 40, FIRST + 3 * FRAME_100, FIRST + 3 * FRAME_100 + 120};
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        const char *dir = test_folder();
+        make_ten(dir);
+        cut(dir, "0000000001.jnl", sizes[i]);
+        expect_corrupt_at(dir, (UINT64_C(1) << 32) + FIRST + 9 * FRAME_100);
+    }
+}
+
+TEST(a_file_that_was_cut_behind_its_frames_has_lost_nothing)
+{
+    const char *dir = test_folder();
+    make_ten(dir);
+    cut(dir, "0000000001.jnl", FIRST + 10 * FRAME_100 + 400);
+    for (unsigned start = 0; start < 3; start++) {
+        struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, &seen);
+        ck_assert_uint_eq(seen.corrupt_count, 0);
+        ck_assert_uint_eq(lib_count_group(journal, &seen, 1), 10 + 10 * start);
+        lib_fill(journal, 1, 11 + 10 * start, 10, 100);
+    }
+}
+
+static bool has_second_file(void *dir)
+{
+    return lib_exists(dir, "0000000002.jnl");
+}
+
+TEST(a_prepared_file_that_was_cut_short_has_lost_nothing)
+{
+    char dir[256];
+    (void) snprintf(dir, sizeof(dir), "%s", test_folder());
+    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    lib_fill(journal, 1, 1, 9, 100000);
+    ck_assert(lib_eventually(has_second_file, dir));
+    journal_close(&journal);
+    cut(dir, "0000000002.jnl", 1000);
+    journal = lib_open(dir, &seen);
+    ck_assert_uint_eq(seen.corrupt_count, 0);
+}
+
+TEST(the_newest_file_is_missed_if_it_was_deleted)
+{
+    for (unsigned files = 1; files <= 2; files++) {
+        const char *dir = test_folder();
+        struct journal *journal = lib_open(dir, NULL);
+        lib_fill(journal, 1, 1, files == 1 ? 1 : 12, 100000);
+        journal_close(&journal);
+        if (lib_exists(dir, "0000000003.jnl")) { /* a gap before it would show the loss, too */
+            lib_remove(dir, "0000000003.jnl");
+        }
+        lib_remove(dir, files == 1 ? "0000000001.jnl" : "0000000002.jnl");
+        expect_corrupt_at(dir, ((uint64_t) files << 32) + FIRST);
+    }
+}

@@ -65,7 +65,7 @@ static void seen_corrupt(void *ud, uint64_t position, uint64_t bytes,
 int lib_try_open(const struct journal_options *options, struct seen *seen,
                  struct journal **ret_journal)
 {
-    struct journal_visitor visitor = {seen_extent, seen_control, seen_corrupt, seen};
+    struct journal_visitor visitor = {seen_extent, seen_control, seen_corrupt, NULL, seen};
     if (seen == NULL) {
         return journal_open(options, NULL, NULL, ret_journal);
     }

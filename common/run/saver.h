@@ -1,7 +1,7 @@
 /* saver: replaces a small file in a thread, so that a slow disk does not hold up its owner. For
  * files that may be a moment out of date. @thread the owner's */
-#ifndef COMMON_STORE_SAVER_H
-#define COMMON_STORE_SAVER_H
+#ifndef COMMON_RUN_SAVER_H
+#define COMMON_RUN_SAVER_H
 
 #include <stdbool.h>
 
@@ -10,14 +10,14 @@
 struct saver;
 
 /* Borrows the directory and the name. */
-struct saver *saver_new(int dir_fd, const char *name);
+struct saver *saver_new(const char *dir, const char *name);
 /* Waits for the write that is under way. Accepts NULL. */
 void saver_destroy(struct saver **self);
 
-/* Begin to write this content, as fs_write_file does. First waits for the previous write. */
+/* Begin to write this content, as small_file_save does. First waits for the previous write. */
 void saver_begin(struct saver *self, struct span content);
 /* How the last write has ended: 0, also if there was none; ERR_AGAIN: it is under way; or an error
- * of fs_write_file. */
+ * of small_file_save. */
 int saver_result(const struct saver *self);
 
 #endif

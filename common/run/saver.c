@@ -1,5 +1,5 @@
 /* saver: see the header. Owns the content and the thread, which lives for one write. */
-#include "common/store/saver.h"
+#include "common/run/saver.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -8,10 +8,10 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/store/fs.h"
+#include "common/run/small_file.h"
 
 struct saver {
-    int dir_fd;
+    const char *dir;
     const char *name;
     struct buf content;
     pthread_t thread;
@@ -19,10 +19,10 @@ struct saver {
     atomic_int result;
 };
 
-struct saver *saver_new(int dir_fd, const char *name)
+struct saver *saver_new(const char *dir, const char *name)
 {
     struct saver *self = MEM_NEW(struct saver);
-    self->dir_fd = dir_fd;
+    self->dir = dir;
     self->name = name;
     atomic_init(&self->result, 0);
     return self;
@@ -49,7 +49,7 @@ void saver_destroy(struct saver **self)
 static void *saver_write(void *ud)
 {
     struct saver *self = ud;
-    int error = fs_write_file(NULL, self->dir_fd, self->name, buf_span(&self->content));
+    int error = small_file_save(self->dir, self->name, buf_span(&self->content));
     atomic_store(&self->result, error != ERR_AGAIN ? error : ERR_IO);
     return NULL;
 }
