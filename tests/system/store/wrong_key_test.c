@@ -24,14 +24,14 @@ TEST_WITHIN(a_node_with_a_wrong_master_key_uploads_nothing_and_gets_the_right_on
     cluster_down(&cluster, 1);
     MUST(2, DAMAGE_KEY);
     ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
-    /* one against one */
-    ck_assert(WAIT_FOR(
-        cluster_shell(&cluster, 2, "$A store status | grep 'another master key'") == 0, LONG));
+    /* One against one. `store status` would ask the leader, which may be the other node. */
+    ck_assert(
+        WAIT_FOR(cluster_shell(&cluster, 2, "$A status | grep 'another master key'") == 0, LONG));
     ck_assert_int_eq(cluster_up(&cluster, 1, NULL), 0);
     for (int i = 0; i < 3; i++) {
         ck_assert(WAIT_FOR(
             cluster_shell(&cluster, i,
-                          "$A store key | cmp - %s/key && ! $A store status | grep another",
+                          "$A store key | cmp - %s/key && ! $A status | grep another",
                           cluster.homes[2].dir) == 0,
             LONG));
     }
