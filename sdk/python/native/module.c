@@ -113,9 +113,11 @@ PyMODINIT_FUNC PyInit__native(void)
     if (pthread_atfork(NULL, NULL, count_fork) != 0) {
         return PyErr_NoMemory();
     }
+    PyTypeObject *loop_type = NULL;
     PyObject *module = PyModule_Create(&definition);
     if (module != NULL && add_type(module, &link_spec, NULL, &link_type) &&
         add_type(module, &source_spec, NULL, &source_type) &&
+        add_type(module, &loop_spec, NULL, &loop_type) &&
         add_type(module, &receipt_spec, NULL, &receipt_type) &&
         add_type(module, &record_spec, NULL, &record_type) &&
         add_type(module, &message_spec, record_type, &message_type) &&

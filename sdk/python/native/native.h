@@ -94,7 +94,7 @@ struct record {
 };
 
 extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
-extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec;
+extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec, loop_spec;
 extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[];
 
 /* --- module.c --- */
@@ -180,6 +180,7 @@ PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
 /* Returns NULL and sets an exception if it is closed. */
 struct rg_consumer *source_consumer(const struct source_object *self);
 void sources_wake(struct link *link);
+void sources_fail(struct link *link);  /* closing them counts as a crash */
 void sources_close(struct link *link); /* without the GIL */
 void sources_free(struct link *link);
 /* Count the failures in hub->failed as losses. Lock held. */

@@ -33,6 +33,7 @@ struct source {
     struct rg_consumer *consumer;
     struct rg_reader *reader;
     struct rg_subscription *subscription;
+    _Atomic bool has_failed; /* closing counts as a crash */
     /* guarded by the GIL: */
     bool is_closed, is_member, has_credit, is_draining;
     size_t credit, recent_size;
@@ -95,6 +96,9 @@ static void on_topic_event(void *ud, struct rg_subscription *Py_UNUSED(subscript
 static void source_shut(struct source *self)
 {
     (void) pthread_rwlock_wrlock(&self->use);
+    if (self->has_failed) {
+        consumer_count_close_as_loss(self->consumer);
+    }
     rg_consumer_close(&self->consumer);
     rg_reader_close(&self->reader);
     rg_subscription_close(&self->subscription);
@@ -122,6 +126,13 @@ void sources_wake(struct link *link)
 {
     LIST_FOREACH (&link->sources, node) {
         source_wake(LIST_ENTRY(node, struct source, of_link));
+    }
+}
+
+void sources_fail(struct link *link)
+{
+    LIST_FOREACH (&link->sources, node) {
+        LIST_ENTRY(node, struct source, of_link)->has_failed = true;
     }
 }
 
@@ -226,14 +237,18 @@ static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
     PyObject *owner, *given;
     const char *stream, *group, *filter;
     unsigned flags = 0;
-    if (!PyArg_ParseTuple(arguments, "O!OszzIO!", link_type, &link, &owner, &stream, &group,
-                          &filter, &flags, &PyDict_Type, &given) ||
+    unsigned work_ms = 0;
+    if (!PyArg_ParseTuple(arguments, "O!OszzIIO!", link_type, &link, &owner, &stream, &group,
+                          &filter, &flags, &work_ms, &PyDict_Type, &given) ||
         !fields_from(given, fields, &options) || (self = source_opening(link, owner)) == NULL) {
         return NULL;
     }
     options.ud = self->source;
     int result = rg_consume_with(link->client, stream, group, &options, filter, flags,
                                  &self->source->consumer);
+    if (result == 0 && work_ms != 0) {
+        result = rg_consumer_limit_work(self->source->consumer, work_ms);
+    }
     consumer_set_wakeup(self->source->consumer, source_wake, self->source);
     return source_opened(self, result);
 }
@@ -452,6 +467,12 @@ static PyObject *source_drain(PyObject *object, PyObject *Py_UNUSED(nothing))
     Py_RETURN_NONE;
 }
 
+static PyObject *source_set_failed(PyObject *object, PyObject *value)
+{
+    ((struct source_object *) object)->source->has_failed = value == Py_True;
+    Py_RETURN_NONE;
+}
+
 static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct record *message = NULL;
@@ -514,6 +535,7 @@ static PyMethodDef methods[] = {
     {"position", source_position, METH_NOARGS, NULL},
     {"group", source_group, METH_NOARGS, NULL},
     {"drain", source_drain, METH_NOARGS, NULL},
+    {"set_failed", source_set_failed, METH_O, NULL},
     {"close", source_close, METH_NOARGS, NULL},
     {0},
 };

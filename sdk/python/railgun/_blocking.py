@@ -2,7 +2,7 @@
 blocking session. Only the calls for each record are written again, for speed."""
 import functools
 import inspect
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from . import _native, _sources, aio
@@ -84,7 +84,7 @@ class Source(Generic[T]):
         """Returns the next one, or None if `timeout` has passed or no more will come."""
         return run(self._inner.receive(timeout))
 
-    def __iter__(self: S) -> S:
+    def __iter__(self) -> Iterator[T]:
         aiter(self._inner)
         return self
 
@@ -126,6 +126,13 @@ class Reader(Source[Record]):
 class Consumer(Source[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
     _inner: aio.Consumer
+
+    def __iter__(self) -> Iterator[Message]:
+        return self._inner._begin_loop(super().__next__)
+
+    def __next__(self) -> Message:
+        self._inner._ask()
+        return super().__next__()
 
     @property
     def group(self) -> str:

@@ -1,11 +1,12 @@
 """The extension module. A function marked `slow` blocks, and cannot be interrupted. One that may
 return None does so if there is no room yet."""
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 from ._values import Data, Headers, NewRecord, Seconds
 
+_T = TypeVar("_T")
 _Fields = Mapping[str, object]  # members of a struct of railgun.h
 _Records = Iterable[Data | NewRecord]
 VERSION: str
@@ -50,6 +51,7 @@ class Message(Record):
 class Link:
     def flush(self) -> None: ...  # slow
     def close(self) -> None: ...  # slow
+    def fail(self) -> None: ...  # like Source.set_failed, for all of them
     def take_losses(self) -> tuple[int, int, str, int]: ...  # count, code, cause; without result
     def take_raised(self) -> bytes: ...  # an array of the numbers that `watch` has returned
     def fileno(self) -> int: ...  # readable while take_raised has something
@@ -70,7 +72,18 @@ class Source:
     def position(self) -> tuple[int, int]: ...
     def group(self) -> str: ...
     def drain(self) -> None: ...
+    def set_failed(self, value: bool, /) -> None: ...  # closing counts as a crash
     def close(self) -> None: ...  # slow
+
+class Loop:
+    """When it is released, calls `on_end` with the exception that ends the loop, and with the
+    message at work unless there may be several."""
+    def __init__(self, on_end: Callable[[BaseException | None, Message | None], object],
+                 take: Callable[[], Message | None], wait: Callable[[], Message] | None,
+                 /) -> None: ...
+    def __iter__(self) -> Loop: ...
+    def __next__(self) -> Message: ...  # calls `take`, else `wait`, and then `note`
+    def note(self, message: _T, /) -> _T: ...  # only a Message
 
 def explain(code: int, /) -> tuple[str, str, str, bool]: ...
 def code_of(name: str, /) -> int: ...
@@ -91,7 +104,7 @@ def connect(server: str, options: _Fields, /) -> Link: ...
 def publish_expecting(link: Link, stream: str, records: _Records, expect: _Fields,
                       last_id: Data | None, fence: Data | None, /) -> int: ...
 def open_consumer(link: Link, owner: object, stream: str, group: str | None, filter: str | None,
-                  flags: int, options: _Fields, /) -> Source: ...
+                  flags: int, work_ms: int, options: _Fields, /) -> Source: ...
 def open_reader(link: Link, owner: object, stream: str, filter: str | None, key: str | bytes | None,
                 last_per_key: bool, start: _Fields, /) -> Source: ...
 def open_subscription(link: Link, owner: object, matchers: tuple[str, ...],

@@ -2,7 +2,7 @@
 import functools
 import inspect
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Generator
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 
 from ._session import clear_frames
 
@@ -44,7 +44,7 @@ class Opening(Coroutine[Any, Any, T_co]):
     async def __anext__(self) -> Any:
         # Not an async generator, which would stay in its group for a while after a `break`.
         if self._opened is None:
-            self._opened = await self._coroutine
+            self._opened = aiter(cast(Any, await self._coroutine))
         try:
             return await self._opened.__anext__()
         except BaseException as interrupt:

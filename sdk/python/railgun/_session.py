@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable
 from concurrent import futures
 from typing import Any, TypeVar
 
-from . import _errors, _gevent, _native
+from . import _errors, _failures, _gevent, _native
 from ._errors import AGAIN, TIMEOUT, USAGE, UsageError, error_of
 
 T = TypeVar("T")
@@ -136,6 +136,9 @@ def discard(job: futures.Future[Any]) -> None:
 @atexit.register
 def close_all() -> None:
     _errors.is_exiting = True
+    _failures.carry_out()
+    for link in list(links) if _failures.is_failure(_failures.current_error()) else ():
+        link.fail()
     closing = {link: begin_closing(link) for link in list(links)}
     is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
     with contextlib.suppress(KeyboardInterrupt):
@@ -257,13 +260,17 @@ class Session:
 
     async def close(self, reason: BaseException | None) -> None:
         """`reason`: the exception that is on its way, which no other must hide."""
-        for consumer in list(self.draining) if reason is None else ():
+        _failures.carry_out()
+        has_failed = _failures.is_failure(reason or _failures.current_error())
+        for consumer in list(self.draining) if reason is None and not has_failed else ():
             await consumer._finish_drain()
         self.is_closed = True
         if "link" not in vars(self):  # not used since a fork
             self.link = self.inherited
         if self.link not in links:
             return
+        if has_failed:
+            self.link.fail()
         await self.finish(begin_closing(self.link), patience(reason))
         error = take_losses(self.link, is_last=True)
         if error and reason is None:

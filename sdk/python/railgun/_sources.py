@@ -1,18 +1,23 @@
 """Consumers, readers and subscriptions for asyncio. The blocking ones wrap them."""
+import asyncio
 import contextlib
+import functools
 import inspect
 import logging
 import math
+import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+import weakref
+from collections.abc import (AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable,
+                             Mapping)
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-from . import _native
+from . import _failures, _native
 from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
 from ._native import Message, Record
-from ._session import Job, Session, patience, submit
+from ._session import Job, RealQueue, Session, patience, submit
 from ._values import (EVENTS, WARNINGS, Data, Event, Headers, Records, Seconds, records_of,
                       seconds_of)
 
@@ -21,6 +26,7 @@ S = TypeVar("S", bound="Source[Any]")
 OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
 DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
+VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
 PULL_SECONDS = 1  # closing must wait for an open pull
 
 
@@ -109,6 +115,7 @@ class Source(Generic[T]):
         self._take: Callable[[], T | None] = source.take
         self._has_ended = False
         self._is_closed = False
+        self._has_failed = False  # of a consumer: closing it counts as a crash
         self._is_draining = False  # then nobody waits for the source: its flag stays raised
 
     def __repr__(self) -> str:
@@ -171,12 +178,12 @@ class Source(Generic[T]):
             await self._session.sleep(0)
         return await self._receive(seconds)
 
-    def __aiter__(self: S) -> S:
+    def __aiter__(self) -> AsyncIterator[T]:
         # Another thread or task may end a loop by closing. To begin one after that is a mistake.
         self._ends_with_client = self._follows and not self._session.is_closed
         return self
 
-    async def __anext__(self) -> T:
+    async def _step(self, loop: _native.Loop | None = None) -> T:
         if self._session.must_yield():
             await self._session.sleep(0)
         try:
@@ -187,11 +194,14 @@ class Source(Generic[T]):
             item = await self._next() if item is None else item
         if item is None:
             raise StopAsyncIteration
-        return item
+        return loop.note(item) if loop else item
+
+    def __anext__(self) -> Coroutine[Any, Any, T]:
+        return self._step()
 
     async def _finish_drain(self) -> None:
         """After `drain` has ended a loop, other threads or tasks may still work on messages."""
-        if self in self._session.draining:
+        if self in self._session.draining and not self._has_failed:
             with contextlib.suppress(Error):  # it has ended in any case
                 while await self._receive(0) is None and not self._has_ended:
                     await self._session.sleep(DRAIN_SECONDS)
@@ -274,18 +284,99 @@ class _End:
         return record
 
 
+@dataclass(slots=True)
+class _AsyncLoop(AsyncIterator[Message]):
+    consumer: "Consumer"
+    loop: _native.Loop
+
+    def __anext__(self) -> Coroutine[Any, Any, Message]:
+        return self.consumer._step(self.loop)
+
+
+def _close_if_dropped(consumer: Callable[[], object], source: _native.Source) -> None:
+    if consumer() is None:  # its drain would end without a failure
+        submit(source.close)
+
+
+def _carry_out_later(verdict: Callable[[], object]) -> None:
+    with contextlib.suppress(Exception):  # it is empty; gevent would replace `time.sleep`
+        RealQueue().get(timeout=0 if sys.is_finalizing() else VERDICT_SECONDS)
+    with contextlib.suppress(ValueError, Error):  # it was done already, or the consumer is closed
+        _failures.verdicts.remove(verdict)
+        verdict()
+
+
 class Consumer(Source[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
 
     def __init__(self, session: Session, source: _native.Source, name: str,
-                 timeout: Seconds | None, on_event: OnEvent | None) -> None:
+                 timeout: Seconds | None, on_event: OnEvent | None, limits_work: bool) -> None:
         super().__init__(session, source, name, timeout, on_event)
+        self._limits_work = limits_work
+        self._asks = 0  # grows when the program takes messages other than by a running loop
         self._pulled: list[Message] = []  # by a call that was interrupted
         self._pulling = threading.Lock()  # its worker may still wait
         self._turn: dict[None, tuple[Job[None], float]] = {}  # the pull at work, and when it ends
 
     def __del__(self) -> None:
         self._source.drain()
+
+    def _fail(self, error: BaseException, message: Message | None = None) -> None:
+        """The exception counts against this message, or else against all that are held."""
+        vars(error)[_failures.JUDGED] = True
+        if message:
+            reason = ascii(error)[:200].replace("\0", "")
+            verdict: Callable[[], object] = functools.partial(message.nack, reason=reason)
+        else:
+            self._has_failed = True
+            self._source.set_failed(True)
+            verdict = functools.partial(_close_if_dropped, weakref.ref(self), self._source)
+        _failures.verdicts.append(verdict)
+        submit(lambda: _carry_out_later(verdict))
+
+    def _go_on(self) -> None:
+        _failures.watch_taker(self)
+        _failures.carry_out()
+        if self._has_failed and not self._is_closed:  # the program has caught the exception
+            self._has_failed = False
+            self._source.set_failed(False)
+
+    def _ask(self) -> None:
+        self._go_on()
+        self._asks += 1
+
+    def _begin_loop(self, wait: Callable[[], Message] | None = None) -> _native.Loop:
+        def ended(error: BaseException | None, message: Message | None) -> None:
+            if error is not None and _failures.is_failure(error, is_new=False):
+                self._fail(error, message if self._asks == asks else None)
+            elif isinstance(error, asyncio.CancelledError):
+                vars(error)[_failures.JUDGED] = True  # it may become a TimeoutError
+            else:
+                self._asks += 1  # it may have collected a batch for an outer loop
+        super().__aiter__()
+        self._go_on()
+        asks = self._asks
+        return _native.Loop(ended, self._take, wait)
+
+    def __aiter__(self) -> AsyncIterator[Message]:
+        return _AsyncLoop(self, self._begin_loop())
+
+    def __anext__(self) -> Coroutine[Any, Any, Message]:
+        self._ask()
+        return self._step()
+
+    async def receive(self, timeout: Seconds | None = None) -> Message | None:
+        """Returns the next message, or None if `timeout` has passed or no more will come."""
+        self._ask()
+        return await super().receive(timeout)
+
+    async def _close(self, reason: BaseException | None) -> None:
+        error = reason or _failures.current_error()
+        if error is not None and _failures.is_failure(error):
+            self._source.set_failed(True)
+            reason = error
+        _failures.carry_out()
+        await super()._close(reason)
 
     @property
     def group(self) -> str:
@@ -317,10 +408,12 @@ class Consumer(Source[Message]):
             _native.pull(self._source, count, wait_ms)
 
     async def pull(self, count: int, wait: Seconds = 0) -> list[Message]:
-        """With `on_demand`: returns `count` messages, or those that have come within `wait`."""
+        """With `on_demand`: returns `count` messages, or those that have come within `wait`.
+        With `max_work`, it waits at most a second for more once one has come."""
         if not 0 < count < 2**32:
             raise UsageError(USAGE, "count is at least 1")
         end = time.monotonic() + seconds_of("wait", wait)
+        self._ask()
         mine: tuple[Job[None], float] = Job(), end
         try:
             # The server takes one pull at a time. While that waits, there are no messages.
@@ -342,6 +435,7 @@ class Consumer(Source[Message]):
             while True:
                 while len(messages) < count and (message := await self._receive(0)) is not None:
                     messages.append(message)
+                is_last |= self._limits_work and bool(messages)  # their time runs already
                 if len(messages) >= count or is_last or self._has_ended or self._is_draining:
                     messages, self._pulled = messages[:count], messages[count:]
                     return messages

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Literal
 
-from . import _native
+from . import _failures, _native
 from ._errors import USAGE, UsageError
 from ._native import Record
 from ._opening import opening, with_first
@@ -120,7 +120,7 @@ class Stream:
                       transactional: bool = False, timeout: Seconds | None = None,
                       prefetch: int = 4096, prefetch_bytes: int = 4 << 20, priority: int = 0,
                       on_demand: bool = False, name: str | None = None,
-                      on_event: OnEvent | None = None) -> Consumer:
+                      max_work: Seconds | None = None, on_event: OnEvent | None = None) -> Consumer:
         """Joins a group, which is created if need be. Without a name, it lives only in memory.
 
         `mode`: members of a "shared" group divide the messages; those of a "keyed" one too, but
@@ -131,16 +131,21 @@ class Stream:
         `timeout`: a loop ends when nothing has come for so long.
         `prefetch`: messages held ahead, which no other member gets. Lower it for slow work.
         `on_demand`: it holds nothing ahead, and gets messages only by `Consumer.pull`.
+        `max_work`: a message that the program holds for longer is nacked. The handler goes on.
         `on_event`: called by the thread or task that receives. Without it, events are logged."""
         session = self._session
         seconds_of("timeout", timeout)
         check_not_empty("group", group)
+        work_ms = timeout_of("max_work", max_work) if max_work else 0
+        _failures.carry_out()
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
                    "strict": mode is not None or filter is not None, "priority": priority,
                    "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
         source = await session.call(_native.open_consumer, session.link, session, self.name, group,
-                                    filter, bool(transactional) + 2 * bool(on_demand), options)
-        return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event)
+                                    filter, bool(transactional) + 2 * bool(on_demand), work_ms,
+                                    options)
+        return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event,
+                        work_ms != 0)
 
     async def ensure_group(
             self, group: str, *, version: int | None = None, description: str | None = None,

@@ -1,9 +1,10 @@
 """No job is lost or blamed for another one: old deliveries, draining, pulls and exceptions."""
 import asyncio
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import WAIT, Node
+from conftest import WAIT, Node, Start
 from test_blocking import take
 
 import railgun
@@ -90,3 +91,148 @@ def test_waiting_pulls_delay_nothing_else(stream: Stream, consumers: int,
             assert sorted(each.offset for each, in await asyncio.gather(*pulls)) == [*range(1, 101)]
     monkeypatch.setattr("railgun._sources.PULL_SECONDS", WAIT / 3)  # no worker is free by chance
     asyncio.run(asyncio.wait_for(main(), WAIT / 4))
+
+
+# A worker whose `handle` fails for one message. Each run is a new process.
+WORKER = """
+import asyncio, itertools, threading
+from railgun import aio
+def handle(message):
+    if message.text == "bad":
+        {failure}
+def consume(stream=stream, **options):
+    return stream.consume("g", timeout=WAIT, **options)
+def finish(*batch):
+    for message in batch:
+        handle(message)
+    for message in batch:
+        message.ack()
+def receive():
+    consumer = consume()
+    while True:
+        finish(consumer.receive())
+def loop():
+    for message in consume():
+        finish(message)
+async def later(message):
+    finish(message)
+async def connected():
+    return (await aio.connect(timeout=WAIT)).stream(stream.name)
+"""
+SHAPES = {
+    "plain": "for message in consume(): finish(message)",
+    "strict": "for message in consume(mode='exclusive'): finish(message)",
+    "with": "with client, consume() as consumer:\n for message in consumer: finish(message)",
+    "receive": "receive()",
+    "strict receive": "consumer = consume(mode='exclusive')\n"
+                      "while True: finish(consumer.receive())",
+    "finally": "consumer = consume()\ntry:\n while True: finish(next(consumer))\n"
+               "finally: consumer.close()",
+    "thread": "threading.Thread(target=loop).start()",
+    "receive in a thread": "threading.Thread(target=receive).start()",
+    "caught": "try: loop()\nexcept ValueError: pass",
+    "batch": "for first in (consumer := consume()):\n"
+             " finish(first, *filter(None, [consumer.receive(0), consumer.receive(0)]))",
+    "pull": "consumer = consume(on_demand=True)\nwhile True: finish(*consumer.pull(3, 0.05))",
+    "async": "async def main():\n"
+             " async for message in consume(await connected()): finish(message)\n"
+             "asyncio.run(main())",
+    "receive in a task": "async def work():\n consumer = await consume(await connected())\n"
+                         " while True: finish(await consumer.receive())\n"
+                         "async def main(): await asyncio.wait([asyncio.create_task(work())])\n"
+                         "asyncio.run(main())",
+    "task group": "async def main():\n"
+                  " async with consume(await connected()) as consumer, asyncio.TaskGroup() as tg:\n"
+                  "  async for message in consumer: tg.create_task(later(message))\n"
+                  "asyncio.run(main())",
+    "gevent": "import gevent.monkey\ngevent.monkey.patch_all()\ngevent.spawn(receive).join()\n"
+              "gevent.sleep(0)",
+}
+
+
+@pytest.mark.parametrize("shape, failure", [
+    *((shape, "raise ValueError") for shape in SHAPES), ("async", "os._exit(1)")])
+def test_only_the_message_that_ends_its_worker_is_a_dead_letter(
+        client: Client, stream: Stream, start: Start, shape: str, failure: str) -> None:
+    if shape == "gevent":
+        pytest.importorskip("gevent")
+    dead = client.ensure_stream(stream.name + "-dead", dedup="optional")
+    stream.ensure_group("g", dlq_stream=dead.name, dlq_max_failed=1,
+                        mode="exclusive" if "strict" in shape else "shared")
+    stream.publish_batch(["a", "b", "bad", "c", "d"])
+    for _ in range(20):
+        worker = start(WORKER.format(failure=failure) + SHAPES[shape]).process
+        while worker.poll() is None and stream.group_info("g").lag != 0:
+            time.sleep(0.01)
+        if stream.group_info("g").lag == 0:
+            break
+    assert stream.group_info("g").lag == 0
+    assert take(dead.read(follow=True)).text == "bad" and len(list(dead.read())) == 1
+
+
+@pytest.mark.parametrize("shape, ending", [
+    ("plain", "raise KeyboardInterrupt"), ("with", "sys.exit(143)"),
+    ("finally", "raise KeyboardInterrupt"), ("async", "raise asyncio.CancelledError"),
+    ("with", "try: sys.exit(0)\n        finally: raise OSError")])
+def test_a_request_to_stop_is_no_failure(stream: Stream, start: Start, shape: str,
+                                         ending: str) -> None:
+    stream.publish("bad")
+    start(WORKER.format(failure=ending) + SHAPES[shape]).end()
+    with stream.consume("g") as consumer:
+        assert take(consumer).failed == 0
+
+
+def test_an_exception_counts_only_for_its_own_loop(node: Node, stream: Stream) -> None:
+    stream.ensure_group("g", backoff=[0.001])
+    stream.publish_batch(["a", "b"])
+    with pytest.raises(ValueError), railgun.connect(node.address, timeout=WAIT) as other:
+        for kept in other.stream(stream.name).consume("h"):
+            break
+        take(consumer := other.stream(stream.name).consume("g"))
+        for _ in consumer:
+            raise ValueError
+    for group, failed in ("g", 1), ("h", 0):
+        with stream.consume(group) as consumer:
+            again = [take(consumer), take(consumer)]
+            assert {each.offset: each.failed for each in again} == {1: 0, 2: failed}
+
+
+def test_an_except_clause_may_settle_the_message(stream: Stream,
+                                                 monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("railgun._sources._carry_out_later", lambda verdict: None)
+    stream.publish("x")
+    with stream.consume("g") as consumer:
+        try:
+            for message in consumer:
+                raise ValueError
+        except ValueError:
+            consumer.ack_sync(message)
+    assert stream.group_info("g").lag == 0
+
+
+@pytest.mark.parametrize("shape, hang", [
+    ("for message in consume(**options)", "sys.stdin.read()"),
+    ("async for message in consume(await connected(), **options)", "await asyncio.Event().wait()"),
+    ("async for message in consume(await connected(), **options)", "ctypes.PyDLL(None).pause()")])
+def test_max_work_takes_all_from_a_hung_handler(stream: Stream, start: Start, shape: str,
+                                                hang: str) -> None:
+    stream.ensure_group("g", mode="keyed", backoff=[0.001])
+    stream.publish_batch([railgun.NewRecord("x", key=key) for key in "abab"])
+    worker = start(WORKER.format(failure="pass") + "import ctypes, datetime\n"
+                   "options = {'max_work': datetime.timedelta(seconds=0.2)}\n"
+                   f"async def main():\n {shape}:\n  print(message.offset)\n  {hang}\n"
+                   "asyncio.run(main())")
+    assert worker.line() == "1"
+    failed = {}
+    with stream.consume("g") as consumer:
+        for _ in range(4):
+            with take(consumer) as message:
+                failed[message.offset] = message.failed
+    assert failed == {1: 1, 2: 0, 3: 0, 4: 0}
+
+
+def test_a_pull_does_not_use_up_max_work(stream: Stream, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("railgun._sources.PULL_SECONDS", 0.01)
+    stream.publish("x")
+    with stream.consume("g", on_demand=True, max_work=WAIT / 4) as consumer:
+        assert [message.failed for message in consumer.pull(2, WAIT)] == [0]
