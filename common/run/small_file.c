@@ -3,6 +3,7 @@
  * older than its file, so it is written first. */
 #include "common/run/small_file.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -74,6 +75,7 @@ struct file {
     struct span content; /* a part of `bytes` */
     int error;           /* ERR_BAD_FORMAT: it is damaged */
     bool is_checked;     /* a checksum shows that it is intact */
+    bool is_unreadable;  /* the disk has failed; after other errors, the file may be intact */
 };
 
 static bool has_header(const struct kind *kind, bool is_copy)
@@ -127,6 +129,9 @@ static void file_read(struct file *self, const char *dir, const struct kind *kin
 {
     (void) snprintf(self->name, sizeof(self->name), "%s%s", kind->name, is_copy ? ".copy" : "");
     self->error = fs_load(dir, self->name, FILE_BYTES_MAX, &self->bytes);
+    /* ERR_IO also stands for a missing permission, too many open files, and more */
+    self->is_unreadable =
+        self->error == ERR_IO && (errno == EIO || errno == EBADMSG || errno == EUCLEAN);
     struct span bytes = self->content = buf_span(&self->bytes);
     bool has_tag = bytes.size >= sizeof(TAG) && memcmp(bytes.data, TAG, sizeof(TAG)) == 0;
     bool is_old = false;
@@ -193,9 +198,8 @@ static void pair_read(struct pair *self, const char *dir, const struct kind *kin
         is_remains(file->content, self->copy.content, kind->form)) {
         file->error = ERR_BAD_FORMAT;
     }
-    /* after other errors, such as a missing permission, the file may be intact and newer */
     bool is_lost =
-        file->error == ERR_BAD_FORMAT || file->error == ERR_NOT_FOUND || file->error == ERR_IO;
+        file->error == ERR_BAD_FORMAT || file->error == ERR_NOT_FOUND || file->is_unreadable;
     self->good = file->error == 0 ? file : is_lost && self->copy.error == 0 ? &self->copy : NULL;
 }
 
@@ -232,9 +236,12 @@ static void pair_report(const struct pair *self, const struct kind *kind,
     int error = self->file.error;
     if (error != 0 && (error != ERR_NOT_FOUND || self->good != NULL)) {
         found(ud, self->file.name, error == ERR_BAD_FORMAT ? "damaged" : err_reason(error),
-              self->good != NULL ? "none: it is written again from its copy" : kind->remedy);
+              self->good != NULL ? "none: it is written again from its copy"
+              : error == ERR_BAD_FORMAT || self->file.is_unreadable
+                  ? kind->remedy
+                  : "make it a plain file that this user can read");
     }
-    if (self->copy.error == ERR_BAD_FORMAT || self->copy.error == ERR_IO) {
+    if (self->copy.error == ERR_BAD_FORMAT || self->copy.is_unreadable) {
         found(ud, self->copy.name, "damaged", "none: it is written again");
     }
 }

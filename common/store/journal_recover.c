@@ -109,6 +109,9 @@ static int list_files(struct recovery *self)
                 report_flaw(self, name, "the file is missing",
                             "put it back if you have it. Else its records are copied from other "
                             "nodes, or reported as damaged");
+                if (!journal->read_only) { /* no release would; if it fails, the next start does */
+                    (void) fs_unlink(journal->ops, journal->dir_fd, list.name);
+                }
             }
         }
     }

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/run/small_file.h"
@@ -119,4 +120,19 @@ TEST(a_damaged_small_file_without_its_copy_is_refused)
     test_write_in(dir, "node-key.copy", "");
     small_files_mend(dir);
     ck_assert_int_eq(small_file_load(dir, "node-key", &bytes), ERR_BAD_FORMAT);
+}
+
+/* A loop of links fails as a missing permission does, and also for root. */
+TEST(a_small_file_that_cannot_be_opened_is_not_replaced_by_its_copy)
+{
+    const char *dir = test_folder();
+    struct buf bytes CLOSED_BY(buf_release) = {0};
+    char path[300];
+    (void) snprintf(path, sizeof(path), "%s/object-store", dir);
+    ck_assert_int_eq(fs_make_dirs(dir), 0);
+    ck_assert_int_eq(small_file_save(dir, "object-store", span_of(MESSAGE)), 0);
+    ck_assert_int_eq(remove(path), 0);
+    ck_assert_int_eq(symlink("object-store", path), 0);
+    small_files_mend(dir);
+    ck_assert_int_eq(small_file_load(dir, "object-store", &bytes), ERR_IO);
 }

@@ -815,3 +815,22 @@ TEST(the_newest_file_is_missed_if_it_was_deleted)
         expect_corrupt_at(dir, ((uint64_t) files << 32) + FIRST);
     }
 }
+
+static bool has_first_index(void *dir)
+{
+    return lib_exists(dir, "0000000001.idx");
+}
+
+/* No release would remove it, so it would raise an alarm for ever. */
+TEST(the_index_of_a_missing_file_is_removed)
+{
+    char dir[256];
+    (void) snprintf(dir, sizeof(dir), "%s", test_folder());
+    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    lib_fill(journal, 1, 1, 12, 100000);
+    ck_assert(lib_eventually(has_first_index, dir));
+    journal_close(&journal);
+    lib_remove(dir, "0000000001.jnl");
+    journal = lib_open(dir, &seen);
+    ck_assert(!has_first_index(dir));
+}
