@@ -746,3 +746,8 @@ int bdb_checkpoint(struct bdb *self)
     bdb_room_take(self->dir); /* if the reserved space was released, the disk may have room again */
     return error;
 }
+
+bool bdb_has_room(const struct bdb *self, bool is_urgent)
+{
+    return bdb_room_allows_writing(self->dir, is_urgent);
+}

@@ -55,6 +55,10 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
  * every few seconds. */
 int bdb_checkpoint(struct bdb *self);
 
+/* A write that finds no space ends the use of the database, so ask first. For an urgent write,
+ * which lets the owner free disk space, this gives up the reserved space and accepts less. */
+bool bdb_has_room(const struct bdb *self, bool is_urgent);
+
 /* Check all pages of a table's file, without changing anything. Nobody may use the environment.
  * Returns 0; ERR_CORRUPT; ERR_DENIED or another error of opening it; or ERR_NO_MEMORY. */
 int bdb_check_file(const char *path);

@@ -19,8 +19,7 @@ bool bdb_room_give(const char *dir);
 /* Is there so little disk space that it may be the cause of a failure? */
 bool bdb_room_is_short(const char *dir);
 
-/* A write that finds no space ends the use of the database, so ask first. For an urgent write,
- * which lets the owner free disk space, this removes the file and accepts less. */
+/* See bdb_has_room. */
 bool bdb_room_allows_writing(const char *dir, bool is_urgent);
 
 #endif

@@ -408,6 +408,13 @@ bool ids_cold_turn(struct ids_pool *pool)
     }
     uint64_t blocks = SPILL_BLOCKS_PER_TURN + pool->put * SPILL_AHEAD / SPILL_BLOCK_IDS;
     pool->put = 0;
+    /* Journal files may wait for a run. The journal wakes the loop when there is space again. */
+    bool is_urgent =
+        pool->wants_spill || (pool->spill != NULL && pool->spill->ids->keep_target != 0);
+    if ((pool->spill != NULL || !list_is_empty(&pool->drops)) &&
+        !bdb_has_room(pool->bdb, is_urgent)) {
+        return false;
+    }
     if (pool->spill != NULL) {
         error = spill_step(pool, blocks);
     } else if (!list_is_empty(&pool->drops)) {

@@ -12,7 +12,6 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
-#include "common/store/bdb_room.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/removed.h"
@@ -49,7 +48,6 @@ struct state {
     int load_error; /* error of a visit; needed because bdb_walk does not return it */
     struct buf value;
     uint64_t urgent_sweep; /* the last number that state_hurry has returned */
-    char path[4100];
 };
 
 static const char *const state_tables[] = {"streams", "groups", "applied",
@@ -91,9 +89,9 @@ int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *r
     struct state *self = MEM_NEW(struct state);
     self->logd = logd;
     list_init(&self->sweep);
-    const char *path = self->path;
+    char path[4100];
     /* cannot be cut off: data_dir has at most 4,000 characters */
-    (void) snprintf(self->path, sizeof(self->path), "%s/db", dir);
+    (void) snprintf(path, sizeof(path), "%s/db", dir);
     int error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
     while (error == ERR_STORAGE_FULL && give_room(dir)) {
         error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
@@ -528,7 +526,7 @@ int state_save(struct state *self, uint64_t now_ms)
     struct list aside;
     struct list *node;
     if (state_is_dirty(self) &&
-        !bdb_room_allows_writing(self->path, !state_has_saved(self, self->urgent_sweep))) {
+        !bdb_has_room(self->bdb, !state_has_saved(self, self->urgent_sweep))) {
         self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
         return 0;
     }

@@ -253,11 +253,14 @@ TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
     }
     ck_assert_int_eq(mount("none", node_path(node, "run", path), "tmpfs", 0, "size=1m,mode=0700"),
                      0);
+    node_set(node, NODE_LOGD, "memory.ids=1M"); /* so that the database gets message IDs */
     node_start_all(node);
     struct raw *raw = raw_open(node);
     raw_ensure(raw, "orders", NULL, 0);
     ck_assert_uint_eq(raw_publish(raw, "orders", "first", &code), 1);
+    node_expect(node, "$A bench publish ids --ids -n 60000 --size 16", 0);
     node_expect(node, "! cat /dev/zero > $D/data/logd/other", 0);
+    node_expect(node, "$A dedup forget ids --all", 0);
     for (unsigned i = 0; i < GROUPS; i++) { /* each one gives the database something to save */
         char group[32];
         (void) snprintf(group, sizeof(group), "readers-%u", i);
