@@ -506,6 +506,11 @@ static void begin_with(struct repair *self, struct census *census,
                  " were uploaded, but the store has lost objects with recent changes. Unless you "
                  "put them back, a repair loses these records",
                  self->name, self->namespace_, self->next_offset, store->store->recent_end - 1);
+    } else if (store != NULL && store->is_lost) {
+        ctl_note("stream '%s' in namespace '%s': objects with recent changes in the store are "
+                 "damaged. Unless you put them back, a repair loses their records from %" PRIu64
+                 " on, if they have any",
+                 self->name, self->namespace_, self->next_offset);
     }
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;

@@ -98,7 +98,8 @@ static void tell(struct change *self, uint32_t field, const struct raft_members 
 static bool must_be_replaced(const struct stream *stream, const struct placed *placed)
 {
     return stream != NULL && stream->is_damaged && stream->incarnation != 0 &&
-           placed->wanted.count > 2 && raft_members_find(&placed->wanted, placed->own) != NULL;
+           stream->leaving < STREAM_GIVEN_UP && placed->wanted.count > 2 &&
+           raft_members_find(&placed->wanted, placed->own) != NULL;
 }
 
 static void ask_to_leave(struct change *self)

@@ -140,8 +140,12 @@ static void warn_of_silence(struct repairer *self)
 static void give_up(struct repairer *self, struct stream *stream)
 {
     uint64_t stored_below = shipped_lacks(&stream->shipped, self->next).first;
-    if (self->next < stored_below) {
-        /* They are read from the store. If it has lost them, their object may be put back. */
+    struct range missing;
+    bool is_missing =
+        stream->ship.missing != NULL && ranges_find(stream->ship.missing, self->next, &missing);
+    if (self->next < stored_below &&
+        (!is_missing || chunks_is_evicted(self->logd->chunks, &stream->id, self->next))) {
+        /* They are read from the store. The object of evicted ones may be put back there. */
         self->lost_upto = self->lost_upto < stored_below ? self->lost_upto : stored_below - 1;
         (void) ranges_clear_range(stream->corrupt, self->next, self->lost_upto);
         wake(self);

@@ -272,7 +272,8 @@ static bool is_replaced(const struct placed *placed)
 
 /* Returns the highest incarnation of the stream that this disk has to give up; 0: none. A damaged
  * replica may have had a later incarnation than the one that could be read. So a damaged replica is
- * given up only when the catalogue names no replica on this disk. */
+ * given up only when the catalogue names no replica on this disk. It may name the next one while
+ * the files must stay. */
 static uint32_t given_up(const struct stream *stream, const struct placed *placed, uint32_t node)
 {
     uint32_t incarnation = place_incarnation(stream);
@@ -290,6 +291,9 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
     if (stream->replica != NULL) { /* an old copy from before the stream got other replicas */
         struct raft_id first = {node, FIRST_INCARNATION};
         return stream->is_stopped && placed_gives_up(placed, first) ? FIRST_INCARNATION : 0;
+    }
+    if (stream->is_damaged && stream->leaving >= STREAM_GIVEN_UP && !raft_id_is_none(placed->own)) {
+        return placed->own.incarnation - 1;
     }
     struct raft_id known = {node, stream->incarnation};
     return stream->is_damaged && known.incarnation != 0 && raft_id_is_none(placed->own) &&
@@ -330,13 +334,13 @@ static void remove_replica(struct stream *stream)
     logd->look_for_unused_files = true;
 }
 
-/* Must the replica wait until its records were seen elsewhere? A repair has chosen another history,
- * and a damaged replica does not know what it has. */
+/* Must the replica wait until its records were seen elsewhere? Not if a repair has chosen another
+ * history. */
 static bool must_stay(struct stream *stream, const struct placed *placed, uint32_t node,
                       bool is_given_up)
 {
     struct raft_id id = {node, place_incarnation(stream)};
-    if (stream->replica == NULL || stream->deleted || id.incarnation < placed->repair.incarnation ||
+    if (id.incarnation == 0 || stream->deleted || id.incarnation < placed->repair.incarnation ||
         stream->shipped.end <= stream->first_offset) {
         stream->leaving = STREAM_STAYS;
     } else if (!is_given_up) {

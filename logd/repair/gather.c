@@ -32,6 +32,10 @@ static void end(struct gatherer *self, int error)
     struct list *node;
     self->lists = 0;
     self->count = 0;
+    /* Who has asked again during a long round must hear of its failure, or would ask for ever. */
+    while (error != 0 && !list_is_empty(&self->waiting)) {
+        list_push_back(&self->served, list_pop_front(&self->waiting));
+    }
     while ((node = list_pop_front(&self->served)) != NULL) {
         struct gather_wait *wait = LIST_ENTRY(node, struct gather_wait, link);
         wait->done(wait, error);

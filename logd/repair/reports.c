@@ -12,12 +12,12 @@
 #include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
-#include "logd/chunk/chunks.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
 #include "logd/recovery/database.h"
 #include "logd/repair/stored.h"
+#include "logd/ship/leave.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -180,21 +180,6 @@ static void put_corrupt(struct buf *out, const struct ranges *corrupt)
     }
 }
 
-/* The offset after the last record that is evicted or damaged. */
-static uint64_t local_from(const struct stream *stream)
-{
-    const struct chunks *chunks = stream->logd->chunks;
-    const struct chunk_place *place;
-    struct range damaged = {0};
-    uint64_t from =
-        stream->corrupt != NULL && ranges_highest(stream->corrupt, &damaged) ? damaged.last + 1 : 1;
-    for (uint64_t at = from; (place = chunks_find(chunks, &stream->id, at)) != NULL;) {
-        at = place->last + 1;
-        from = chunks_is_evicted(chunks, &stream->id, place->last) ? at : from;
-    }
-    return from;
-}
-
 /* Append the fields of a ReplicaReport. */
 static void put_report(struct buf *out, const struct logd *logd, uint64_t log_group)
 {
@@ -344,6 +329,7 @@ static void answer_store(struct logd *logd, const struct question *question)
     pb_append_varint(&ok, STORE_VERDICT__NEXT_OFFSET, stored->next_offset);
     pb_append_varint(&ok, STORE_VERDICT__RECENT_END, stored->recent_end);
     pb_end(&ok, verdict);
+    pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
     answer(logd, question->ticket, &ok);
 }
 
@@ -395,7 +381,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         put_groups(out, stream);
         put_corrupt(out, stream->corrupt);
         if (stream->leaving < STREAM_GIVEN_UP) {
-            pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, local_from(stream));
+            pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, leave_local_from(stream));
         }
     }
     pb_end(out, report);

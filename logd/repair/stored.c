@@ -99,6 +99,7 @@ static void read_recent(struct stored_stream *self)
     }
     recents_walk(recents, &self->id, &walk);
     self->recent_end = recents_end(recents, &self->id);
+    self->has_damage = recents_problems(recents)[0] != '\0';
 }
 
 /* --- objects --- */

@@ -44,6 +44,7 @@ struct stored_stream {
     struct stored_batch *batches;
     size_t batch_count;
     uint64_t recent_end; /* as in StoreVerdict */
+    bool has_damage;     /* some recent changes cannot be read, maybe of other streams */
 
     /* private: */
     struct list link;

@@ -48,9 +48,11 @@ struct auditor {
     struct proof *reader;
 };
 
+/* A damaged replica may have the last copy of older records, too. */
 static bool can_check(const struct stream *stream)
 {
-    return !stream->deleted && !stream->is_removed && !stream->is_lost &&
+    return !stream->deleted && !stream->is_removed &&
+           (!stream->is_lost || stream->leaving == STREAM_GIVEN_UP) &&
            !uuid_is_nil(&stream->shipped.key_id);
 }
 

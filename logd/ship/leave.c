@@ -12,6 +12,7 @@
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
+#include "logd/records/cold.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 
@@ -30,24 +31,53 @@ struct leaver {
     uint64_t end;    /* so have those from here on */
 };
 
+/* Where the records from `offset` on end that this disk has, or that it lacks: those are evicted,
+ * damaged, or were in a file that is gone. Only uploaded records count. */
+static uint64_t run_end(const struct stream *stream, uint64_t offset, bool *ret_is_here)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    const struct chunk_place *place = chunks_find(chunks, &stream->id, offset);
+    struct cold_stream places = stream_places(stream);
+    struct range damaged = {.first = UINT64_MAX};
+    uint64_t limit = min_u64(place != NULL ? place->first : UINT64_MAX, stream->shipped.end);
+    uint64_t end = limit <= offset ? place->last + 1 : cold_covered(chunks, &places, offset, limit);
+    if (stream->corrupt != NULL) {
+        (void) ranges_find_from(stream->corrupt, offset, &damaged); /* else there is none */
+    }
+    *ret_is_here =
+        end > offset && damaged.first > offset && !chunks_is_evicted(chunks, &stream->id, offset);
+    return damaged.first <= offset ? damaged.last + 1
+           : end > offset          ? min_u64(end, damaged.first)
+                                   : max_u64(cold_next(chunks, &places, offset, limit), offset + 1);
+}
+
+uint64_t leave_local_from(const struct stream *stream)
+{
+    struct range damaged = {0};
+    uint64_t from = 1;
+    bool is_here = false;
+    for (uint64_t offset = stream->first_offset; offset < stream->shipped.end;) {
+        offset = run_end(stream, offset, &is_here);
+        from = is_here ? from : offset;
+    }
+    /* the node that asks may know of later uploads */
+    bool has_damage = stream->corrupt != NULL && ranges_highest(stream->corrupt, &damaged);
+    return has_damage ? max_u64(from, damaged.last + 1) : from;
+}
+
 /* Records that this disk lacks are not its concern. */
 static uint64_t skip(const struct leaver *self, uint64_t offset, bool those_here)
 {
-    const struct chunks *chunks = self->logd->chunks;
-    const struct stream *stream = self->stream;
-    while (offset < self->end) {
-        const struct chunk_place *place = chunks_find(chunks, &stream->id, offset);
-        uint64_t last = place == NULL           ? self->end
-                        : place->first > offset ? place->first - 1
-                                                : place->last;
-        bool is_here = !stream_is_corrupt(stream, offset, &last) &&
-                       !chunks_is_evicted(chunks, &stream->id, offset);
+    uint64_t end = min_u64(self->end, self->stream->shipped.end);
+    bool is_here = false;
+    while (offset < end) {
+        uint64_t next = run_end(self->stream, offset, &is_here);
         if (is_here != those_here) {
-            break;
+            return offset;
         }
-        offset = last + 1;
+        offset = next;
     }
-    return min_u64(offset, self->end);
+    return self->end;
 }
 
 static void ask_next(struct leaver *self);

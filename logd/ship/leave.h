@@ -11,6 +11,10 @@
 #include "logd/ship/store.h"
 
 struct leaver;
+struct stream;
+
+/* From this offset on, the disk has all uploaded records of the stream. */
+uint64_t leave_local_from(const struct stream *stream);
 
 struct leaver *leaver_new(struct logd *logd, struct store *store);
 void leaver_destroy(struct leaver **self); /* call it when the bus is closed; accepts NULL */

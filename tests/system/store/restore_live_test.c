@@ -163,6 +163,12 @@ TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
                  "repair s; said 'the records 2 to 3 were uploaded'; is 1 $A read s");
 }
 
+TEST_WITHIN(a_repair_says_if_an_object_with_recent_changes_is_damaged, 300)
+{
+    play(SHORT_LAG, REPAIRS "$A stream ensure s; $A pub s 1; ship; $A pub s 2; uploaded $a; wipe; "
+                            "truncate -s 30 $S/r/*/*; repair s; said 'are damaged'");
+}
+
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)
 {
     play("", "for s in again gone; do $A stream ensure $s; $A pub $s old; done; "

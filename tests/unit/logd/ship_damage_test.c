@@ -1,4 +1,6 @@
 /* Damaged records and the object store: what is lost holds up nothing else. */
+#include <stdio.h>
+
 #include "common/base/err.h"
 #include "common/base/ranges.h"
 #include "common/wire/batch.h"
@@ -228,5 +230,45 @@ TEST_WITHIN(records_that_only_the_store_should_have_come_from_other_replicas_if_
     trio_run_until(&scene.trio, has_evicted, &scene);
     lose_objects(&scene.depot);
     check_repaired(&scene);
+    scene_end(&scene);
+}
+
+static bool has_chunks_everywhere(void *ud)
+{
+    struct scene *self = ud;
+    bool has = has_shipped_much(self);
+    for (unsigned i = 0; i < TRIO; i++) {
+        has = has && node_stream(&self->trio.nodes[i].node, TRIO_STREAM)->extents.first_offset > 1;
+    }
+    return has;
+}
+
+static bool is_first_record_lost(void *ud)
+{
+    struct stream_page page CLOSED_BY(stream_page_release) = {0};
+    uint64_t last;
+    return stream_read(scene_stream(ud), 1, UINT32_MAX, 1 << 20, &page, &last) == ERR_CORRUPT;
+}
+
+/* Otherwise their readers and groups would wait for ever. */
+TEST_WITHIN(records_that_are_damaged_on_all_replicas_and_missing_in_the_store_are_lost, 60)
+{
+    struct scene scene = {0};
+    scene_begin(&scene, 1 << 30);
+    trio_run_until(&scene.trio, has_chunks_everywhere, &scene);
+    lose_objects(&scene.depot);
+    for (unsigned i = 0; i < TRIO; i++) {
+        struct node *node = &scene.trio.nodes[i].node;
+        const struct stream *stream = node_stream(node, TRIO_STREAM);
+        const struct chunk_place *place = chunks_find(node->logd->chunks, &stream->id, 1);
+        char path[600];
+        (void) snprintf(path, sizeof(path), "%s/chunks/%s", node->data_dir,
+                        chunks_file_name(place));
+        FILE *file = fopen(path, "r+e");
+        ck_assert_int_eq(fseek(file, place->position + place->head_bytes + 20, SEEK_SET), 0);
+        ck_assert(fputs("damage", file) >= 0 && fclose(file) == 0);
+        cold_drop(node->logd->cold, TRIO_STREAM);
+    }
+    trio_run_until(&scene.trio, is_first_record_lost, &scene);
     scene_end(&scene);
 }

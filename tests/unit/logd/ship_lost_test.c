@@ -1,13 +1,19 @@
 /* The object store loses objects: the last copy of a record is never deleted, what a disk has is
  * uploaded again, and the rest is reported. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/base/err.h"
 #include "common/chunk/object.h"
 #include "common/chunk/writer.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
+#include "logd/cluster/removed.h"
+#include "logd/repair/gather.h"
 #include "logd/ship/ship.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
@@ -319,6 +325,52 @@ TEST_WITH(shipping, a_head_that_is_on_its_way_does_not_count_for_a_later_request
     ck_assert_uint_eq(shipping->depot.puts, 2);
 }
 
+struct asker {
+    struct gather_wait wait;
+    int error; /* 1: no answer yet */
+};
+
+static void on_gathered(struct gather_wait *wait, int error)
+{
+    LIST_ENTRY(&wait->link, struct asker, wait.link)->error = error;
+}
+
+static bool has_gathered(void *ud)
+{
+    return ((const struct asker *) ud)->error != 1;
+}
+
+static bool is_gathering(void *ud)
+{
+    return gatherer_is_busy(ud);
+}
+
+/* An operator's command asks again every few seconds, so it never waits for a whole long round. */
+TEST_WITH(shipping, a_repair_that_asks_again_learns_that_reading_recent_changes_has_failed)
+{
+    struct gatherer *gatherer = shipping->node.logd->gatherer;
+    struct asker asker = {.wait = {.done = on_gathered}, .error = 1};
+    struct uuid disk = uuid_random();
+    (void) shipping_fill(shipping);
+    for (unsigned i = 1; i <= 100; i++) {
+        char name[CHUNK_OBJECT_NAME_BYTES];
+        recent_name(&disk, i, name);
+        depot_put(&shipping->depot, name, span_of("any"));
+    }
+    list_init(&asker.wait.link);
+    gather(gatherer, &asker.wait);
+    node_run_until(&shipping->node, is_gathering, gatherer);
+    list_remove(&asker.wait.link);
+    gather(gatherer, &asker.wait);
+    shipping->depot.is_down = true;
+    while (is_gathering(gatherer)) {
+        loop_turn(shipping->node.loop);
+    }
+    shipping->depot.is_down = false;
+    node_run_until(&shipping->node, has_gathered, &asker);
+    ck_assert_int_eq(asker.error, ERR_TIER_UNAVAILABLE);
+}
+
 /* --- several replicas --- */
 
 struct scene { /* three nodes; one at a time reaches the object store */
@@ -418,5 +470,101 @@ TEST_WITHIN(a_leader_gets_lost_records_from_a_follower_and_uploads_them, 60)
     (void) find_object(&scene.depot, scene.first, &object);
     ck_assert(ranges_highest(stream->ship.missing, &missing));
     ck_assert(missing.first == 1 && missing.last == scene.first - 1);
+    scene_end(&scene);
+}
+
+/* --- a replica that leaves --- */
+
+static bool has_removed(void *ud)
+{
+    return removed_upto(ud, TRIO_STREAM) != 0;
+}
+
+static void scene_start(struct scene *self, unsigned number)
+{
+    struct node *node = &self->trio.nodes[number].node;
+    trio_start(&self->trio, number);
+    trio_tell(&self->trio, number);
+    node_run_until(node, node_is_ready, node);
+}
+
+static bool is_given_up(void *ud)
+{
+    return ((const struct stream *) ud)->leaving == STREAM_GIVEN_UP;
+}
+
+/* The node is stopped. When it is back, it may delete its files, but the store has lost some. The
+ * catalogue gives it a new replica before it has found that out. */
+static void scene_leave(struct scene *self, unsigned node, bool is_damaged)
+{
+    struct chunk_object object;
+    uint32_t incarnations[TRIO] = {1, 1, 1};
+    depot_close(&self->depot);
+    harm(&self->depot, find_object(&self->depot, self->first, &object), REMOVED);
+    incarnations[node] = 0;
+    trio_place(&self->trio, incarnations);
+    trio_settle(&self->trio);
+    scene_start(self, node);
+    struct stream *stream = scene_stream(self, node);
+    trio_run_until(&self->trio, is_given_up, stream);
+    ck_assert(stream->is_damaged == is_damaged);
+    incarnations[node] = 2;
+    trio_place(&self->trio, incarnations);
+    depot_open(&self->depot, &self->trio.nodes[node].node);
+    trio_run_until(&self->trio, has_removed, stream->logd);
+    (void) find_object(&self->depot, self->first, &object);
+}
+
+TEST_WITHIN(a_damaged_replica_uploads_a_lost_object_before_it_is_removed, 60)
+{
+    struct scene scene = {0};
+    char path[600];
+    scene_begin(&scene);
+    unsigned last = (scene.leader + 2) % TRIO;
+    const struct node *node = &scene.trio.nodes[last].node;
+    scene_evict(&scene, scene.leader, scene.first);
+    scene_evict(&scene, (scene.leader + 1) % TRIO, scene.first);
+    trio_save(&scene.trio, last);
+    (void) snprintf(path, sizeof(path), "%s/journal/%010" PRIu64 ".jnl", node->data_dir,
+                    node_last_file(node));
+    off_t end = (off_t) (journal_durable_upto(node->logd->journal) & UINT32_MAX);
+    trio_kill(&scene.trio, last, 1000);
+    ck_assert_int_eq(truncate(path, end - 20), 0);
+    scene_leave(&scene, last, true);
+    scene_end(&scene);
+}
+
+static bool has_sealed_first_records(void *ud)
+{
+    return ((const struct stream *) ud)->extents.first_offset > 300;
+}
+
+TEST_WITHIN(a_replica_that_leaves_does_not_rely_on_one_that_has_lost_a_file, 60)
+{
+    struct scene scene = {0};
+    scene_begin(&scene);
+    unsigned last = (scene.leader + 2) % TRIO;
+    for (uint64_t next = 301; next < 30000; next += 1000) {
+        ck_assert_uint_eq(trio_publish(&scene.trio, next, 1000), next);
+    }
+    trio_agree(&scene.trio);
+    depot_close(&scene.depot);
+    for (unsigned i = 0; i < TRIO; i++) {
+        const struct node *node = &scene.trio.nodes[i].node;
+        struct stream *stream = scene_stream(&scene, i);
+        char path[600];
+        trio_run_until(&scene.trio, has_sealed_first_records, stream);
+        trio_save(&scene.trio, i);
+        (void) snprintf(
+            path, sizeof(path), "%s/chunks/%s", node->data_dir,
+            chunks_file_name(chunks_find(node->logd->chunks, &stream->id, scene.first)));
+        ck_assert(i == last || remove(path) == 0);
+    }
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio_kill(&scene.trio, i, 1000);
+    }
+    scene_start(&scene, (last + 1) % TRIO);
+    scene_start(&scene, (last + 2) % TRIO);
+    scene_leave(&scene, last, false);
     scene_end(&scene);
 }
