@@ -281,8 +281,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
             }
         }
     }
-    if (consumer->has_gaps && consumer_is_cumulative(consumer)) {
-        /* The Ack covers the earlier messages. With gaps, each would stay here as a range. */
+    if (consumer_is_cumulative(consumer)) { /* the Ack covers the earlier messages */
         for (uint64_t at = 1; delivered_take(self, &at, highest, &first, &last);) {
             settle(self, first, last);
         }

@@ -204,6 +204,10 @@ uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
                (!self->is_exclusive && now_us >= busy->still_us + stall_ms * 1000)) {
         busy->is_overdue = false;
         busy_give_back(self);
+        /* The program may only wait for a message. Then it must say so, or it never gets one. */
+        consumer_wake(self);
+        consumer_schedule(self);
+        client_wake(self->client);
     }
     return busy->check_us;
 }

@@ -563,9 +563,11 @@ void consumers_call_back(struct rg_client *client)
             (void) consumer_push(self); /* cannot fail: deliveries were checked when they arrived */
             client_lock(client);
             if (!consumer_can_push(self)) {
-                busy_end(self);
                 acks_hurry(self);
             }
+        }
+        if (self->options.on_message != NULL && !consumer_can_push(self)) {
+            busy_end(self);
         }
         self->channel.in_callback = false;
         (void) pthread_cond_broadcast(&self->channel.changed);

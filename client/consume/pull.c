@@ -165,6 +165,7 @@ static int consumer_wait(struct rg_consumer *self, uint64_t until_us)
         lead_wait_for_delivery(self->client, until_us);
     }
     while (result == 0 && (list_is_empty(&self->deliveries) || atomic_load(&self->is_rewinding))) {
+        busy_end(self);
         result = channel_wait(&self->channel, until_us);
     }
     return result;
