@@ -101,8 +101,8 @@ static int left_out_reopen(struct groups *self, struct hosted *hosted, struct wa
         groups_tell_all(self, hosted,
                         &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK});
     }
-    groups_touched(self, hosted);
     while (error == 0 && group_has_changes(hosted->group)) {
+        groups_touched(self, hosted);
         error = groups_propose_changes(self);
     }
     return how == GROUP_REOPEN_LATER ? ERR_AGAIN : error;

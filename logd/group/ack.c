@@ -50,6 +50,13 @@ void group_uncover(struct group *self, uint64_t first, uint64_t last)
     ranges_clear_range(self->acked, first, last);
 }
 
+void group_resume(struct group *self, uint64_t first, uint64_t last)
+{
+    group_uncover(self, first, last);
+    ranges_clear_range(self->acked_new, first, last);
+    ranges_set(self->resumed_new, first, last, 0);
+}
+
 void group_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
 {
     bool has_deadline = self->state.limits.ack_wait_ms != 0;

@@ -23,14 +23,15 @@ bool group_changes_can_wait(const struct group *self)
 
 static size_t keys_count(const struct group_keys *keys)
 {
-    return keys != NULL ? ranges_count(keys->resumed_new) + ranges_count(keys->behind_new) : 0;
+    return keys != NULL ? ranges_count(keys->behind_new) : 0;
 }
 
 size_t group_changes_count(const struct group *self)
 {
     return self->is_started
                ? ranges_count(self->acked_new) + ranges_count(self->tries_new) +
-                     ranges_count(self->delayed_new) + (self->exclusive.is_to_propose ? 1 : 0) +
+                     ranges_count(self->delayed_new) + ranges_count(self->resumed_new) +
+                     (self->exclusive.is_to_propose ? 1 : 0) +
                      (self->deaths.news.size > 0 ? 1 : 0) + keys_count(self->keys)
                : 0;
 }
@@ -137,9 +138,8 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
     changes.delayed_last =
         changes_append(self, out, size_max, self->delayed_new, delays_append, &changes);
     changes.deaths = deaths_encode(self, out, size_max);
+    (void) changes_append(self, out, SIZE_MAX, self->resumed_new, resumed_append, &changes);
     if (keys_count(self->keys) > 0) {
-        (void) changes_append(self, out, SIZE_MAX, self->keys->resumed_new, resumed_append,
-                              &changes);
         group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new);
         changes.is_empty = false;
     }
@@ -159,8 +159,8 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     ranges_clear_range(self->delayed_new, 0, changes->delayed_last);
     self->delivered_proposed = max_u64(self->delivered_proposed, changes->delivered);
     deaths_proposed(self, changes->deaths, self->seek_new != 0);
+    ranges_clear(self->resumed_new);
     if (keys_count(self->keys) > 0) {
-        ranges_clear(self->keys->resumed_new);
         ranges_clear(self->keys->behind_new);
     }
     self->seek_new = 0;

@@ -59,6 +59,7 @@ void group_seek(struct group *self, uint64_t floor)
     ranges_clear(self->acked_new); /* these acknowledgements are from before the seek */
     ranges_clear(self->tries_new);
     ranges_clear(self->delayed_new);
+    ranges_clear(self->resumed_new);
     group_dues_clear(&self->ready_dues);
     group_dues_clear(&self->delayed_dues);
     self->floor = floor;

@@ -85,7 +85,8 @@ static void group_ripen(struct group *self)
         range.last = deaths_part(self, range.first, range.last, 0, &dies);
         group_dues_clear_range(&self->delayed_dues, self->delayed, range.first, range.last);
         if (dies) {
-            group_blame(self, span_of("the deadline is over"), (struct span){0});
+            group_blame(self, span_of("the consumer went away, or its time is over"),
+                        (struct span){0});
             deaths_die(self, range.first, range.last, RAILGUN__DEAD__REASON__MAX_FAILED);
         } else {
             group_make_ready(self, range.first, range.last, range.value, 0);

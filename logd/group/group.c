@@ -31,6 +31,7 @@ static void group_stop(struct group *self)
     ranges_destroy(&self->tries_new);
     ranges_destroy(&self->delayed);
     ranges_destroy(&self->delayed_new);
+    ranges_destroy(&self->resumed_new);
     buf_release(&self->note_new);
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
@@ -134,6 +135,7 @@ void group_start(struct group *self)
     self->acked_new = ranges_new();
     self->tries_new = ranges_new();
     self->delayed_new = ranges_new();
+    self->resumed_new = ranges_new();
     self->held = 0;
     self->delivered_proposed = self->state.delivered;
     self->seek_new = 0;

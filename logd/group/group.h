@@ -248,10 +248,11 @@ uint32_t group_pause_reason(const struct group *self); /* a GroupPause */
 /* Continue after `floor`: everything up to it counts as acknowledged, and everything above it as
  * never delivered. Members no longer hold any messages. */
 void group_seek(struct group *self, uint64_t floor);
-/* Deliver these offsets, which are below the cursor, even if they count as acknowledged. A group
- * that keeps an order seeks back to the first one. Dead letters after it cannot be replayed. */
+/* Deliver these offsets even if they count as acknowledged, and remove them from `offsets`. LATER:
+ * propose the changes, and call it again. A push seeks back to the first one instead, and so does a
+ * keyed group whose window is too small for them. */
 enum group_reopened { GROUP_REOPENED, GROUP_REOPENED_BY_SEEK, GROUP_REOPEN_LATER };
-enum group_reopened group_reopen(struct group *self, const struct ranges *offsets);
+enum group_reopened group_reopen(struct group *self, struct ranges *offsets);
 /* Replace the note by this encoded GroupNote. */
 void group_set_note(struct group *self, struct span note);
 /* Make messages in [first, last] ready without counting a failure: those held by `member`, or all

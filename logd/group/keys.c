@@ -135,7 +135,6 @@ void keys_new(struct group *self)
     struct group_keys *keys = MEM_NEW(struct group_keys);
     table_resize(keys, 4);
     keys->unread = ranges_new();
-    keys->resumed_new = ranges_new();
     keys->behind_new = ranges_new();
     keys->behind_lowest = UINT64_MAX;
     list_init(&keys->behind);
@@ -174,7 +173,6 @@ void keys_destroy(struct group *self)
     mem_free(keys->by_hash);
     mem_free(keys->by_first);
     ranges_destroy(&keys->unread);
-    ranges_destroy(&keys->resumed_new);
     ranges_destroy(&keys->behind_new);
     MEM_FREE(self->keys);
 }

@@ -48,8 +48,7 @@ struct group_keys {
     uint64_t served;   /* keys with is_served */
     bool is_new_first; /* the two scans take turns */
 
-    struct ranges *resumed_new; /* not proposed yet */
-    struct ranges *behind_new;  /* the same, as in struct group_behind; value 0: removed */
+    struct ranges *behind_new; /* not proposed yet; as in struct group_behind; value 0: removed */
 };
 
 /* In keys.c. All functions need self->keys. */

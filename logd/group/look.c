@@ -279,5 +279,5 @@ bool group_invariant(const struct group *self)
     ranges_destroy(&whole);
     return is_sound && held == self->held && members == self->member_count &&
            (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0 ||
-            self->keys != NULL);
+            self->keys != NULL || ranges_count(self->resumed_new) != 0);
 }

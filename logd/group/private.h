@@ -29,6 +29,7 @@ struct group {
     struct ranges *acked_new;   /* acknowledged ranges not proposed yet; may lie below the floor */
     struct ranges *tries_new;   /* messages whose counters changed, not proposed yet */
     struct ranges *delayed_new; /* messages delayed or released, not proposed yet */
+    struct ranges *resumed_new; /* messages that are pending again, not proposed yet */
     struct group_dues ready_dues;
     struct group_dues delayed_dues;
     struct group_keys *keys;  /* NULL: it is not a keyed group */
@@ -77,6 +78,8 @@ void group_settle(struct group *self, uint64_t first, uint64_t last);
 void group_count_as_acked(struct group *self, uint64_t first, uint64_t last);
 /* [first, last] is no longer acknowledged. The caller must give it another state. */
 void group_uncover(struct group *self, uint64_t first, uint64_t last);
+/* The same for messages that nobody has processed, and also for the next log entry. */
+void group_resume(struct group *self, uint64_t first, uint64_t last);
 /* Can a member get messages now, if there are any? */
 bool group_may_deliver(const struct group *self);
 /* Remove [first, last] from the held, ready, delayed and skipped messages. */

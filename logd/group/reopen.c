@@ -1,52 +1,64 @@
 /* group_reopen: makes records pending again that counted as acknowledged only because an earlier
- * filter left them out. The log has no word for that, so the next entry is a seek, followed by all
- * that stays as it is. Must never settle a message that was pending. */
+ * filter left them out. Must never settle a message that was pending, nor reopen a dead letter. */
 #include "logd/group/group.h"
 
 #include "logd/group/private.h"
 
-static void ranges_add_all(struct ranges *to, const struct ranges *from)
+enum { RANGES_IN_ENTRY = 1024 };
+
+static void remove_letters(struct ranges *offsets, const struct dead_list *letters)
 {
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(from, at, &range); at = range.last + 1) {
-        ranges_set(to, range.first, range.last, 0);
+    for (size_t i = 0; i < letters->count; i++) {
+        ranges_clear_range(offsets, letters->items[i].first, letters->items[i].last);
     }
 }
 
-enum group_reopened group_reopen(struct group *self, const struct ranges *offsets)
+/* Reopen the first range of `run` that is acknowledged. Returns the last offset looked at. */
+static uint64_t reopen_some(struct group *self, struct range run)
 {
+    struct range done = {.first = run.first, .last = self->floor};
+    if (run.first > self->floor &&
+        (!ranges_find_from(self->acked, run.first, &done) || done.first > run.last)) {
+        return run.last;
+    }
+    uint64_t first = max_u64(run.first, done.first);
+    uint64_t last = min_u64(run.last, done.last);
+    group_resume(self, first, last);
+    group_make_ready(self, first, last, 0, 0);
+    if (self->keys != NULL) {
+        ranges_set(self->keys->unread, first, last, 0);
+    } else {
+        group_count_try(self, first, last, -1, 0); /* no counter would mean one delivery */
+    }
+    if (self->exclusive.is_active) {
+        exclusive_after_return(self, self->exclusive.chosen, first);
+    }
+    return last;
+}
+
+enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
+{
+    const struct dead_list *dying = &self->state.dead.dying;
     struct range run;
-    struct range done;
     group_start(self);
+    remove_letters(offsets, dying);
+    remove_letters(offsets, &self->state.dead.dead);
     if (!ranges_lowest(offsets, &run)) {
         return GROUP_REOPENED;
     }
     if (self->proposed != 0 || self->deaths.news.size != 0) {
-        return GROUP_REOPEN_LATER; /* a seek would forget new dead letters before their move */
+        return GROUP_REOPEN_LATER; /* there may be dead letters that are in no list yet */
     }
-    if (self->keys != NULL || self->exclusive.is_on || self->state.dead.dying.count != 0) {
-        const struct dead_list *dying = &self->state.dead.dying;
+    if (self->state.limits.is_push ||
+        (self->keys != NULL && ranges_total(offsets) > group_window(self))) {
         uint64_t first = min_u64(run.first, dying->count != 0 ? dying->items[0].first : run.first);
         group_seek(self, min_u64(first - 1, group_state_floor(&self->state)));
+        ranges_clear(offsets);
         return GROUP_REOPENED_BY_SEEK;
     }
-    if (run.first <= self->floor) {
-        ranges_set(self->acked, run.first, self->floor, 0);
-        self->floor = run.first - 1;
+    while (ranges_count(self->resumed_new) < RANGES_IN_ENTRY && ranges_lowest(offsets, &run)) {
+        ranges_clear_range(offsets, run.first, reopen_some(self, run));
     }
-    for (uint64_t at = 0; ranges_find_from(offsets, at, &run); at = run.last + 1) {
-        while (ranges_find_from(self->acked, run.first, &done) && done.first <= run.last) {
-            uint64_t first = max_u64(run.first, done.first);
-            uint64_t last = min_u64(run.last, done.last);
-            ranges_clear_range(self->acked, first, last);
-            group_make_ready(self, first, last, 0, 0);
-        }
-    }
-    self->seek_new = self->floor + 1;
-    self->delivered_proposed = self->floor;
-    ranges_add_all(self->acked_new, self->acked);
-    ranges_add_all(self->tries_new, self->tries);
-    ranges_add_all(self->delayed_new, self->delayed);
     group_members_changed(self);
-    return GROUP_REOPENED;
+    return ranges_count(offsets) == 0 ? GROUP_REOPENED : GROUP_REOPEN_LATER;
 }

@@ -133,9 +133,7 @@ static void add_behind(struct group *self, uint64_t offset, uint64_t hash)
         keys_set_behind(self, key, offset);
         return;
     }
-    group_uncover(self, offset, offset);
-    ranges_clear_range(self->acked_new, offset, offset);
-    ranges_set(keys->resumed_new, offset, offset, 0);
+    group_resume(self, offset, offset);
     keys_set_behind(self, key, offset + 1);
     if (keys_put(self, key, offset)) {
         group_make_ready(self, offset, offset, self->clock_ms, 0);

@@ -10,9 +10,7 @@ static void group_trim_run(struct group *self, uint64_t first, uint64_t last)
     ranges_clear_range(self->acked_new, first, last);
     ranges_clear_range(self->tries_new, first, last);
     ranges_clear_range(self->delayed_new, first, last);
-    if (self->keys != NULL) {
-        ranges_clear_range(self->keys->resumed_new, first, last);
-    }
+    ranges_clear_range(self->resumed_new, first, last);
     first = max_u64(first, self->floor + 1);
     if (first <= last) {
         group_take_out(self, first, last);

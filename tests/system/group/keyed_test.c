@@ -478,6 +478,75 @@ TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_also_applies_to_pendin
     ck_assert_uint_eq(group_number(shop->node, "floor"), 12);
 }
 
+/* The filter has left out the odd offsets from 3 on. 1 is a replayed dead letter whose record is
+ * gone, 2 is finished, and 4 is a dead letter. */
+static void widen_the_filter(struct shop *self, const char *mode, unsigned count, bool restarts)
+{
+    const struct rg_nack reject = {.reject = true};
+    char line[128];
+    (void) snprintf(line, sizeof line, "--group-mode %s --filter a --dlq dead", mode);
+    node_expect(self->node, "$A stream set orders retention=acked --allow-data-loss", OK);
+    open_with(self, line, "aaxa");
+    (void) expect_offset(self->consumer, 1);
+    ck_assert_int_eq(rg_nack_sync(self->consumer, 1, 1, &reject), RG_OK);
+    process(self, 2);
+    (void) expect_offset(self->consumer, 4);
+    ck_assert_int_eq(rg_nack_sync(self->consumer, 4, 4, &reject), RG_OK);
+    (void) snprintf(line, sizeof line,
+                    "seq %u | sed 's/.*/x:1\\na:2/' | $A pub orders -K :", count);
+    node_expect(self->node, line, OK);
+    for (uint64_t offset = 6; offset < 6 + 2 * count; offset += 2) {
+        (void) expect_offset(self->consumer, offset);
+        ck_assert_int_eq(rg_ack(self->consumer, offset, offset), RG_OK);
+    }
+    ck_assert(WAIT_FOR(group_number(self->node, "floor") == 4 + 2 * count, LONG));
+    ck_assert(WAIT_FOR(group_number(self->node, "dying") == 0, LONG));
+    node_expect(self->node,
+                "until $A stream info orders | grep -q '^first_offset *3$'; do sleep 0.1; done",
+                OK);
+    node_expect(self->node, "$A dlq replay orders workers 1", OK);
+    (void) expect_offset(self->consumer, 1);
+    delay(self, 1);
+    if (restarts) {
+        rg_consumer_close(&self->consumer);
+    }
+
+    node_expect(self->node, "$A group set orders workers filter=a,x", OK);
+    ck_assert(WAIT_FOR(group_number(self->node, "lag") == 2 + count, LONG));
+    if (restarts) {
+        node_restart(self->node, NODE_LOGD);
+        join(self);
+    }
+    ck_assert_int_eq(rg_group_release(self->client, stream, group, 1, 1, 0, NULL), RG_OK);
+    bool has_replayed = false;
+    for (uint64_t next = 3; next < 5 + 2 * count || !has_replayed;) {
+        struct rg_record record;
+        ck_assert_int_eq(rg_consumer_next(self->consumer, LONG * 1000, &record), RG_OK);
+        ck_assert(record.offset == 1 || (record.offset == next && record.attempt == 1));
+        has_replayed = has_replayed || record.offset == 1;
+        next += record.offset == 1 ? 0 : 2;
+        ck_assert_int_eq(rg_ack(self->consumer, record.offset, record.offset), RG_OK);
+    }
+    node_expect(self->node, "$A dlq replay orders workers 4", OK);
+    process(self, 4);
+    ck_assert_uint_eq(group_number(self->node, "check_errors"), 0);
+}
+
+TEST_WITH(shop, a_wider_filter_of_a_queue_adds_what_was_left_out_and_changes_nothing_else)
+{
+    widen_the_filter(shop, "shared", 1100, true); /* more ranges than one log entry takes */
+}
+
+TEST_WITH(shop, a_wider_filter_of_a_keyed_queue_adds_only_what_was_left_out)
+{
+    widen_the_filter(shop, "keyed", 5, false);
+}
+
+TEST_WITH(shop, a_wider_filter_of_a_strict_queue_adds_only_what_was_left_out)
+{
+    widen_the_filter(shop, "exclusive", 5, false);
+}
+
 TEST_WITH(shop, a_filter_keeps_strict_order_and_too_old_messages_become_dead_letters)
 {
     open_with(shop, "--group-mode exclusive --filter a --dlq dead", "axaxaxa");
