@@ -30,8 +30,7 @@ TEST_WITHIN(a_node_with_a_wrong_master_key_uploads_nothing_and_gets_the_right_on
     ck_assert_int_eq(cluster_up(&cluster, 1, NULL), 0);
     for (int i = 0; i < 3; i++) {
         ck_assert(WAIT_FOR(
-            cluster_shell(&cluster, i,
-                          "$A store key | cmp - %s/key && ! $A status | grep another",
+            cluster_shell(&cluster, i, "$A store key | cmp - %s/key && ! $A status | grep another",
                           cluster.homes[2].dir) == 0,
             LONG));
     }
