@@ -1,13 +1,14 @@
 // A member of a group. Must never show a message that the server has taken back, or acknowledge
 // one: it may belong to another consumer by now.
 import { Channel } from "./channel.js";
+import { TICK_MS } from "./clock.js";
 import { Committer, type Output, refuse } from "./commit.js";
 import {
   Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { Message, type NackOptions, addOffset, rangesOf } from "./message.js";
+import { Message, type NackOptions, addOffset, outside, rangesOf } from "./message.js";
 import { type Start, decodeBatch, wireStart } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import type { RunOptions } from "./source.js";
@@ -66,18 +67,26 @@ export interface ConsumeOptions extends Abortable {
   transactional?: boolean;
   /** Nothing is delivered ahead: it gets messages only by `pull`. */
   onDemand?: boolean;
+  /**
+   * A message that you have not settled after this time is nacked, and you get the event
+   * "deadline". Your handler is not stopped. Default: no limit.
+   */
+  maxWorkMs?: number;
   onEvent?: (event: ConsumerEvent) => void;
 }
 
 const RANGES_IN_FRAME = 1024;
 /** A pull waits at least so long for its turn, since the one before it may end at once. */
 const TURN_MS = 250;
+/** In a group without `ackWaitMs`, messages wait so long for a program that takes none. */
+const STALL_MS = 30000;
 const ALL = 1n << 64n;
 const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
 /**
  * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
- * back what is not acknowledged, and that does not count as a failure.
+ * back what is not acknowledged. If you leave a loop, or close outside of one, with a message that
+ * you have begun, the group treats that like a crash: it may have been an exception.
  */
 export class Consumer extends Channel<Message> {
   /** @internal */
@@ -91,17 +100,29 @@ export class Consumer extends Channel<Message> {
   #epoch: bigint | undefined;
   #isActive = false;
   #comeback: wire.Comeback = {};
-  /** Taken by the program, in this order, and not acknowledged yet. */
-  readonly #held = new Set<Message>();
+  /** Taken by the program, in this order, and not acknowledged yet; with the time of taking. */
+  readonly #held = new Map<Message, number>();
+  readonly #workMs: number;
+  /** The server knows that the program asks for no messages. */
+  #hasToldBusy = false;
+  /** Only this message can fail if the consumer is lost. */
+  #announced: Message | undefined;
+  /** The announced message, until the program reads it. */
+  #unread: Message | undefined;
+  /** Since then, the program has left messages waiting. */
+  #stillSince = 0;
+  /** A loop would have ended after an exception, so `close` has another cause. */
+  #isInLoop = false;
   /** Not sent yet. */
   #acks: Required<wire.OffsetRange>[] = [];
-  #nacks: wire.Nack[] = [];
+  #nacks: (wire.Nack & { range: Required<wire.OffsetRange> })[] = [];
   /** Strict order: a nack is sent, and its "rewound" has not come yet. */
   #isRewinding = false;
   #draining: Promise<void> | undefined;
   #isMoving = false;
   #extendAt = 0;
   #seeks = 0;
+  #losses = 0;
   /** When the pull began that has its turn. The server takes one at a time. */
   #pullBegan: number | undefined;
   #differences = "";
@@ -122,6 +143,7 @@ export class Consumer extends Channel<Message> {
       messages: positive("prefetch", options.prefetch, 4096),
       bytes: positive("prefetchBytes", options.prefetchBytes, 4 << 20),
     };
+    this.#workMs = positive("maxWorkMs", options.maxWorkMs, Infinity);
     this.grantsCredit = !options.onDemand;
     this.#committer = new Committer(session, {
       route: () => {
@@ -153,6 +175,7 @@ export class Consumer extends Channel<Message> {
    */
   async run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
+    this.#isInLoop = true;
     return this.work(async (message) => {
       try {
         await handler(message);
@@ -162,6 +185,12 @@ export class Consumer extends Channel<Message> {
         this.session.report(error);
       }
     }, this.#isStrict ? {} : options);
+  }
+
+  override [Symbol.asyncIterator](): AsyncIterator<Message, undefined> {
+    const loop = super[Symbol.asyncIterator]();
+    this.#isInLoop = true;
+    return { ...loop, return: () => (this.#isInLoop = false, loop.return!()) };
   }
 
   /**
@@ -191,6 +220,7 @@ export class Consumer extends Channel<Message> {
   async #pull(count: number, waitMs: number): Promise<Message[]> {
     const { session, number: channel } = this;
     const link = this.end || this.#draining ? undefined : this.link;
+    this.#asks();
     this.#flush();
     if (link && this.queued < count) {
       const pull = { messages: count - this.queued, bytes: this.prefetch.bytes, waitMs };
@@ -264,8 +294,10 @@ export class Consumer extends Channel<Message> {
     return this.#draining;
   }
 
-  #giveBack(messages: Message[]): void {
-    for (const range of rangesOf(messages)) this.#nacks.push({ range, delayMs: 0, noCount: true });
+  #giveBack(messages: Message[], unseen?: true): void {
+    for (const range of rangesOf(messages)) {
+      this.#nacks.push({ range, delayMs: 0, noCount: true, unseen });
+    }
   }
 
   #returnQueue(): void {
@@ -275,10 +307,72 @@ export class Consumer extends Channel<Message> {
 
   /** @internal */
   protected async release(): Promise<void> {
+    const isInOrder = this.#isInLoop || this.#draining !== undefined;
     await this.#committer.flush();
     this.#isRewinding = false;
     this.#flush();
-    await this.cancel({});
+    // `for await` does not say whether `break` or an exception has ended it. But a message that was
+    // not read has caused no exception. Older servers would count a failure for all messages.
+    const atWork = this.#announced && this.#held.has(this.#announced) ? this.#announced : undefined;
+    const countFailed = !isInOrder && [...this.#held.keys()].some((it) => it !== this.#unread)
+      && !/ 0\.[0-2]\./.test(this.link?.hello.server ?? "");
+    if (countFailed && this.#spec.mode !== "exclusive") this.#returnUnseen(atWork);
+    await this.cancel({ countFailed });
+  }
+
+  // --- who has failed: see logd/group/suspects.h ---
+
+  #tellBusy(busy: boolean, atWork?: Message): void {
+    this.#flush(); // the next message may wait for these acknowledgements
+    this.#hasToldBusy = busy;
+    if (busy) this.#announced = atWork;
+    const ranges = atWork && rangesOf([atWork]);
+    this.link?.send({ channel: this.number, extend: { busy, ranges } });
+  }
+
+  #asks(): void {
+    this.#stillSince = this.session.clock.now;
+    if (this.#hasToldBusy) this.#tellBusy(false);
+  }
+
+  /** This message has come again, and alone. It may end the process, so the server must know. */
+  async #announce(message: Message): Promise<Message> {
+    this.#tellBusy(true, message);
+    await this.link?.written();
+    this.#unread = message;
+    message.watch(() => {
+      if (this.#unread === message) this.#unread = undefined;
+    });
+    return message;
+  }
+
+  #returnUnseen(atWork: Message | undefined): void {
+    this.#tellBusy(true, atWork); // first, or the messages would come straight back
+    const unseen = this.takeAll();
+    this.#giveBack(unseen, true);
+    this.#flush();
+    for (const message of unseen) this.use(1, message.size);
+  }
+
+  /** Nacks what has taken too long, and gives back what the program does not get to. */
+  #checkProgress(): void {
+    const { now } = this.session.clock;
+    let isStuck = false;
+    for (const [message, takenAt] of this.#held) {
+      if (now - takenAt < this.#workMs + TICK_MS) break;
+      if (message.state !== "held") continue;
+      const detail = "the handler took too long";
+      this.#nack([message], { reason: detail });
+      notify(this.#options.onEvent, { type: "deadline", range: rangesOf([message])[0], detail });
+      isStuck = true;
+    }
+    if (this.queued === 0) this.#stillSince = now;
+    isStuck ||= this.#spec.mode !== "exclusive" // there, nobody else could get the messages
+      && now - this.#stillSince >= (this.#spec.ackWaitMs || STALL_MS) + TICK_MS;
+    if (isStuck && !super.isBusy() && this.#pullBegan === undefined) {
+      this.#stillSince = now;
+      this.#returnUnseen(this.#held.keys().next().value);
+    }
   }
 
   // --- the channel ---
@@ -300,7 +394,7 @@ export class Consumer extends Channel<Message> {
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
       comeback: this.wasAttached ? this.#comeback : undefined,
       credit: this.grantsCredit ? this.prefetch : undefined,
-      takesSkips: true, priority, ephemeral, transactional,
+      takesSkips: true, tellsBusy: true, priority, ephemeral, transactional,
     } };
   }
 
@@ -331,7 +425,7 @@ export class Consumer extends Channel<Message> {
     }
     this.#takenBack(0n, ALL);
     this.#epoch = this.#draining = undefined;
-    this.#isActive = this.#isMoving = this.#isRewinding = false;
+    this.#isActive = this.#isMoving = this.#isRewinding = this.#hasToldBusy = false;
     if (!this.end) notify(this.#options.onEvent, { type: "down", detail: error.cause });
   }
 
@@ -345,6 +439,11 @@ export class Consumer extends Channel<Message> {
     }
     const again = (deliver.redelivered ?? []).sort((a, b) => Number(b.first! - a.first!));
     this.#hasCopies &&= this.queued > 0;
+    if (messages[0]?.offset <= this.#highest) { // a new leader delivers again, without an event
+      const offsets = new Set(messages.map(({ offset }) => offset));
+      this.#forget(({ offset }) => this.#isStrict ? offset >= messages[0].offset
+        : offsets.has(offset));
+    }
     for (const message of messages) {
       while (again.length > 0 && again[again.length - 1].last! < message.offset) again.pop();
       const range = again.at(-1);
@@ -368,6 +467,7 @@ export class Consumer extends Channel<Message> {
       this.#spec.ackWaitMs = count;
       this.#extendAt = 0;
     } else if (type === "deadline" && range) {
+      this.#losses++;
       this.#takenBack(range.first ?? 0n, range.last ?? 0n);
     } else if (type === "rewound" || type === "standby" || type === "seek"
       || (type === "active" && this.#isRewinding)) { // the leader was lost before it answered
@@ -386,35 +486,41 @@ export class Consumer extends Channel<Message> {
     }
   }
 
+  #forget(isLost: (message: Message) => boolean): void {
+    this.#dropQueued(isLost);
+    for (const message of this.#held.keys()) if (isLost(message)) this.#settle(message, "lost");
+  }
+
+  /** What is not sent yet would now settle the next delivery. */
   #takenBack(first: bigint, last: bigint): void {
-    const isIn = ({ offset }: Message) => offset >= first && offset <= last;
-    this.#dropQueued(isIn);
-    for (const message of this.#held) if (isIn(message)) this.#settle(message, "lost");
-    if (last !== ALL) return;
-    this.#nacks = this.#nacks.filter((nack) => nack.range!.first! < first);
-    this.#acks = this.#acks.filter((range) => range.first < first);
-    for (const range of this.#acks) if (range.last >= first) range.last = first - 1n;
+    this.#forget(({ offset }) => offset >= first && offset <= last);
+    this.#acks = this.#acks.flatMap((range) => outside(range, first, last));
+    this.#nacks = this.#nacks.flatMap((nack) =>
+      outside(nack.range, first, last).map((range) => ({ ...nack, range })));
   }
 
   /** @internal */
-  protected poll(): Message | undefined {
-    if (this.end || this.#isRewinding || this.#committer.holdsBack) return undefined;
+  protected poll(): Message | Promise<Message> | undefined {
+    if (this.end) return undefined;
+    this.#asks();
+    if (this.#isRewinding || this.#committer.holdsBack) return undefined;
     const message = this.#nacks.length > 0 && this.#isStrict ? undefined : this.shift();
-    if (message) {
-      this.#held.add(message);
-      this.use(1, message.size);
-    }
-    return message;
+    if (!message) return undefined;
+    this.#held.set(message, this.session.clock.now);
+    this.use(1, message.size);
+    return message.attempt > 1 && this.queued === 0 ? this.#announce(message) : message;
   }
 
   /** @internal */
   override pump(): void {
     super.pump();
     this.#committer.pump();
+    if (this.link && !this.end && !this.#draining) this.#checkProgress();
     const waitMs = this.#spec.ackWaitMs;
     if (!waitMs || !this.link || performance.now() < this.#extendAt) return;
     this.#extendAt = performance.now() + waitMs / 4;
-    const ranges = rangesOf([...this.#held, ...this.queue.slice(this.queue.length - this.queued)]);
+    const waiting = this.queue.slice(this.queue.length - this.queued);
+    const ranges = rangesOf([...this.#held.keys(), ...waiting]);
     while (ranges.length > 0) {
       const extend = { ranges: ranges.splice(0, RANGES_IN_FRAME) };
       this.link.send({ channel: this.number, extend });
@@ -437,7 +543,7 @@ export class Consumer extends Channel<Message> {
   ack(message: Message): void {
     if (message.state !== "held") return;
     if (this.#isStrict && !this.#options.transactional) {
-      for (const earlier of this.#held) {
+      for (const earlier of this.#held.keys()) {
         if (earlier === message) break;
         this.#settle(earlier, "acked");
         addOffset(this.#acks, earlier.offset);
@@ -467,10 +573,11 @@ export class Consumer extends Channel<Message> {
     if (own.length === 0) return;
     const { offset } = own[0];
     for (const message of own) this.#settle(message, "nacked");
-    for (const range of rangesOf(own)) this.#nacks.push({ range, ...nack });
+    for (const range of rangesOf(own)) this.#nacks.push({ ...nack, range });
     if (this.#isStrict) {
       // To acknowledge a later one would include this one. Name them, in case this nack is refused.
-      const later = [...this.#held].filter((it) => it.offset > offset && it.state === "held");
+      const later = [...this.#held.keys()]
+        .filter((it) => it.offset > offset && it.state === "held");
       for (const each of later) this.#settle(each, "lost");
       this.#giveBack(later);
     }
@@ -487,8 +594,7 @@ export class Consumer extends Channel<Message> {
     if (this.#resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
     while (this.#acks.length > 0) send({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
     this.#isRewinding ||= this.#isStrict && this.#nacks.length > 0;
-    const most = this.#isStrict ? Infinity : RANGES_IN_FRAME; // each frame would rewind the group
-    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, most) });
+    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
   };
 
   #resumeAfter(offset: bigint): void {
@@ -508,8 +614,9 @@ export class Consumer extends Channel<Message> {
   async confirm(message: Message, options?: NackOptions): Promise<void> {
     const { link, number: channel, session } = this;
     const { offset, state } = message;
-    const seeks = this.#seeks;
-    const isAckedHere = state === "acked" && message.channel === channel;
+    const seeks = this.#seeks, losses = this.#losses;
+    const isAckedHere = state === "acked" && message.channel === channel
+      && ![...this.#held.keys(), ...this.queue].some((newer) => newer?.offset === offset);
     if (!link || (state !== "held" && (options || !isAckedHere))) {
       const isFenced = link && this.#spec.mode === "exclusive" && !this.#isActive;
       throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
@@ -519,7 +626,7 @@ export class Consumer extends Channel<Message> {
     if (options) {
       const before = this.#nacks.length;
       this.nack(message, options);
-      ack.nacks = this.#nacks.splice(before);
+      ack.nacks = this.#nacks.splice(before, RANGES_IN_FRAME);
     } else {
       this.ack(message);
       ack.ranges = [{ first: offset, last: offset }];
@@ -533,8 +640,10 @@ export class Consumer extends Channel<Message> {
           (it) => it.code !== Code.ALREADY && it.first! <= offset && it.last! >= offset)?.code;
         const isSame = this.number === channel && this.#seeks === seeks;
         if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
-          message.state = "held";
-          this.#held.add(message);
+          if (this.#losses === losses) { // else it may have come again since
+            message.state = "held";
+            this.#held.set(message, session.clock.now);
+          }
           this.#isRewinding = false;
           this.changed();
         } else if (isSame && !code && (!options || options.reject) && this.#hasCopies) {

@@ -72,8 +72,9 @@ export class Link {
   readonly #transport: Transport;
 
   constructor(
-    private readonly owner: LinkOwner, platform: Platform, readonly address: Address, login: Login,
-    hello: Hello, private readonly greetingDeadline: number,
+    private readonly owner: LinkOwner, private readonly platform: Platform,
+    readonly address: Address, login: Login, hello: Hello,
+    private readonly greetingDeadline: number,
   ) {
     this.receivedAt = owner.clock.now;
     this.#transport = platform.dial(address, login, {
@@ -107,6 +108,15 @@ export class Link {
     this.#out.size = 0;
     if (this.#out.bytes.length > 1 << 20) this.#out = new Writer();
   };
+
+  /** Resolves when the system has all frames, or after 20 ms: the process may end then. */
+  async written(): Promise<void> {
+    const until = performance.now() + 20;
+    this.#flush();
+    while (!this.error && this.#transport.backlog() > 0 && performance.now() < until) {
+      await new Promise<void>(this.platform.soon);
+    }
+  }
 
   /** `bytes` count in the publish window. Returns the request's number. Throws as `send` does. */
   ask(frame: Frame, deadline: number, done: Done, bytes = 0): number {

@@ -39,6 +39,18 @@ export class Message extends StoredRecord {
     return this.#consumer;
   }
 
+  /** @internal Calls `read` when one of its fields is first used. */
+  watch(read: () => void): void {
+    const fields = Object.getOwnPropertyDescriptors(this);
+    const restored = () => (read(), Object.defineProperties(this, fields));
+    for (const name of Object.keys(fields)) {
+      Object.defineProperty(this, name, {
+        get: () => Reflect.get(restored(), name) as unknown,
+        set: (value) => Reflect.set(restored(), name, value),
+      });
+    }
+  }
+
   /** It is done. This is sent in the background; if it is lost, the message comes again. */
   ack(): void;
   /** Resolves when the acknowledgement is durable. Then the message never comes again. */
@@ -61,6 +73,14 @@ export function addOffset(ranges: Required<OffsetRange>[], offset: bigint): void
   const range = ranges.at(-1);
   if (range && range.last + 1n === offset) range.last = offset;
   else ranges.push({ first: offset, last: offset });
+}
+
+/** The parts of `range` before `first` and after `last`. */
+export function outside(range: Required<OffsetRange>, first: bigint, last: bigint) {
+  return [
+    { first: range.first, last: range.last < first ? range.last : first - 1n },
+    { first: range.first > last ? range.first : last + 1n, last: range.last },
+  ].filter((part) => part.first <= part.last);
 }
 
 export function rangesOf(messages: Message[]): Required<OffsetRange>[] {

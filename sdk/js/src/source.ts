@@ -49,7 +49,7 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
   }
 
   /** @internal The next item, if one may be taken now. */
-  protected abstract poll(): T | undefined;
+  protected abstract poll(): T | Promise<T> | undefined;
   /** @internal Tells the server. Never fails. */
   protected abstract release(): Promise<void>;
 

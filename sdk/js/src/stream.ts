@@ -157,7 +157,7 @@ export class Stream {
       checkOptions(options, {
         group: 1, mode: 1, filter: 1, start: 1, strict: 1, onGap: 1, name: 1, prefetch: 1,
         prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onDemand: 1, onEvent: 1,
-        signal: 1,
+        maxWorkMs: 1, signal: 1,
       });
       const consumer = new Consumer(this.#session, this.name, options);
       return consumer.start(options.signal, () => consumer.open());

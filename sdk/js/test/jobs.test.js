@@ -1,0 +1,227 @@
+// Who has failed: workers that crash, hang, block the event loop, or leave in order.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Writer } from "../dist/codec.js";
+import { Code } from "../dist/node.js";
+import { encodeRecord } from "../dist/records.js";
+import { clientFor, program, scriptedServer, startNode, until } from "./helpers.js";
+
+/** @typedef {import("./helpers.js").Test} Test */
+/** @typedef {import("./helpers.js").Frame} Frame */
+/** @typedef {import("../dist/node.js").Stream} Stream */
+/** @typedef {import("../dist/node.js").Message} Message */
+
+const node = startNode();
+let streams = 0;
+
+/**
+ * A stream with these jobs. In its group "g", one failure makes a dead letter.
+ * @param {Test} t
+ * @param {string[]} jobs
+ * @param {import("../dist/node.js").GroupSpec} [spec]
+ */
+async function queueOf(t, jobs, spec) {
+  const client = await clientFor(t, node.address, { onError: assert.ifError });
+  const stream = await client.ensureStream(`s${++streams}`);
+  const dlq = { stream: `${stream.name}.dead`, maxFailed: 1 };
+  await stream.ensureGroup("g", { dlq, ...spec });
+  await stream.publishAll(jobs);
+  const dead = async () => {
+    await until(async () => {
+      const { floor, dying } = await stream.groupInfo("g");
+      return floor === BigInt(jobs.length) && !dying;
+    });
+    const texts = [];
+    for await (const { text } of client.stream(dlq.stream).read()) texts.push(text);
+    return texts;
+  };
+  return { client, stream, dead };
+}
+
+/** @param {import("../dist/node.js").Consumer} consumer */
+const take = async (consumer) => /** @type {Message} */ (await consumer.next());
+
+/**
+ * A consumer of a scripted server, with the frames that it has sent.
+ * @param {Test} t
+ * @param {string} server
+ * @param {import("../dist/generated/wire.js").GroupSpec} [spec]
+ */
+async function scripted(t, server, spec) {
+  /** @type {Frame[]} */
+  const frames = [];
+  /** @type {(frame: Frame) => void} */
+  let send = () => {};
+  const { address } = await scriptedServer(t, () => ({ server }), (frame, answer) => {
+    const { corr, channel } = frame;
+    send = (body) => answer({ channel, ...body });
+    if (frame.consume) send({ corr, consumeOk: { spec } });
+    else if (frames.push(frame) && frame.ack?.sync) send({ corr, ackOk: {} });
+  });
+  const client = await clientFor(t, address);
+  const consumer = await client.stream("s").consume({ group: "g", prefetch: 10000 });
+  const deliver = (/** @type {number} */ first, count = 1, skip = 0n) => {
+    const batch = new Writer();
+    for (let i = 0; i < count; i++) encodeRecord(batch, "job", undefined);
+    const skips = Array.from({ length: count }, () => skip);
+    send({ deliver: { baseOffset: BigInt(first), count, skips, batch: batch.view() } });
+  };
+  const settled = () => frames.flatMap(({ ack }) =>
+    [...ack?.ranges ?? [], ...ack?.nacks?.map(({ range }) => range) ?? []]);
+  return { consumer, frames, deliver, settled };
+}
+
+test("a job that kills its worker at once becomes the only dead letter, with TLS", async (t) => {
+  const { stream, dead } = await queueOf(t, ["1", "bad", "3"]);
+  const login = node.adminctl("user", "add", "worker", "--role", "consume");
+  const done = dead();
+  for (let crashes = 0; ; crashes++) {
+    assert.ok(crashes < 10);
+    const worker = program(t, login.replace(/@[^/]*/, `@${node.address}`), `
+      for await (const message of client.stream("${stream.name}").consume({ group: "g" })) {
+        if (message.text === "bad") process.kill(process.pid, "SIGKILL");
+        message.ack();
+      }`);
+    if (await Promise.race([worker.ended.then(() => false), done])) break;
+  }
+  assert.deepEqual(await done, ["bad"]);
+});
+
+/** @param {Message} message */
+function check({ text }) {
+  if (text === "bad") throw new Error("bad job");
+}
+
+/** @type {Record<string, (stream: Stream, client: { close(): unknown }) => Promise<void>>} */
+const THROWING = {
+  "a loop": async (stream) => {
+    for await (const message of stream.consume({ group: "g" })) {
+      check(message);
+      message.ack();
+    }
+  },
+  "a program that closes its client": async (stream, client) => {
+    try {
+      const consumer = await stream.consume({ group: "g" });
+      for (let message; (message = await consumer.next()); message.ack()) check(message);
+    } finally {
+      await client.close();
+    }
+  },
+  "a program that pulls batches": async (stream) => {
+    const consumer = await stream.consume({ group: "g", onDemand: true });
+    try {
+      while ((await stream.groupInfo("g")).floor !== 3n) {
+        const batch = await consumer.pull(3, { waitMs: 50 });
+        batch.forEach(check);
+        for (const message of batch) message.ack();
+      }
+    } finally {
+      await consumer[Symbol.asyncDispose]();
+    }
+  },
+};
+for (const [name, work] of Object.entries(THROWING)) {
+  test(`a job whose exception ends ${name} becomes the only dead letter`, async (t) => {
+    const { stream, dead } = await queueOf(t, ["1", "bad", "3"]);
+    const done = dead();
+    for (let runs = 0; ; runs++) {
+      assert.ok(runs < 10);
+      const client = await clientFor(t, node.address);
+      const hasEnded = work(client.stream(stream.name), client).then(() => true, () => false);
+      if (await Promise.race([hasEnded, done])) break;
+    }
+    assert.deepEqual(await done, ["bad"]);
+  });
+}
+
+test("workers that leave in order never blame the job at work", async (t) => {
+  const { stream } = await queueOf(t, ["1"]);
+  for (let round = 0; round < 3; round++) {
+    for await (const unread of stream.consume({ group: "g" })) if (unread) break;
+    const looping = await stream.consume({ group: "g" });
+    for await (const { text } of looping) if (text) await looping.close();
+    const running = await stream.consume({ group: "g" });
+    await running.run(({ text }) => text && running.close());
+    const draining = await stream.consume({ group: "g" });
+    check(await take(draining));
+    await draining.drain(1);
+  }
+  for await (const { text, failed } of stream.consume({ group: "g" })) {
+    return assert.deepEqual([text, failed], ["1", 0]);
+  }
+});
+
+test("a handler that hangs keeps only its own message, and gets more afterwards", async (t) => {
+  const { stream } = await queueOf(t, ["1", "2", "3"], { ackWaitMs: 1000, dlq: undefined });
+  const hung = await stream.consume({ group: "g" });
+  const own = await take(hung);
+  const other = await stream.consume({ group: "g" });
+  for (let count = 0; count < 2; count++) {
+    const message = await take(other);
+    assert.equal(message.failed, 0);
+    message.ack();
+  }
+  await other.close();
+  own.ack();
+  await stream.publish("4");
+  for (let message; (message = await take(hung)).text !== "4";) message.ack();
+});
+
+for (const mode of /** @type {const} */ (["shared", "exclusive"])) {
+  test(`after maxWorkMs a job has failed, and others go on: ${mode}`, async (t) => {
+    const { stream, dead } = await queueOf(t, ["bad", "2", "3"], { mode });
+    let events = 0;
+    const hung = await stream.consume({
+      group: "g", maxWorkMs: 50, onEvent: ({ type }) => events += Number(type === "deadline"),
+    });
+    await take(hung);
+    void (await stream.consume({ group: "g" })).run(check);
+    assert.deepEqual([await dead(), events], [["bad"], 1]);
+  });
+}
+
+test("a handler that blocks the event loop too long condemns no other job", async (t) => {
+  const { stream, dead } = await queueOf(t, ["bad", "2", "3"],
+    { ackWaitMs: 300, dlq: { stream: `s${streams + 1}.dead`, maxFailed: 2 } });
+  program(t, node.address, `
+    const consumer = await client.stream("${stream.name}").consume({ group: "g" });
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    await consumer.run(({ text }) => text === "bad" && Atomics.wait(cell, 0, 0, 1500));`);
+  assert.deepEqual((await dead()).filter((text) => text !== "bad"), []);
+});
+
+test("an old message never settles a newer delivery", async (t) => {
+  const { consumer, deliver, settled } = await scripted(t, "railgun 0.3.0");
+  deliver(1, 3);
+  const [nacked, acked, confirmed] = [await take(consumer), await take(consumer),
+    await take(consumer)];
+  confirmed.ack();
+  deliver(1, 3); // as a new leader does
+  await take(consumer);
+  nacked.nack();
+  acked.ack();
+  await assert.rejects(confirmed.ack({ sync: true }), { code: Code.NOT_DELIVERED });
+  await consumer.close();
+  assert.deepEqual(settled().filter((range) => range?.first === 1n), []);
+});
+
+test("no frame has more ranges than the server takes", async (t) => {
+  const { consumer, frames, deliver } = await scripted(t, "railgun 0.3.0",
+    { mode: "exclusive", ackWaitMs: 2000 });
+  deliver(1, 5000, 1n);
+  const first = await take(consumer);
+  for (let i = 1; i < 5000; i++) await take(consumer);
+  await until(() => frames.some(({ extend }) => extend));
+  first.nack();
+  await consumer.close();
+  const counts = frames.map(({ ack, extend }) => (ack?.nacks ?? extend?.ranges ?? []).length);
+  assert.ok(frames.some(({ ack }) => ack) && Math.max(...counts) <= 4096);
+});
+
+test("release 0.2.0 is not told of a loss, because it would blame all messages", async (t) => {
+  const { consumer, deliver, settled } = await scripted(t, "railgun 0.2.0");
+  deliver(1, 3);
+  for await (const message of consumer) if (message.text) break;
+  assert.deepEqual(settled(), []);
+});
