@@ -263,11 +263,12 @@ const tests = {
 
   async held() {
     await fill("held", "a");
-    const [message] = await take(await durable("held", "c"), 1);
+    const [message] = await take(await durable("held", "c", { ack_wait: 600 * SECOND }), 1);
     console.log(/** @type {any} */ (message).reply);
   },
 
   async finish() {
+    assert.deepEqual(await pull("held.c", { no_wait: true }), [404]);
     await nc.request(process.argv[3], "+ACK", { timeout: PATIENCE });
     assert.equal((await jsm.consumers.info("held", "c")).ack_floor.stream_seq, 1);
   },
@@ -305,7 +306,7 @@ const tests = {
 
   async pulls() {
     await fill("pull", "a", "a", "a");
-    const consumer = await durable("pull", "c");
+    const consumer = await durable("pull", "c", { ack_wait: 600 * SECOND });
     assert.deepEqual(await pull("pull.c", { batch: 9, max_bytes: 80 }), ["1", 409]);
     assert.deepEqual(await pull("pull.c", { batch: 9, no_wait: true }), ["2", "3", 408]);
     assert.deepEqual(await pull("pull.c", { no_wait: true }), [404]);
@@ -316,8 +317,8 @@ const tests = {
     await js.publish("pull.a", "4");
     const [four] = await take(await jetstream(other).consumers.get("pull", "c"), 1);
     assert.deepEqual([four.seq, four.info.deliveryCount], [4, 1]);
+    await four.ackAck({ timeout: PATIENCE });
     await other.close();
-    assert.deepEqual(sequences(await take(consumer, 1)), [4]);
     // what was taken for a pull without a listener goes back in order
     const inbox = nc.subscribe("gone");
     nc.publish("$JS.API.CONSUMER.MSG.NEXT.pull.c", '{"batch":999}', { reply: "gone" });
@@ -449,17 +450,19 @@ const tests = {
     const waited = await take(worker, 3);
     assert.deepEqual(sequences(waited), [1, 3, 5]);
     assert.deepEqual(await pull("re.w", { no_wait: true }), [404]);
-    // a job that is given back under a narrow filter comes again under a wide one
+    // a job that has failed comes again, although the filter has become narrow
     adminctl("group", "set", "re", "w", "filter=re.mail");
     await until(async () => (await worker.info()).config.filter_subjects?.[0] === "re.mail");
+    await js.publish("re.sms");
     waited[0].nak();
+    const [owed] = await take(worker, 1);
+    assert.deepEqual([owed.seq, owed.info.deliveryCount], [1, 2]);
     for (const each of [atWork, again, ...waited.slice(1)]) {
       await each.ackAck({ timeout: PATIENCE });
     }
     assert.deepEqual(await pull("re.w", { no_wait: true }), [404]);
-    await until(async () => (await worker.info()).ack_floor.stream_seq === 6);
     adminctl("group", "set", "re", "w", "filter=re.mail,re.sms");
-    assert.equal((await take(worker, 1))[0].seq, 1);
+    for await (const { seq } of await worker.consume()) if (seq === 7) break;
   },
 
   async givenUp() {
