@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
-        kills damage partitions kafka-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
+        kills damage partitions kafka-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -171,6 +171,10 @@ jetstream-storms: ## the same under JetStream's publishers and consumers
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; JETSTREAM_SEED=$$seed JETSTREAM_FAULTS=$(or $(FAULTS),30) \
 	        /usr/bin/python3 -B tests/gateways/jetstream_storm_test.py $(B) || exit 1; done
+jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300), from seed FIRST (1) on
+	@$(BUILD_NOW) all
+	@JETSTREAM_SEED=$(or $(FIRST),1) JETSTREAM_SEEDS=$(or $(SEEDS),300) \
+	    /usr/bin/python3 -B tests/gateways/jetstream_compare_test.py $(B)
 LISTS ?= logd history cluster keyed
 planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS))

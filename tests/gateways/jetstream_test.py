@@ -3,6 +3,7 @@
 import json
 
 from gateway_node import HERE, Node, build_dir, main, run
+from jetstream_peer import SECOND, Peer
 from nats_test import Raw
 
 
@@ -47,6 +48,20 @@ def test_every_kind_of_acknowledgement_reaches_the_group(node: Node) -> None:
 
 def test_a_late_acknowledgement_counts_but_only_for_its_own_message(node: Node) -> None:
     node.javascript("jetstream.mjs", "late")
+
+
+def test_messages_of_an_ended_connection_come_again_after_ack_wait(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.ended")
+    peer.request("ended", "job")
+    for name, wait in ("long", 3600 * SECOND), ("short", SECOND // 2):
+        config = {"durable_name": name, "ack_policy": "explicit", "ack_wait": wait}
+        peer.api(f"CONSUMER.CREATE.ended.{name}", {"config": config})
+        assert [each.attempt for each in peer.pull(f"ended.{name}", 1)] == [1]
+    peer.close()
+    peer.connect()
+    assert [each.attempt for each in peer.pull("ended.short", 1)] == [2]
+    assert peer.pull("ended.long", 1, no_wait=True) == []
 
 
 def test_an_acknowledgement_counts_after_a_restart_of_the_node(_: Node) -> None:

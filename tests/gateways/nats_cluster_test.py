@@ -9,6 +9,7 @@ import threading
 from contextlib import ExitStack
 
 from gateway_node import PATIENCE, Node, main, node_command, wait_for
+from jetstream_peer import SECOND, Peer
 from nats_test import Raw
 
 
@@ -74,6 +75,29 @@ def check_a_new_stream_takes_messages_on_another_node(near: Node, far: Node) -> 
     assert '"seq":1' in client.line() + client.line()
 
 
+def check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes: list[Node]) -> None:
+    def leader() -> int:
+        info = json.loads(nodes[0].adminctl("stream", "info", "work", "-o", "json"))
+        return next((int(each["node"]) for each in info["replicas"] if each.get("leads")), 0)
+
+    worker, other = Peer(nodes[0].address("nats")), Peer(nodes[1].address("nats"))
+    wait_for(lambda: "config" in worker.api("STREAM.CREATE.work", {"num_replicas": 3}))
+    config = {"durable_name": "w", "ack_policy": "explicit", "ack_wait": 3600 * SECOND}
+    wait_for(lambda: "config" in worker.api("CONSUMER.CREATE.work.w", {"config": config}))
+    nodes[0].adminctl("pub", "work", "at work")
+    assert worker.answer(worker.pull("work.w", 1)[0], "-NAK") == ""
+    (job,) = worker.pull("work.w", 1)
+    nodes[0].adminctl("cluster", "status", "--wait")
+    wait_for(leader)
+    order = "2,3,1" if leader() == 1 else "1,2,3"
+    nodes[0].adminctl("stream", "move", "work", "--to", order)
+    wait_for(lambda: leader() == int(order[0]))
+    nodes[0].adminctl("pub", "work", "next")
+    assert [each.payload for each in other.pull("work.w", 1)] == ["next"]
+    wait_for(lambda: worker.answer(job, "-NAK") == "")
+    assert [(each.payload, each.attempt) for each in other.pull("work.w", 1)] == [("at work", 3)]
+
+
 def check_a_far_subscriber_slows_down_a_burst(near: Node, far: Node) -> None:
     subscriber = Raw(far)
     assert subscriber.ask("SUB burst 1\r\n") == ""
@@ -123,6 +147,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         check_requests_cross_nodes(nodes[1], nodes[2])
         check_a_queue_group_spreads_over_all_nodes(nodes)
         check_a_new_stream_takes_messages_on_another_node(first, nodes[1])
+        check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes)
         check_a_far_subscriber_slows_down_a_burst(first, nodes[1])
         check_a_client_moves_on(nodes)
 
