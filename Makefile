@@ -51,14 +51,14 @@ objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
-DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/store common/chunk common/show common/access common/wire common/base,$(call archive,$(a)))
+DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/store common/show common/access common/wire common/base,$(call archive,$(a)))
 COMMON_LIBS := $(call archive,client) $(DAEMON_LIBS)
 # The archives with which a folder is linked: only those that its layer may use.
 under_common/base  := common/base
 under_common/wire  := common/wire common/base
 under_common/access := common/access common/wire common/base
 under_common/show  := common/show common/wire common/base
-under_common/chunk := common/chunk common/wire common/base
+under_common/chunk := common/chunk common/store common/wire common/base
 under_common/store := common/store common/base
 under_common/tls   := common/tls common/base
 under_common/raft  := common/raft common/base
