@@ -5,8 +5,9 @@
 #include "logd/group/private.h"
 
 enum {
-    /* A value in `losses` is PRIME or not, plus how often the wait for it was doubled. */
+    /* A value in `losses` has these bits or not, plus how often the wait for it was doubled. */
     PRIME = 1 << 8,
+    CULPRIT = 1 << 9, /* a prime suspect that has failed although it got a quiet group */
     DOUBLINGS_MAX = 10,
     WAIT_MS = 1000,
     SINGLE_MS = 2000,
@@ -14,6 +15,11 @@ enum {
     NEEDS_QUIET = PRIME + 2, /* from this value on, the group holds nothing else meanwhile */
     PAGE_MAX = 4096,
 };
+
+static bool needs_quiet(uint64_t value)
+{
+    return value >= NEEDS_QUIET && value < CULPRIT;
+}
 
 static uint64_t wait_end_ms(const struct group *self, uint64_t value)
 {
@@ -83,7 +89,7 @@ static void withdraw_failure(struct group *self)
         ranges_find(self->suspects.losses, offset, &known)) {
         group_count_try(self, offset, offset, 0, -1);
         ranges_set(self->delayed_new, offset, offset, 0); /* a new counter would end its delay */
-        ranges_set(self->suspects.losses, offset, offset, doubled(known.value));
+        ranges_set(self->suspects.losses, offset, offset, doubled(known.value % CULPRIT));
     }
     self->suspects.failed_last = 0;
 }
@@ -94,13 +100,15 @@ static void lose_one(struct group *self, struct group_member *member, uint64_t o
 {
     const struct group_dlq_limits *dlq = &self->state.limits.dlq;
     struct range known = {0};
-    bool is_unclear = self->now_ms < member->suspicion.unclear_until_ms;
-    bool has_failed = !is_unclear && (!member->tells_busy || member->suspicion.announced == offset);
     bool was_prime = ranges_find(self->suspects.losses, offset, &known) && known.value >= PRIME;
+    bool was_culprit = known.value >= CULPRIT;
+    bool is_unclear = !was_culprit && self->now_ms < member->suspicion.unclear_until_ms;
+    bool has_failed = !is_unclear && (!member->tells_busy || member->suspicion.announced == offset);
+    known.value |= has_failed && needs_quiet(known.value) ? CULPRIT : 0;
     ranges_clear_range(self->suspects.lost_once, offset, offset);
     ranges_set(self->suspects.losses, offset, offset,
                (is_unclear ? doubled(known.value) : known.value) | PRIME);
-    self->suspects.failed_last = has_failed ? offset : 0;
+    self->suspects.failed_last = has_failed && !was_culprit ? offset : 0;
     if (has_failed && was_prime && (!dlq->is_on || dlq->max_failed == 0)) {
         /* It never becomes a dead letter, so it must let other messages go first. */
         group_do_nack(self, member, &(struct group_nack){0}, offset, offset);
@@ -254,7 +262,7 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
     bool is_prime = next.value >= PRIME;
     bool has_waited = suspects->waits_until_ms != 0 && self->now_ms >= suspects->waits_until_ms;
     page->member = choose(self, page->member, has_waited);
-    if (page->member == NULL || (next.value >= NEEDS_QUIET && self->held != 0 && !has_waited)) {
+    if (page->member == NULL || (needs_quiet(next.value) && self->held != 0 && !has_waited)) {
         if (suspects->waits_until_ms == 0) {
             suspects->waits_until_ms = wait_end_ms(self, next.value);
         }
@@ -284,7 +292,7 @@ void suspects_delivered(struct group *self, const struct group_page *page, uint6
     suspicion->is_collecting = !page->is_alone;
     if (page->is_alone) {
         suspicion->alone_until_ms = wait_end_ms(self, known.value);
-        if (known.value >= NEEDS_QUIET) {
+        if (needs_quiet(known.value)) {
             suspicion->has_quiet = true;
             suspects->quiet_until_ms = suspicion->alone_until_ms;
         }

@@ -16,7 +16,8 @@
  *   come one at a time. If that takes long, each page is twice as large as the one before.
  * - A prime suspect always comes alone.
  * - One process may have several members. If they are lost together, nothing counts. A prime
- *   suspect to which that happens again comes while the whole group holds nothing else.
+ *   suspect to which that happens again comes while the whole group holds nothing else. If it
+ *   fails then, it is a culprit: its later losses count at once, and hold nobody up.
  * - A program may collect messages before it finishes any. So every wait for these rules ends after
  *   a time, which doubles with each loss that has not found the cause.
  *

@@ -377,6 +377,35 @@ TEST(deadlines_that_pass_one_after_the_other_do_not_blame_the_last_message)
     ck_assert(!is_dead(group, 1) && !is_dead(group, 2));
 }
 
+/* Workers that fail by saying nothing, as with leases. The group cannot tell them from the members
+ * of one process, and must try each message while it delivers nothing else. */
+TEST(many_bad_messages_whose_deadlines_pass_together_hold_the_group_up_only_once_each)
+{
+    enum { BAD = 30, FAILURES = 20, WAIT_MS = 30000 };
+    struct group *group CLOSED_BY(group_end) =
+        group_make((struct spec){.max_failed = FAILURES, .ack_wait_ms = WAIT_MS});
+    static struct group_member members[BAD];
+    struct group_expired expired;
+    uint64_t now_ms = 1000;
+    uint64_t held_up_ms = 0;
+    for (size_t i = 0; i < BAD; i++) {
+        group_join(group, &members[i], i + 1);
+        group_grant(group, &members[i], 1, 1000);
+    }
+    while (group_floor(group) < BAD) {
+        ck_assert_uint_lt(now_ms, UINT64_C(24) * 3600 * 1000);
+        (void) deliver(group, BAD + 1);
+        held_up_ms += suspects_hold_up(group) ? STEP_MS : 0;
+        now_ms += STEP_MS;
+        group_tick(group, now_ms, now_ms);
+        while (group_expire(group, &expired)) {
+            group_grant(group, expired.member, 1, 1);
+        }
+        commit(group);
+    }
+    ck_assert_uint_le(held_up_ms, (uint64_t) BAD * 8000);
+}
+
 TEST(a_busy_member_gets_nothing_and_what_it_has_not_seen_keeps_its_attempt)
 {
     struct group *group CLOSED_BY(group_end) = group_make((struct spec){0});
