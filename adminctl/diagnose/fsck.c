@@ -111,6 +111,9 @@ static bool report_lacking(struct fsck *self, struct fsck_stream *stream, const 
         bool is_stored = fsck_stream_is_stored(stream, &range);
         const char *remedy =
             is_stored ? "none: they are read from the object store"
+            : uuid_is_nil(&stream->id)
+                ? "start the node: the stream's state is damaged, so only logd can tell if they "
+                  "are lost"
             : stream->has_replicas
                 ? "start the node: it copies them from another one that has them"
                 : "lost: only a copy of the folder has them. All other records are served";
@@ -449,6 +452,11 @@ static void on_file(void *ud, const char *file, const char *problem, const char 
     report(ud, file, NULL, NO_OFFSETS, problem, remedy);
 }
 
+static void on_harmless_file(void *ud, const char *file, const char *problem, const char *remedy)
+{
+    report_as(ud, file, NULL, NO_OFFSETS, problem, remedy, true);
+}
+
 /* Lock the folder, so that no daemon starts meanwhile. A running daemon has an exclusive lock. */
 static int lock(int dir_fd, int *ret_fd, int *ret_pid)
 {
@@ -511,7 +519,7 @@ int fsck_run(const char *dir, fsck_found_fn *found, void *ud, int *ret_pid)
         } else {
             error = self.journal_fd >= 0 ? check_records(&self) : err_from_errno(errno);
         }
-        fsck_files_check(dir_fd, dir, on_file, &self);
+        fsck_files_check(dir_fd, dir, on_file, on_harmless_file, &self);
         release(&self);
     }
     fs_close(lock_fd);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/store/bdb.h"
@@ -48,7 +49,8 @@ void fsck_names_release(struct fsck_names *names)
 
 /* --- database and small files --- */
 
-static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, void *ud)
+static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, fsck_file_fn *harmless,
+                           void *ud)
 {
     struct fsck_names names = {0};
     if (fsck_names_read(dir_fd, "db", ".db", &names) != 0) {
@@ -58,7 +60,11 @@ static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, voi
     for (size_t i = 0; i < names.count; i++) {
         char path[NODE_PATH_MAX + FSCK_NAME_MAX];
         (void) snprintf(path, sizeof(path), "%s/db/%s", dir, names.items[i]);
-        if (strncmp(names.items[i], "__db", 4) != 0 && bdb_check_file(path) != 0) {
+        int error = strncmp(names.items[i], "__db", 4) != 0 ? bdb_check_file(path) : 0;
+        if (error == ERR_INCOMPLETE) {
+            harmless(ud, path + strlen(dir) + 1, "its last pages are missing, as after a crash",
+                     "none: the start completes the database, or builds it again");
+        } else if (error != 0) {
             found(ud, path + strlen(dir) + 1, "the database is damaged",
                   "none: it is built again from the journal. Only message IDs of removed records "
                   "are forgotten");
@@ -67,11 +73,12 @@ static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, voi
     fsck_names_release(&names);
 }
 
-void fsck_files_check(int dir_fd, const char *dir, fsck_file_fn *found, void *ud)
+void fsck_files_check(int dir_fd, const char *dir, fsck_file_fn *found, fsck_file_fn *harmless,
+                      void *ud)
 {
     small_files_check(dir, found, ud);
     if (fs_has_file(dir_fd, "clock") && !steady_is_intact(dir_fd)) {
         found(ud, "clock", "damaged", "none: the clock continues from the newest record");
     }
-    check_database(dir_fd, dir, found, ud);
+    check_database(dir_fd, dir, found, harmless, ud);
 }

@@ -18,7 +18,8 @@ void fsck_names_release(struct fsck_names *names);
 
 /* `file` is below the directory. */
 typedef void fsck_file_fn(void *ud, const char *file, const char *problem, const char *remedy);
-/* `dir` is the path of the directory `dir_fd`. */
-void fsck_files_check(int dir_fd, const char *dir, fsck_file_fn *found, void *ud);
+/* `dir` is the path of the directory `dir_fd`. `harmless` gets what need not be damage. */
+void fsck_files_check(int dir_fd, const char *dir, fsck_file_fn *found, fsck_file_fn *harmless,
+                      void *ud);
 
 #endif

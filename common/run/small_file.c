@@ -107,12 +107,15 @@ static bool ends_with_checksum(struct span bytes, enum form form)
     return memcmp(end, bytes.data + bytes.size - size, size) == 0;
 }
 
-/* Without a checksum, only the form can be checked. */
+/* Without a checksum, only the form can be checked. An empty `authorities` asks for new ones. */
 static bool is_well_formed(struct span bytes, const struct kind *kind)
 {
     struct pb_field field;
     struct uuid id;
     uint64_t number = 0;
+    if (bytes.size == 0) {
+        return strcmp(kind->name, "authorities") == 0;
+    }
     int result = kind->form == MESSAGE;
     while (result == 1) {
         result = pb_next(&bytes, &field);
@@ -242,7 +245,8 @@ static void pair_report(const struct pair *self, const struct kind *kind,
                   : "make it a plain file that this user can read");
     }
     if (self->copy.error == ERR_BAD_FORMAT || self->copy.is_unreadable) {
-        found(ud, self->copy.name, "damaged", "none: it is written again");
+        found(ud, self->copy.name, "damaged",
+              self->good != NULL ? "none: it is written again" : kind->remedy);
     }
 }
 

@@ -60,7 +60,8 @@ int bdb_checkpoint(struct bdb *self);
 bool bdb_has_room(const struct bdb *self, bool is_urgent);
 
 /* Check all pages of a table's file, without changing anything. Nobody may use the environment.
- * Returns 0; ERR_CORRUPT; ERR_DENIED or another error of opening it; or ERR_NO_MEMORY. */
+ * Returns 0; ERR_CORRUPT; ERR_INCOMPLETE if only its last pages are missing, which a crash can
+ * cause; ERR_DENIED or another error of opening it; or ERR_NO_MEMORY. */
 int bdb_check_file(const char *path);
 
 /* The library's last message, for people; "" if none. Borrowed until the next call. */

@@ -48,6 +48,7 @@ int bdb_check_file(const char *path)
     }
     (void) db->close(db, DB_NOSYNC); /* a failed close loses nothing: the file was only read */
     return error == 0                           ? 0
+           : error == DB_PAGE_NOTFOUND          ? ERR_INCOMPLETE
            : error == ENOMEM || error == EACCES ? err_from_errno(error)
                                                 : ERR_CORRUPT;
 }

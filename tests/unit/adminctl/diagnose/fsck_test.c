@@ -11,6 +11,7 @@
 #include "common/base/rand.h"
 #include "common/chunk/writer.h"
 #include "common/replica/found.h"
+#include "common/store/bdb.h"
 #include "common/store/fs.h"
 #include "common/store/journal.h"
 #include "common/store/lock.h"
@@ -437,7 +438,35 @@ TEST(other_damaged_and_missing_files_are_named)
     (void) snprintf(path, sizeof(path), "%s/journal/0000000001.jnl", dir);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_uint_gt(check(dir).records, BATCHES);
+    /* The streams' IDs were in that file, so their chunks are not recognised. */
+    ck_assert_ptr_nonnull(strstr(check(dir).remedy, "only logd can tell"));
     (void) close(dir_fd);
+}
+
+/* Berkeley DB shortens a file at once when its last page becomes free, and writes the new number of
+ * pages later. */
+TEST(a_table_without_its_last_page_is_no_harm)
+{
+    static const char *const tables[] = {"streams", NULL};
+    static const char value[10000];
+    const char *dir = make_data(false);
+    char path[300];
+    struct bdb *bdb = NULL;
+    struct bdb_txn *txn = NULL;
+    bool is_rebuilt = false;
+    (void) snprintf(path, sizeof(path), "%s/db", dir);
+    ck_assert_int_eq(bdb_open(path, 0, tables, &is_rebuilt, &bdb), 0);
+    ck_assert_int_eq(bdb_begin(bdb, &txn), 0);
+    ck_assert_int_eq(
+        bdb_put(bdb_table(bdb, "streams"), txn, span_of("key"), span_make(value, sizeof(value))),
+        0);
+    ck_assert_int_eq(bdb_commit(&txn), 0);
+    bdb_close(&bdb);
+    (void) snprintf(path, sizeof(path), "%s/db/streams.db", dir);
+    ck_assert_int_eq(truncate(path, 8192), 0);
+    struct findings findings = check(dir);
+    ck_assert_str_eq(findings.file, "db/streams.db");
+    ck_assert(!findings.has_harm);
 }
 
 TEST(data_that_a_daemon_uses_is_refused)

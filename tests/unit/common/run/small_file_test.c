@@ -136,3 +136,21 @@ TEST(a_small_file_that_cannot_be_opened_is_not_replaced_by_its_copy)
     small_files_mend(dir);
     ck_assert_int_eq(small_file_load(dir, "object-store", &bytes), ERR_IO);
 }
+
+static void expect_a_remedy(void *ud, const char *name, const char *problem, const char *remedy)
+{
+    count_damage(ud, name, problem, remedy);
+    ck_assert_ptr_null(strstr(remedy, "none"));
+}
+
+TEST(an_empty_small_file_is_damaged_also_without_an_intact_copy)
+{
+    const char *dir = test_folder();
+    unsigned found = 0;
+    ck_assert_int_eq(fs_make_dirs(dir), 0);
+    test_write_in(dir, "node-key", "");
+    test_write_in(dir, "node-key.copy", "");
+    test_write_in(dir, "object-store", "");
+    small_files_check(dir, expect_a_remedy, &found);
+    ck_assert_uint_eq(found, 3);
+}
