@@ -78,9 +78,13 @@ int journal_file_fill(const struct fs_ops *ops, int fd, uint64_t from, uint64_t 
 int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, int fd,
                        struct journal_file_header *header);
 
-/* An empty file <seq>.begun names the newest file that may have frames. Without it, a journal that
+/* The file <seq>.begun names the newest file that may have frames. Without it, a journal that
  * has lost this file would look complete. Call this before the first frame is written. */
 void journal_file_begin(struct journal *journal, uint64_t seq);
+/* It also has the end of the last synced round. Without that, a file whose last frames were
+ * replaced by zeros would look complete. journal_file_noted_durable returns 0 if it is unknown. */
+void journal_file_note_durable(const struct journal *journal, uint64_t position);
+uint64_t journal_file_noted_durable(const struct journal *journal);
 
 /* --- journal_index.c: what a file holds --- */
 
@@ -202,6 +206,7 @@ struct journal_reader {
 
 struct journal_writer {
     struct journal_file file; /* the file that is being written */
+    int begun_fd;             /* see journal_file_begin; < 0: none */
     uint32_t end;             /* position of the next frame */
     bool is_ended;            /* the end mark of the file is written */
     bool mark_due;            /* frames were written since the last mark */

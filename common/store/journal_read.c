@@ -212,7 +212,12 @@ int journal_read(struct journal *self, uint64_t group, uint64_t position, uint64
         .ud = ud,
         .at = position_byte(position),
     };
+    struct journal_file_header header;
     int error = reader_get(self, position_seq(position), &reading.reader);
+    if (error == ERR_NOT_FOUND && files_find(self, position_seq(position), &header)) {
+        *ret_corrupt_at = position; /* the file was not released: something else has deleted it */
+        return ERR_CORRUPT;
+    }
     if (error != 0) {
         return error;
     }

@@ -1,6 +1,6 @@
 /* journal_recover: what a journal does when it opens. Files with an .idx are trusted (their data is
  * verified when it is read); the others are scanned. Then damage is compared with the highest
- * durable_upto of all intact headers:
+ * durable_upto of all intact headers and of <seq>.begun:
  *
  *   at or above it   a torn tail, never acknowledged: copied to trash/, then cut off
  *   below it         corruption: reported and left in place, never cut or deleted
@@ -679,6 +679,7 @@ static int recover_files(struct recovery *self)
     if (error != 0) {
         return error;
     }
+    self->durable_upto = journal_file_noted_durable(self->journal);
     for (size_t i = 0; i < self->count; i++) {
         const struct recovered *file = &self->files[i];
         uint64_t durable_upto = has_lost_its_end(file)

@@ -27,12 +27,15 @@
 void journal_writer_init(struct journal_writer *self)
 {
     self->file.fd = -1;
+    self->begun_fd = -1;
     list_init(&self->work);
 }
 
 void journal_writer_release(struct journal_writer *self)
 {
     journal_index_release(&self->index);
+    fs_close(self->begun_fd);
+    self->begun_fd = -1;
     if (self->file.fd >= 0) {
         (void) close(self->file.fd); /* nothing is lost: everything that was confirmed is synced */
         self->file.fd = -1;
@@ -138,6 +141,20 @@ static void writer_note_sync_time(struct journal *journal, uint64_t took_us)
     atomic_store_explicit(&journal->slow_rounds, (unsigned) rounds, memory_order_relaxed);
 }
 
+/* A file that was deleted can still be written and synced, but its frames are lost with the
+ * process. So poison the journal then. Not fstat: after it, Linux writes the inode more often. */
+static bool writer_has_file(struct journal *journal, uint64_t seq)
+{
+    char name[JOURNAL_NAME_BYTES];
+    journal_file_name(seq, name);
+    if (faccessat(journal->dir_fd, name, F_OK, 0) == 0 || errno != ENOENT) {
+        return true;
+    }
+    atomic_store(&journal->system_errno, ENOENT);
+    journal_poison(journal);
+    return false;
+}
+
 /* Sync what was written, and update durable_upto. */
 static void writer_sync(struct journal *journal)
 {
@@ -155,6 +172,9 @@ static void writer_sync(struct journal *journal)
         return;
     }
     uint64_t took = now_us() - begin;
+    if (!writer_has_file(journal, self->file.header.seq)) {
+        return;
+    }
     atomic_store(&journal->durable_upto, writer_position(self));
     writer_note_sync_time(journal, took);
     pthread_mutex_lock(&journal->lock);
@@ -280,7 +300,8 @@ static int writer_rotate(struct journal *journal, uint64_t size)
         return error;
     }
     writer_finish_file(journal);
-    if (atomic_load(&journal->is_poisoned)) {
+    if (atomic_load(&journal->is_poisoned) ||
+        !writer_has_file(journal, self->file.header.seq + 1)) {
         return ERR_POISONED;
     }
     pthread_mutex_lock(&journal->lock);
@@ -359,6 +380,7 @@ void journal_writer_round(struct journal *journal)
     }
     if (placed != 0) {
         writer_sync(journal);
+        journal_file_note_durable(journal, atomic_load(&journal->durable_upto));
         self->mark_due = true;
     }
     if (atomic_load(&journal->is_poisoned)) {

@@ -1,6 +1,7 @@
-/* Each file of a node that has been used gets a flipped bit, is cut short, or is deleted. One node
- * of three then loses nothing and stops nothing. A single node has all records, or says what is
- * wrong. fsck agrees with the start. The files are listed, so new kinds are covered, too.
+/* Each file of a node that has been used gets a flipped bit or zeros at its end, is cut short, or
+ * is deleted. One node of three then loses nothing and stops nothing. A single node has all
+ * records, or says what is wrong. fsck agrees with the start. The files are listed, so new kinds
+ * are covered, too.
  *
  * DAMAGE_SEED chooses the bytes, the node, and whether it was stopped or killed. DAMAGE_COUNT says
  * how many damages are tried; 0: all. DAMAGE_FILE leaves only the files whose names contain it.

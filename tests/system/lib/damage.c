@@ -60,7 +60,7 @@ void damage_flip(const struct damage_place *place, off_t back)
 /* --- any file --- */
 
 const char *const damage_names[DAMAGE_KINDS] = {"a bit is flipped", "it is cut short",
-                                                "it is deleted"};
+                                                "it is deleted", "its end is zeroed"};
 
 /* The size without the zeros at the end. */
 static off_t used_size(int fd)
@@ -87,6 +87,10 @@ off_t damage_file(const char *path, enum damage_kind kind, uint64_t chance)
         ck_assert_int_eq(unlink(path), 0);
     } else if (kind == DAMAGE_CUT) {
         ck_assert_int_eq(ftruncate(fd, at), 0);
+    } else if (kind == DAMAGE_ZERO) {
+        off_t size = lseek(fd, 0, SEEK_END);
+        ck_assert_int_eq(ftruncate(fd, at), 0);
+        ck_assert_int_eq(ftruncate(fd, size), 0);
     } else if (pread(fd, &byte, 1, at) == 1) {
         byte ^= (uint8_t) (1 << chance % 8);
         ck_assert_int_eq(pwrite(fd, &byte, 1, at), 1);

@@ -116,10 +116,17 @@ TEST(going_idle_writes_one_mark_and_no_more)
     mem_free(bytes);
 }
 
+/* The same as make_ten, but only the closing mark shows that the entries were synced. */
+static void make_ten_unnoted(const char *dir)
+{
+    make_ten(dir);
+    lib_save(dir, "0000000001.begun", "", 0);
+}
+
 TEST(a_torn_tail_is_cut_and_kept_in_trash)
 {
     const char *dir = test_folder();
-    make_ten(dir);
+    make_ten_unnoted(dir);
     /* As if the tenth entry had never been synced: there is no mark after it, and its end was not
      * written. */
     uint8_t zeros[200] = {0};
@@ -151,6 +158,7 @@ TEST(the_written_end_is_what_recovery_has_found_until_something_is_written)
     uint64_t original = journal_written_upto(journal);
     journal_close(&journal);
     damage(dir, "0000000001.jnl", MARK - 50, zeros, sizeof(zeros));
+    lib_save(dir, "0000000001.begun", "", 0);
     journal = lib_open(dir, NULL);
     uint64_t torn = journal_written_upto(journal);
     ck_assert_uint_gt(journal_durable_upto(journal), original);
@@ -165,14 +173,11 @@ TEST(the_written_end_is_what_recovery_has_found_until_something_is_written)
 TEST(intact_frames_behind_a_torn_one_go_with_it)
 {
     const char *dir = test_folder();
-    struct journal *journal = lib_open(dir, NULL);
-    /* all in one round, so no frame proves that another one is durable */
-    lib_fill(journal, 1, 1, 10, 100);
-    journal_close(&journal);
+    make_ten_unnoted(dir); /* all in one round, so no frame proves that another one is durable */
     uint8_t zeros[JOURNAL_FRAME_BYTES] = {0};
     damage(dir, "0000000001.jnl", MARK, zeros, sizeof(zeros));
     flip(dir, "0000000001.jnl", FIRST + 4 * FRAME_100 + 100);
-    journal = lib_open(dir, &seen);
+    struct journal *journal = lib_open(dir, &seen);
     ck_assert_uint_eq(seen.corrupt_count, 0);
     ck_assert_uint_ge(seen.recovery.torn_bytes, (size_t) 6 * FRAME_100);
     ck_assert_uint_eq(lib_count_group(journal, &seen, 1), 4);

@@ -331,6 +331,9 @@ TEST_WITHIN(each_failing_call_of_a_recovery_is_survived, 60)
     memset(bytes + end - 200, 0, 200);
     lib_save(origin, name, bytes, size);
     mem_free(bytes);
+    char begun[32]; /* it must not show that this frame was synced */
+    (void) snprintf(begun, sizeof(begun), "%.10s.begun", name);
+    lib_save(origin, begun, "", 0);
     for (int kind = 0; kind < CALL_COUNT; kind++) {
         for (unsigned nth = 1;; nth++) {
             const char *dir = fast_folder();
