@@ -5,7 +5,8 @@ choose other seeds than the first few (`make jetstream-compare`).
 
 Nothing depends on timing. What a server does in the background is waited for.
 A pull request asks Railgun first, and then waits for as many messages from nats-server, which may
-answer `no_wait` before it has noticed a publish.
+answer `no_wait` before it has noticed a publish. Operations that nats-server 2.9 gets wrong are
+left out, with a comment.
 """
 
 import json
@@ -17,7 +18,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, TypeVar
 
-from gateway_node import HERE, Node, wait_for
+from gateway_node import HERE, PATIENCE, Node, wait_for
 from jetstream_peer import NATS_SERVER, SECOND, Message, Peer, nats_server
 
 T = TypeVar("T")
@@ -45,6 +46,7 @@ class Differs(Enum):
     NEW_FILTER = "In an `interest` stream, a new filter"
     GIVEN_UP = "stream removes such a message"
     REMOVED_LATER = "Records beyond a limit are removed within"
+    ACK_ALL = "that another open connection holds"
     READER = "longer for an ephemeral consumer without acknowledgements"
     SEQUENCES = "Consumer sequences"
     PENDING = "The pending count"
@@ -75,7 +77,10 @@ class Consumer:
 class Run:
     """One seed."""
 
-    def __init__(self, seed: int, ours: str, theirs: str) -> None:
+    def __init__(self, seed: int, node: Node, theirs: str) -> None:
+        ours = node.address("nats")
+        self.node = node
+        self.may_restart = seed % 4 == 0
         self.dice = random.Random(seed)
         self.stream = f"s{seed}"
         self.retention = ["limits", "interest", "workqueue"][seed % 3]
@@ -223,6 +228,30 @@ class Run:
             peer.close()
             peer.connect()
 
+    def connect_too(self) -> None:
+        if any(it.held and it.config["ack_policy"] == "all" for it in self.consumers.values()):
+            return  # Differs.ACK_ALL
+        self.history.append("another connection")
+        for peer in self.peers:
+            peer.connect()
+
+    def restart(self) -> None:
+        """Restart only Railgun, in good order. That must change nothing."""
+        self.check_advisories()
+        self.history.append("restart")
+        self.node.adminctl("down")
+        self.node.up()
+        for peer in self.ours, self.watchers[0]:
+            peer.sockets.clear()
+            peer.address = self.node.address("nats")
+            peer.connect()
+        self.watch(self.watchers[0])
+
+    def watch(self, watcher: Peer) -> None:
+        for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
+            watcher.send(f"SUB $JS.EVENT.ADVISORY.CONSUMER.{kind}.{self.stream}.* {kind}")
+        watcher.api("INFO")
+
     # --- consumers ---
 
     def configure(self, name: str, config: dict[str, Any], filter_: str) -> bool:
@@ -261,6 +290,7 @@ class Run:
             config["max_ack_pending"] = choice([3, 1000])
         if config["ack_policy"] != "none":
             config |= {"ack_wait": HOUR, "max_deliver": choice([-1, -1, 1, 2, 3])}
+        config["headers_only"] = self.dice.randrange(8) == 0
         filter_ = choice(["", *FILTERS])
         if filter_ and self.has_rival(name, filter_):
             filter_ = ""  # of the overlaps, nats-server 2.9 notices only some
@@ -278,6 +308,11 @@ class Run:
             return  # nats-server 2.9 would remove those messages
         self.api(f"CONSUMER.DELETE.{self.stream}.{consumer.name}")
         del self.consumers[consumer.name]
+
+    def change_limit(self, consumer: Consumer) -> None:
+        if "max_ack_pending" in consumer.config:
+            consumer.config["max_ack_pending"] = self.dice.choice([2, 5, 1000])
+            assert self.configure(consumer.name, consumer.config, consumer.filter)
 
     def change_filter(self, consumer: Consumer) -> None:
         filter_ = self.dice.choice([*FILTERS])
@@ -335,7 +370,7 @@ class Run:
             ours += wanted
             if wanted == got:
                 break
-        theirs = self.theirs.pull(name, len(ours), expires=4 * SECOND) if ours else []
+        theirs = self.theirs.pull(name, len(ours), expires=PATIENCE // 2 * SECOND) if ours else []
         if len(ours) < batch:  # under load, this may miss a message: then a later pull differs
             theirs += self.theirs.pull(name, 1, expires=SECOND // 500)
         self.note(consumer, ours, theirs)
@@ -429,9 +464,9 @@ class Run:
 
     def step(self) -> None:
         general: list[Callable[[], object]] = [self.publish] * 12 + [self.create] * 3
-        general += [self.reconnect, self.reconnect, self.check_stream, self.check_record]
+        general += [self.reconnect, self.connect_too, self.check_stream, self.check_record]
         special = [self.take] * 8 + [self.work] * 10 + [self.check_consumer] * 2
-        special += [self.change_filter]
+        special += [self.change_filter, self.change_filter, self.change_limit]
         if self.dice.randrange(60) == 0 and self.words:
             self.purge()
         elif not self.consumers or self.dice.randrange(2) == 0:
@@ -448,14 +483,14 @@ class Run:
 
     def play(self) -> None:
         for watcher in self.watchers:
-            for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
-                watcher.send(f"SUB $JS.EVENT.ADVISORY.CONSUMER.{kind}.{self.stream}.* {kind}")
-            watcher.api("INFO")
+            self.watch(watcher)
         config = {"name": self.stream, "subjects": [f"{self.stream}.>"], "max_msgs": self.max_msgs}
         config |= {"retention": self.retention, "duplicate_window": HOUR}
         assert self.api(f"STREAM.CREATE.{self.stream}", config)
-        for _ in range(STEPS):
+        for step in range(STEPS):
             self.step()
+            if self.may_restart and step == STEPS // 2:
+                self.restart()
         if self.retention == "limits":
             self.neglect()
         if self.retention == "workqueue":  # a new consumer must get every unfinished job
@@ -488,7 +523,7 @@ def main() -> None:
     env = {"RAILGUN_LOGD_RETENTION_INTERVAL": "10ms"}
     with Node("--nats-port", "0", env=env) as node, nats_server() as theirs:
         for seed in seeds:
-            run = Run(seed, node.address("nats"), theirs)
+            run = Run(seed, node, theirs)
             try:
                 run.play()
             except Exception:

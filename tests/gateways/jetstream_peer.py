@@ -58,18 +58,20 @@ class Message:
 
 
 class Peer:
-    """One connection at a time. Messages that no call waits for are collected in `others`."""
+    """It uses its newest connection. `others` has the messages that no call has waited for."""
 
     def __init__(self, address: str) -> None:
         self.address = address
         self.others: list[Message] = []
         self.serial = 0
+        self.sockets: list[socket.socket] = []
         self.connect()
 
     def connect(self) -> None:
         host, port = self.address.split(":")
         self.socket = socket.create_connection((host, int(port)), PATIENCE)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sockets.append(self.socket)
         self.file = self.socket.makefile("rb")
         self.file.readline()
         self.send('CONNECT {"verbose":false,"headers":true,"no_responders":true,"protocol":1}')
@@ -77,11 +79,13 @@ class Peer:
         self.send(f"SUB {self.inbox}.* inbox")
 
     def close(self) -> None:
-        """Return when the server has noticed the end of the connection."""
-        self.socket.shutdown(socket.SHUT_WR)
-        self.file.read()
+        """Return when the server has noticed the end of all connections."""
         self.file.close()
-        self.socket.close()
+        while self.sockets:
+            with self.sockets.pop() as each:
+                each.shutdown(socket.SHUT_WR)
+                while each.recv(4096):
+                    pass
 
     def send(self, line: str) -> None:
         self.socket.sendall(f"{line}\r\n".encode())
@@ -126,6 +130,8 @@ class Peer:
         while len(messages) < batch and not messages[-1].status:
             messages.append(self.receive("inbox"))
         assert messages[-1].status in ("", "404", "408"), messages[-1]
+        if "no_wait" in options and messages[0].status == "408":  # the machine is too busy
+            return self.pull(consumer, batch, **options)
         return [message for message in messages if not message.status]
 
     def answer(self, message: Message, word: str) -> str:

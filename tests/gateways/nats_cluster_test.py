@@ -80,22 +80,23 @@ def check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes: list[Nod
         info = json.loads(nodes[0].adminctl("stream", "info", "work", "-o", "json"))
         return next((int(each["node"]) for each in info["replicas"] if each.get("leads")), 0)
 
-    worker, other = Peer(nodes[0].address("nats")), Peer(nodes[1].address("nats"))
-    wait_for(lambda: "config" in worker.api("STREAM.CREATE.work", {"num_replicas": 3}))
+    admin = Peer(nodes[0].address("nats"))
+    wait_for(lambda: "config" in admin.api("STREAM.CREATE.work", {"num_replicas": 3}))
     config = {"durable_name": "w", "ack_policy": "explicit", "ack_wait": 3600 * SECOND}
-    wait_for(lambda: "config" in worker.api("CONSUMER.CREATE.work.w", {"config": config}))
+    wait_for(lambda: "config" in admin.api("CONSUMER.CREATE.work.w", {"config": config}))
+    nodes[0].adminctl("stream", "move", "work", "--to", "3,1,2")
+    wait_for(lambda: leader() == 3)
+    worker, other = Peer(nodes[0].address("nats")), Peer(nodes[1].address("nats"))
     nodes[0].adminctl("pub", "work", "at work")
     assert worker.answer(worker.pull("work.w", 1)[0], "-NAK") == ""
     (job,) = worker.pull("work.w", 1)
-    nodes[0].adminctl("cluster", "status", "--wait")
-    wait_for(leader)
-    order = "2,3,1" if leader() == 1 else "1,2,3"
-    nodes[0].adminctl("stream", "move", "work", "--to", order)
-    wait_for(lambda: leader() == int(order[0]))
+    nodes[0].adminctl("node", "drain", "3")
+    wait_for(lambda: leader() in (1, 2))
     nodes[0].adminctl("pub", "work", "next")
     assert [each.payload for each in other.pull("work.w", 1)] == ["next"]
     wait_for(lambda: worker.answer(job, "-NAK") == "")
     assert [(each.payload, each.attempt) for each in other.pull("work.w", 1)] == [("at work", 3)]
+    nodes[0].adminctl("node", "undrain", "3")
 
 
 def check_a_far_subscriber_slows_down_a_burst(near: Node, far: Node) -> None:
