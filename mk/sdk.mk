@@ -1,5 +1,5 @@
 # The packages for Python and JavaScript (sdk/), and what their tests need (tests/sdk).
-.PHONY: sdk sdk-packages sdk-bins
+.PHONY: sdk sdk-packages sdk-bins worker-storms
 
 # Debian's Python has the headers and pytest, also where another one comes first in PATH.
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
@@ -37,13 +37,20 @@ $(TARBALL): sdk/js/dist/node.js sdk/js/README.md
 	$(Q)cd sdk/js && npm pack --silent --ignore-scripts --pack-destination $(abspath $(@D)) > /dev/null
 
 # The tests use what the packages contain. Those of JavaScript are skipped if npm has failed.
-sdk-bins: $(B)/tests/sdk/driver $(B)/sdk/python $(if $(wildcard sdk/js/node_modules),$(B)/sdk/node_modules)
+sdk-bins: $(B)/tests/sdk/driver $(B)/tests/sdk/worker $(B)/sdk/python $(if $(wildcard sdk/js/node_modules),$(B)/sdk/node_modules)
 $(B)/sdk/python: $(WHEEL)
 	@rm -rf $@ && $(PYTHON) -m zipfile -e $</*.whl $@
 # Without a package.json there, Node.js would take "railgun" for the checkout itself.
 $(B)/sdk/node_modules: $(TARBALL)
 	@echo '{}' > $(@D)/package.json
 	@rm -rf $@ && mkdir -p $@/railgun && tar -xf $< --strip-components=1 -C $@/railgun
-$(B)/tests/sdk/driver: $(B)/tests/sdk/driver.o $(call archive,common/base) $(B)/lib/librailgun.so
+$(B)/tests/sdk/driver $(B)/tests/sdk/worker: %: %.o $(call archive,common/base) $(B)/lib/librailgun.so
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter-out %.so,$^) -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../../lib' -lrailgun -ljansson -lpthread
+
+worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang and restart: SEEDS (5) times ROUNDS (8) rounds, from seed FIRST (1) on
+	@sh tests/lib/deps.sh check
+	@$(BUILD_NOW) all sdk-bins
+	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
+	    echo "seed $$seed"; unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
+	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $$seed $(or $(ROUNDS),8) || exit 1; done

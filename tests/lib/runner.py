@@ -147,7 +147,8 @@ def library_jobs(build: Path) -> list[Job]:
     for language in "python", "js":
         parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}
     command = [DEBIAN_PYTHON, "-B", "tests/sdk/sdk_run.py", str(build)]
-    return [
+    storm = [DEBIAN_PYTHON, "-B", "tests/sdk/worker_storm.py", str(build)]
+    return [Job("sdk/workers", storm, 60, is_long=True)] + [
         Job(f"sdk/{name}", [*command, *words.split()], 60, is_long="scenarios" not in words)
         for name, words in parts.items()
     ]

@@ -38,10 +38,13 @@ def send_signal(pids: list[int], number: int) -> None:
 class Node:
     """One node, as `adminctl up` runs it."""
 
-    def __init__(self, folder: Path, number: int) -> None:
+    def __init__(self, folder: Path, number: int, has_nats: bool = False) -> None:
         self.folder = folder / f"node{number}"
         self.ports = ["--port", str(17470 + number), "--cluster-port", str(17500 + 100 * number)]
         self.address = f"127.0.0.1:{self.ports[1]}"
+        self.nats_address = f"127.0.0.1:{14222 + number}"
+        if has_nats:
+            self.ports += ["--nats-port", str(14222 + number)]
         self.supervisor = 0
 
     def adminctl(self, *arguments: str) -> str:
@@ -86,9 +89,9 @@ def has_ended(pid: int) -> bool:
 
 
 @contextmanager
-def running(folder: Path, count: int) -> Iterator[list[Node]]:
+def running(folder: Path, count: int, has_nats: bool = False) -> Iterator[list[Node]]:
     """Run a cluster of so many nodes."""
-    nodes = [Node(folder, number) for number in range(count)]
+    nodes = [Node(folder, number, has_nats) for number in range(count)]
     try:
         nodes[0].start()
         for node in nodes[1:]:
