@@ -331,7 +331,7 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         }
         if (jet_retention_needs_dead(call, &config) && may_consume(call) && call->count++ == 0) {
             buf_append(&call->spec, json);
-            jet_dead_ensure(call, dead_ensured);
+            jet_dead_ensure(call, false, dead_ensured);
         } else {
             create(call, jet_json(&request, "config"), jet_text(&request, "action"),
                    may_be_in_memory(call, &config));

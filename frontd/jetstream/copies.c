@@ -28,6 +28,7 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
     self->takes_turns = self->is_pushing && self->deliver_group.size == 0 && !is_ordered;
     self->copies =
         self->takes_turns &&
+        catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS &&
         (is_inbox ? auth_allows_topic(session, ACCESS_PUB, topic)
                   : auth_may(session, &(struct rules_wish){ACCESS_PUB, RULES_TOPIC, topic, {0}}));
     if (self->copies) {
@@ -109,6 +110,29 @@ void jet_copies_add(struct jet_member *self, const struct nats_message *message)
     buf_release(&headers);
 }
 
+/* Does this consumer deliver to the subject? A native publisher can send what looks like a copy. */
+static bool delivers_to(const struct jet *jet, struct span stream, struct span consumer,
+                        struct span subject)
+{
+    struct buf stream_name = {0};
+    struct buf group_name = {0};
+    struct jet_object config;
+    bool delivers = false;
+    jet_stream_name(&stream_name, stream);
+    jet_group_name(&group_name, consumer);
+    const struct catalog_group *group =
+        jet_find_group(jet, buf_span(&stream_name), buf_span(&group_name));
+    if (group != NULL) {
+        struct span labels = pb_find_bytes(group->spec, GROUP_SPEC__LABELS);
+        (void) jet_object_read(&config, jet_label(labels, JET_LABEL_CONFIG)); /* else it is empty */
+        delivers = span_equal(jet_text(&config, "deliver_subject"), subject);
+        buf_release(&config.bytes);
+    }
+    buf_release(&stream_name);
+    buf_release(&group_name);
+    return delivers;
+}
+
 bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message)
 {
     enum { WORDS_BEFORE_SEQUENCE = 6 };
@@ -124,14 +148,17 @@ bool jet_copy_read(struct jet *self, const struct es_message *native, struct nat
     if (subject.size == 0 || topic_check(subject) != NULL || topic_check(reply) != NULL) {
         return false;
     }
-    *message = (struct nats_message){subject, reply, headers, native->payload};
     struct span words[TOPIC_WORDS_MAX];
-    if (topic_split(reply, words) > WORDS_BEFORE_SEQUENCE) { /* heartbeats must tell the same */
-        struct jet_member *member =
-            hash_get(self->members, span_make(words[2].data, words[2].size + 1 + words[3].size));
-        if (member != NULL && member->takes_turns) {
-            (void) str_to_u64(words[WORDS_BEFORE_SEQUENCE], &member->sequence);
-        }
+    if (topic_split(reply, words) <= WORDS_BEFORE_SEQUENCE ||
+        !delivers_to(self, words[2], words[3], message->subject)) {
+        *message = (struct nats_message){0};
+        return true;
+    }
+    *message = (struct nats_message){subject, reply, headers, native->payload};
+    struct jet_member *member =
+        hash_get(self->members, span_make(words[2].data, words[2].size + 1 + words[3].size));
+    if (member != NULL && member->takes_turns) { /* heartbeats must tell the same */
+        (void) str_to_u64(words[WORDS_BEFORE_SEQUENCE], &member->sequence);
     }
     return true;
 }

@@ -75,13 +75,14 @@ bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stre
 
 /* --- following the queue --- */
 
-void jet_dead_ensure(struct jet_call *call, jet_done_fn *done)
+void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
 {
     static const uint32_t limits[] = {STREAM_SPEC__MAX_AGE_MS, STREAM_SPEC__MAX_BYTES,
                                       STREAM_SPEC__MAX_RECORDS};
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
     const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
     bool is_labelled = spec_is_dead_of_queue(dead);
+    bool sets_limits = queue != NULL && (updates || dead == NULL);
     bool differs = !is_labelled;
     struct buf body = {0};
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
@@ -90,9 +91,9 @@ void jet_dead_ensure(struct jet_call *call, jet_done_fn *done)
     pb_append_varint(&body, ENSURE__MODE,
                      dead != NULL ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
                                   : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
-    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, dead != NULL);
+    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, updates);
     size_t spec = pb_begin(&body, ENSURE__STREAM);
-    for (size_t i = 0; queue != NULL && i < sizeof(limits) / sizeof(limits[0]); i++) {
+    for (size_t i = 0; sets_limits && i < sizeof(limits) / sizeof(limits[0]); i++) {
         uint64_t limit = pb_find_varint(queue->spec, limits[i]);
         differs = differs || limit != pb_find_varint(dead->spec, limits[i]);
         pb_append_varint(&body, limits[i], limit);
@@ -133,7 +134,7 @@ void jet_dead_check(struct jet_member *member)
         member->dead_check_ms = now_ms + AGAIN_MS;
         struct jet_call *call = jet_call_new(member->jet, (struct span){0});
         buf_append(&call->stream, queue);
-        jet_dead_ensure(call, ignored); /* after a failure, the next check tries again */
+        jet_dead_ensure(call, false, ignored); /* after a failure, the next check tries again */
         jet_call_leave(call);
     }
 }

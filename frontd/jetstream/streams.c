@@ -77,7 +77,7 @@ static void ensured(struct jet_call *call, const struct jet_answer *answer)
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
     } else if (jet_dead_exists(call->jet, buf_span(&call->stream))) {
-        jet_dead_ensure(call, dead_ensured);
+        jet_dead_ensure(call, result == RAILGUN__ENSURE_OK__RESULT__UPDATED, dead_ensured);
     } else {
         jet_stream_info(call, (struct span){0});
     }

@@ -304,7 +304,9 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
             nats_headers_write(native.raw, block);
             message.headers = buf_span(block);
         }
-        write_message(self, one, &message);
+        if (message.subject.size != 0) {
+            write_message(self, one, &message);
+        }
         buf_reset(block);
     }
     write_out(self, (struct span){0});

@@ -511,6 +511,9 @@ const tests = {
 
     const limit = async () => (await jsm.streams.info("up-dead")).config.max_msgs;
     assert.equal(await limit(), 9);
+    adminctl("stream", "set", "up-dead", "--max-records", "20");
+    await poor.consumers.add("up", { durable_name: "w", ack_policy: "explicit", max_deliver: 1 });
+    assert.equal(await limit(), 20); // a worker that starts removes nothing
     await jsm.streams.update("up", { max_msgs: 7 });
     assert.equal(await limit(), 7);
     assert.ok(!(await jsm.streams.names().next()).includes("up-dead"));
@@ -625,6 +628,11 @@ const tests = {
       }
     }
     await until(async () => (await jsm.consumers.info("all", "p")).ack_floor.stream_seq === count);
+    // a native publisher cannot pretend that a message has another subject
+    const forged = ["-H", "nats:subjects=all.a $JS.ACK.all.p.1.1.1.1.0", "-H", "nats:headers="];
+    adminctl("es", "pub", "show.other", "forged", ...forged);
+    adminctl("es", "pub", "show.other", "plain");
+    assert.equal((await readers[2].next()).value.string(), "plain");
     // when the one that takes the messages leaves, another goes on
     const members = () =>
       JSON.parse(adminctl("group", "info", "all", "p", "-o", "json")).members.filter(
