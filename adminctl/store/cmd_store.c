@@ -361,7 +361,8 @@ static int check_keys(struct ctl *ctl, struct span given)
                             (ProtobufCMessage **) (void *) &answer, &refusal);
     if (error == ERR_DENIED) {
         SCAN_FREE(&refusal);
-        ctl_note("the master key was not tested: that needs the role root");
+        ctl_note("the master key, the catalogue and the recent changes were not tested: that needs "
+                 "the role root");
         return 0;
     }
     if (error != 0) {

@@ -1,11 +1,12 @@
-/* key_check: see the header. Owns nothing. Leaves damaged and missing objects to the leaders of the
- * streams, which upload them again. */
+/* key_check: see the header. Owns nothing. Leaves the streams' own damaged and missing objects to
+ * their leaders, which upload them again. */
 #include "adminctl/store/key_check.h"
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
 #include "adminctl/base/ctl.h"
+#include "adminctl/store/recent.h"
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/saved_streams.h"
 
@@ -39,17 +40,45 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
     return result;
 }
 
+static int check_catalogue(const struct lost_copy *copy, const char *remedy)
+{
+    if (copy->error == ERR_NOT_FOUND) {
+        ctl_note("the store has no copy of the catalogue yet: `adminctl store ship --wait` waits "
+                 "for it");
+    }
+    if (copy->error == 0 || copy->error == ERR_NOT_FOUND) {
+        return 0;
+    }
+    return ctl_fail_with(ERR_TIER_UNAVAILABLE, (const char *) copy->problem.data,
+                         copy->error == ERR_DENIED ? remedy
+                         : copy->error == ERR_CORRUPT
+                             ? "delete this object: the cluster then writes it again"
+                             : "let the store give this object",
+                         "a restore could not read the catalogue");
+}
+
+static int check_recent_changes(struct ctl *ctl)
+{
+    struct recents *recents = NULL;
+    int result = recents_read(ctl, &recents);
+    if (result == 0 && recents_problems(recents)[0] != '\0') {
+        result = ctl_fail_with(ERR_TIER_UNAVAILABLE, recents_problems(recents),
+                               "run `adminctl store ship --wait`. When it has succeeded, delete "
+                               "these objects",
+                               "a restore could not read all recent changes");
+    }
+    recents_destroy(&recents);
+    return result;
+}
+
 int key_check_run(struct ctl *ctl, struct span masters, const char *remedy)
 {
     struct uuid cluster;
     struct lost_copy copy = {0};
     int result = lost_own_cluster(ctl, &cluster);
     result = result == 0 ? lost_copy_read(ctl, masters, &cluster, &copy) : result;
-    if (result == 0 && copy.error == ERR_DENIED) {
-        result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&copy.problem), remedy,
-                               "a restore could not read the catalogue");
-    }
+    result = result == 0 ? check_catalogue(&copy, remedy) : result;
     result = result == 0 ? check_streams(ctl, masters, &copy, remedy) : result;
     lost_copy_release(&copy);
-    return result;
+    return result == 0 ? check_recent_changes(ctl) : result;
 }

@@ -6,9 +6,9 @@
 
 struct ctl;
 
-/* Read the copy of the catalogue and the newest state of each stream with these master keys. It
- * needs the role root. Returns 0, or an exit code after printing the error, which ends with
- * `remedy`. */
+/* Read the copy of the catalogue and the newest state of each stream with these master keys, and
+ * the objects with recent changes. It needs the role root. Returns 0, or an exit code after
+ * printing the error. `remedy` is for a key that does not fit. */
 int key_check_run(struct ctl *ctl, struct span masters, const char *remedy);
 
 #endif

@@ -6,6 +6,7 @@
 #include "tests/system/lib/process.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { USAGE = 2, NOT_FOUND = 3, UNAVAILABLE = 5, SECONDS = 30 };
@@ -243,4 +244,25 @@ TEST_WITHIN(a_master_key_that_was_lost_can_be_given_back, 120)
                                 "$A pub logs 3 && $A pub new 2 && $A store ship --wait && "
                                 "$A store key | cmp - $D/key"),
                      0);
+}
+
+/* Such damage keeps the size and the end of an object. */
+TEST_WITHIN(the_check_names_damaged_objects_that_a_restore_would_need, 120)
+{
+    static const char story[] =
+        "set -ex; flip() { for f; do printf 1234 | dd of=$f bs=1 seek=200 conv=notrunc; done; }; "
+        "finds() { if $A store check 2> $D/said; then false; else grep \"$1\" $D/said; fi; }; "
+        "mkdir $D/store; $A store set dir:$D/store; $A stream ensure s; $A pub s 1; "
+        "$A store ship --wait; $A store check; "
+        "$A pub s 2; until ls $D/store/r/*/*.rgr; do sleep 0.1; done; "
+        "bad=$(ls $D/store/r/*/*.rgr); flip $bad; finds 'r/.*: it is damaged'; "
+        "$A store ship --wait; rm $bad; $A store check; "
+        "flip $D/store/catalogue/*; finds 'delete this object'; "
+        "rm $D/store/catalogue/*.2; until ls $D/store/catalogue/*.2; do sleep 0.1; done; "
+        "$A store check";
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_MAX_LAG", "1s", 1), 0);
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    node_run(node, NODE_TIERD);
+    ck_assert_msg(node_shell(node, &said, story) == 0, "%.3000s", buf_text(&said.err));
 }
