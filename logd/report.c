@@ -13,6 +13,7 @@
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/outputs.h"
 #include "logd/ship/lag.h"
+#include "logd/ship/leave.h"
 #include "logd/stream/body.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
@@ -200,7 +201,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
         stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
-        leaving += stream->leaving != STREAM_STAYS && !stream->is_removed && !stream->deleted;
+        leaving += leave_holds_node(stream);
         if (has_replica(stream)) {
             put_stream(stream, ask, out);
         }

@@ -228,6 +228,27 @@ static void describe_loss(struct repair *self, struct census *census,
     }
 }
 
+static void describe_store_loss(const struct repair *self, const Railgun__RepairOk *store)
+{
+    const Railgun__ReplicaReport *lost = store->n_replicas != 0 ? store->replicas[0] : NULL;
+    for (size_t i = 0; lost != NULL && i + 1 < lost->n_corrupt; i += 2) {
+        ctl_note("stream '%s' in namespace '%s': the store has lost the records %" PRIu64
+                 " to %" PRIu64 ". They cannot be read until you put their objects back",
+                 self->name, self->namespace_, lost->corrupt[i], lost->corrupt[i + 1]);
+    }
+    if (store->store->recent_end > self->next_offset) {
+        ctl_note("stream '%s' in namespace '%s': the records %" PRIu64 " to %" PRIu64
+                 " were uploaded, but the store has lost objects with recent changes. Unless you "
+                 "put them back, a repair loses these records",
+                 self->name, self->namespace_, self->next_offset, store->store->recent_end - 1);
+    } else if (store->is_lost) {
+        ctl_note("stream '%s' in namespace '%s': objects with recent changes in the store are "
+                 "damaged. Unless you put them back, a repair loses their records from %" PRIu64
+                 " on, if they have any",
+                 self->name, self->namespace_, self->next_offset);
+    }
+}
+
 static void explain(struct repair *self, const struct survivors_choice *choice)
 {
     char detail[160];
@@ -501,16 +522,8 @@ static void begin_with(struct repair *self, struct census *census,
     uint64_t next_before = self->next_offset;
     describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
-    if (store != NULL && store->store->recent_end > self->next_offset) {
-        ctl_note("stream '%s' in namespace '%s': the records %" PRIu64 " to %" PRIu64
-                 " were uploaded, but the store has lost objects with recent changes. Unless you "
-                 "put them back, a repair loses these records",
-                 self->name, self->namespace_, self->next_offset, store->store->recent_end - 1);
-    } else if (store != NULL && store->is_lost) {
-        ctl_note("stream '%s' in namespace '%s': objects with recent changes in the store are "
-                 "damaged. Unless you put them back, a repair loses their records from %" PRIu64
-                 " on, if they have any",
-                 self->name, self->namespace_, self->next_offset);
+    if (store != NULL) {
+        describe_store_loss(self, store);
     }
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;

@@ -227,6 +227,15 @@ bool recent_next(struct recent_reader *self, struct recent_part *ret_part)
     return false;
 }
 
+bool recent_is_whole(struct span object)
+{
+    struct recent_reader reader = {.rest = object};
+    struct recent_part part;
+    while (recent_next(&reader, &part)) { /* only the end matters */
+    }
+    return !reader.is_damaged;
+}
+
 int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content)
 {
     struct span salt = {0};

@@ -81,6 +81,7 @@ struct recent_reader {
 };
 /* Read the next part that is intact. Returns false if there is none. */
 bool recent_next(struct recent_reader *self, struct recent_part *ret_part);
+bool recent_is_whole(struct span object);
 /* Read a part from its `stored` bytes. Returns 0 or ERR_CORRUPT. */
 int recent_part_read(struct span stored, struct recent_part *ret_part);
 

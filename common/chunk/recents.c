@@ -38,10 +38,12 @@ struct parts { /* of one stream */
 struct recents {
     struct hash *streams; /* struct parts by ID */
     struct hash *names;   /* the objects that were read */
+    struct hash *damaged; /* those of them that are read again, because they may be put back */
     int fd;
     uint64_t size;
     struct buf problems;
     size_t problem_count;
+    struct buf text;    /* the problems, and the damaged objects */
     struct buf stored;  /* a part, */
     struct buf content; /* and its RecentContent */
 };
@@ -55,7 +57,14 @@ void recents_add_problem(struct recents *self, const char *name, const char *pro
 
 const char *recents_problems(struct recents *self)
 {
-    return buf_text(&self->problems);
+    const char *name;
+    size_t count = self->problem_count;
+    buf_reset(&self->text);
+    buf_append(&self->text, buf_span(&self->problems));
+    for (size_t at = 0; count++ < NAMED_MAX && (name = hash_next(self->damaged, &at)) != NULL;) {
+        buf_printf(&self->text, "\n  %s: it is damaged", name);
+    }
+    return buf_text(&self->text);
 }
 
 /* --- objects --- */
@@ -65,6 +74,7 @@ struct recents *recents_new(const char *folder)
     struct recents *self = MEM_NEW(struct recents);
     self->streams = hash_new();
     self->names = hash_new();
+    self->damaged = hash_new();
     self->fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     /* A container may have no folder that can be written. */
     self->fd = self->fd >= 0 ? self->fd : memfd_create("recent", MFD_CLOEXEC);
@@ -75,7 +85,8 @@ bool recents_lack(const struct recents *self, struct span name)
 {
     struct uuid disk;
     uint64_t time_us = 0;
-    return recent_parse_name(name, ".rgr", &disk, &time_us) && hash_get(self->names, name) == NULL;
+    return recent_parse_name(name, ".rgr", &disk, &time_us) &&
+           (hash_get(self->names, name) == NULL || hash_get(self->damaged, name) != NULL);
 }
 
 static void add_part(struct recents *self, const struct recent_part *part, uint64_t position)
@@ -100,19 +111,25 @@ int recents_add(struct recents *self, const char *name, struct span object)
     struct recent_reader reader = {.rest = object};
     struct recent_part part;
     struct iovec all = {(void *) (uintptr_t) object.data, object.size}; /* only read */
+    char *known = hash_get(self->names, span_of(name));
+    if (known != NULL && !recent_is_whole(object)) {
+        return 0; /* its intact parts are in the file */
+    }
     int error = object.size != 0 ? fs_pwritev_all(NULL, self->fd, &all, 1, self->size) : 0;
     if (error != 0) {
         return error;
     }
-    if (hash_get(self->names, span_of(name)) == NULL) {
-        char *copy = mem_strdup(name);
-        (void) hash_put(self->names, span_of(copy), copy); /* it was not there */
+    if (known == NULL) {
+        known = mem_strdup(name);
+        (void) hash_put(self->names, span_of(known), known); /* it was not there */
     }
     while (object.size != 0 && recent_next(&reader, &part)) {
         add_part(self, &part, self->size + (uint64_t) (part.stored.data - object.data));
     }
     if (reader.is_damaged) {
-        recents_add_problem(self, name, "it is damaged");
+        (void) hash_put(self->damaged, span_of(known), known); /* it was not there */
+    } else {
+        (void) hash_remove(self->damaged, span_of(known)); /* `names` owns it */
     }
     self->size += object.size;
     return 0;
@@ -136,7 +153,9 @@ void recents_destroy(struct recents **self)
     fs_close((*self)->fd);
     hash_destroy(&(*self)->streams);
     hash_destroy(&(*self)->names);
+    hash_destroy(&(*self)->damaged);
     buf_release(&(*self)->problems);
+    buf_release(&(*self)->text);
     buf_release(&(*self)->stored);
     buf_release(&(*self)->content);
     MEM_FREE(*self);

@@ -17,7 +17,7 @@ struct recents;
 struct recents *recents_new(const char *folder); /* for the temporary file */
 void recents_destroy(struct recents **self);     /* accepts NULL */
 
-/* Is this the name of such an object, and was it not added yet? */
+/* Is this the name of such an object, and was it not added yet, or only damaged? */
 bool recents_lack(const struct recents *self, struct span name);
 /* `object` is empty if it cannot be read. Returns 0, or an error of the temporary file. */
 int recents_add(struct recents *self, const char *name, struct span object);

@@ -62,6 +62,7 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
     struct buf nodes = {0};
     struct pb_field field;
     unsigned count = 0;
+    bool moves = pb_find_varint(buf_span(&request->keep), STREAM_INFO__COPYING) != 0;
     for (struct span rest = buf_span(&request->keep); pb_next(&rest, &field) == 1;) {
         if (field.number == STREAM_INFO__NODES) {
             buf_printf(&nodes, "%s%" PRIu64, count++ == 0 ? "" : ", ", field.value);
@@ -77,6 +78,10 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
     }
     buf_printf(&detail, "%sthe stream's %s %s", detail.size != 0 ? "; " : "",
                count == 1 ? "replica is on node" : "replicas are on nodes", buf_text(&nodes));
+    if (moves) {
+        buf_append_text(&detail, " when its move has ended. Until then, `adminctl cluster status` "
+                                 "names the nodes that have its records");
+    }
     request->error = ERR_NO_QUORUM;
     session_send_error(request->session, request->channel, request->corr, ERR_NO_QUORUM,
                        buf_text(&detail));

@@ -189,6 +189,7 @@ struct logd {
     struct hash64 *removed; /* see cluster/removed.h */
     bool has_removed;       /* this list has changed since it was written */
     bool has_given_up;      /* a stream may be in STREAM_GIVEN_UP */
+    bool is_removing;       /* this node is being removed from the cluster */
     struct state *state;
     /* struct stream by log group; never removed while the daemon runs */
     struct hash64 *streams;

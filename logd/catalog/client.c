@@ -585,13 +585,14 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
 /* --- changes --- */
 
 /* Does the cluster know our disk? `cluster` is a ClusterTable. */
-static void catalog_look_for_disk(struct catalog_client *self, struct span cluster)
+static void catalog_take_own_node(struct catalog_client *self, struct span cluster)
 {
     struct span item;
     while (pb_next_bytes(&cluster, CLUSTER_TABLE__NODES, &item)) {
         if (pb_find_varint(item, CLUSTER_NODE__NODE) == self->node) {
             self->is_hidden =
                 !span_equal(pb_find_bytes(item, CLUSTER_NODE__DISK), uuid_span(&self->logd->disk));
+            self->logd->is_removing = pb_find_varint(item, CLUSTER_NODE__REMOVING) != 0;
         }
     }
     if (self->has_skipped && !self->is_hidden) {
@@ -676,7 +677,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         } else if (field.number == CATALOG_CHANGES__GROUPS_DELETED && field.type == PB_VARINT) {
             catalog_delete_group(self, field.value);
         } else if (field.number == CATALOG_CHANGES__CLUSTER && field.type == PB_BYTES) {
-            catalog_look_for_disk(self, field.bytes);
+            catalog_take_own_node(self, field.bytes);
             handover_take_nodes(logd->handover, field.bytes);
         }
     }

@@ -293,6 +293,7 @@ void handover_take_nodes(struct handover *self, struct span nodes)
     }
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         stream->stays_until_ms = 0;
+        stream->is_seen_elsewhere = stream->is_seen_elsewhere && self->logd->is_removing;
     }
     loop_timer_start(self->logd->loop, &self->timer, 0);
 }

@@ -24,7 +24,7 @@ void handover_destroy(struct handover **self); /* accepts NULL */
 /* The node that should lead this stream (replica_handlers.first_node). */
 uint32_t handover_first_node(void *group_ud);
 
-/* The catalogue says which nodes are drained. `nodes` is a ClusterTable. */
+/* The catalogue says which nodes are drained or being removed. `nodes` is a ClusterTable. */
 void handover_take_nodes(struct handover *self, struct span nodes);
 /* This node has begun to lead a stream, or a stream has got other replicas. */
 void handover_look(struct handover *self);

@@ -334,14 +334,15 @@ static void remove_replica(struct stream *stream)
     logd->look_for_unused_files = true;
 }
 
-/* Must the replica wait until its records were seen elsewhere? Not if a repair has chosen another
- * history. */
+/* Must the replica wait until its records were seen elsewhere? Not while a repair is pending:
+ * no other replica runs that it could ask. */
 static bool must_stay(struct stream *stream, const struct placed *placed, uint32_t node,
                       bool is_given_up)
 {
     struct raft_id id = {node, place_incarnation(stream)};
-    if (id.incarnation == 0 || stream->deleted || id.incarnation < placed->repair.incarnation ||
-        stream->shipped.end <= stream->first_offset) {
+    bool is_old = id.incarnation < placed->repair.incarnation;
+    if (id.incarnation == 0 || stream->deleted || stream->shipped.end <= stream->first_offset ||
+        (is_old && (placed->repair.is_pending || !is_given_up))) {
         stream->leaving = STREAM_STAYS;
     } else if (!is_given_up) {
         bool is_wanted = !placed->is_changed || raft_members_find(&placed->wanted, id) != NULL;

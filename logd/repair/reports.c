@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/replica/stop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -312,14 +313,19 @@ static void answer_store(struct logd *logd, const struct question *question)
         return;
     }
     if (stored->error != 0) {
-        const char *detail =
-            stored->error == ERR_STORAGE_FULL
-                ? "logd's disk has no room for the store's recent changes"
-            : stored->error == ERR_TIER_UNAVAILABLE
-                ? "the object store does not answer"
-                : "the stream's state in the object store is damaged, or needs another master key";
+        struct buf useless = {0};
+        buf_printf(&useless,
+                   "the stream's newest state, %s, is damaged, or needs another master key. If it "
+                   "can never be read again, delete it: then the state before it is used",
+                   stored->after);
+        const char *detail = stored->error == ERR_STORAGE_FULL
+                                 ? "logd's disk has no room for the store's recent changes"
+                             : stored->error == ERR_TIER_UNAVAILABLE
+                                 ? "the object store does not answer"
+                                 : buf_text(&useless);
         answer_error(logd, question->ticket,
                      &(struct answer_error){.error = ERR_TIER_UNAVAILABLE, .detail = detail});
+        buf_release(&useless);
         return;
     }
     size_t verdict = pb_begin(&ok, REPAIR_OK__STORE);
@@ -330,6 +336,15 @@ static void answer_store(struct logd *logd, const struct question *question)
     pb_append_varint(&ok, STORE_VERDICT__RECENT_END, stored->recent_end);
     pb_end(&ok, verdict);
     pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
+    size_t report = pb_begin(&ok, REPAIR_OK__REPLICAS);
+    for (size_t i = 0; i < stored->count; i++) {
+        const struct stored_piece *piece = &stored->pieces[i];
+        if (piece->is_missing && piece->end > stored->own_end) {
+            pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, max_u64(piece->from, stored->own_end));
+            pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, piece->end - 1);
+        }
+    }
+    pb_end(&ok, report);
     answer(logd, question->ticket, &ok);
 }
 
@@ -380,7 +395,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
     } else if (stream != NULL) {
         put_groups(out, stream);
         put_corrupt(out, stream->corrupt);
-        if (stream->leaving < STREAM_GIVEN_UP) {
+        if (stream->leaving < STREAM_GIVEN_UP && !self->logd->is_removing) {
             pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, leave_local_from(stream));
         }
     }

@@ -45,16 +45,16 @@ struct stored_stream {
     size_t batch_count;
     uint64_t recent_end; /* as in StoreVerdict */
     bool has_damage;     /* some recent changes cannot be read, maybe of other streams */
+    uint64_t own_end;    /* of the replica */
+    char after[CHUNK_OBJECT_NAME_BYTES]; /* the last name that was listed, such as a useless head */
 
     /* private: */
     struct list link;
     struct logd *logd;
     struct gather_wait wait;
     bool is_dropped;
-    uint64_t own_end; /* of the replica */
     struct uuid id;
     uint64_t offset; /* of the next piece */
-    char after[CHUNK_OBJECT_NAME_BYTES];
 };
 
 /* Begin to read the stream's newest state, and to find the records that this replica, which may be

@@ -2,8 +2,11 @@
  * is given up, too: two of them would rely on each other. */
 #include "logd/ship/leave.h"
 
+#include <inttypes.h>
+
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -16,7 +19,7 @@
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 
-enum { TIMEOUT_MS = 5000, PAUSE_MS = 1000 };
+enum { TIMEOUT_MS = 5000, PAUSE_MS = 1000, WARN_MS = 60000 };
 
 struct leaver {
     struct logd *logd;
@@ -24,6 +27,7 @@ struct leaver {
     struct proof *proof;
     size_t cursor; /* each stream gets its turn in a round */
     uint64_t pause_until_ms;
+    uint64_t warn_ms;      /* when to say again that a replica waits for the store */
     struct stream *stream; /* NULL: none is being checked */
     unsigned asked;        /* how many nodes */
     bool is_proving;
@@ -65,6 +69,23 @@ uint64_t leave_local_from(const struct stream *stream)
     return has_damage ? max_u64(from, damaged.last + 1) : from;
 }
 
+bool leave_holds_node(const struct stream *stream)
+{
+    /* below this level, logd does not learn of a removal */
+    bool is_unseen = stream->logd->mode.level >= CLUSTER_LEVEL_PLAN && stream->replica != NULL &&
+                     !stream->is_stopped && !stream->is_lost && !stream->is_seen_elsewhere &&
+                     stream->shipped.end > stream->first_offset;
+    return !stream->is_removed && !stream->deleted &&
+           (stream->leaving != STREAM_STAYS || is_unseen);
+}
+
+static bool needs_check(const struct stream *stream)
+{
+    return stream->leaving == STREAM_STAYS
+               ? stream->logd->is_removing && leave_holds_node(stream)
+               : stream->leaving == STREAM_GIVEN_UP && !stream->is_removed;
+}
+
 /* Records that this disk lacks are not its concern. */
 static uint64_t skip(const struct leaver *self, uint64_t offset, bool those_here)
 {
@@ -82,16 +103,31 @@ static uint64_t skip(const struct leaver *self, uint64_t offset, bool those_here
 
 static void ask_next(struct leaver *self);
 
+static void warn_of_store(struct leaver *self)
+{
+    uint64_t now_ms = loop_now_ms(self->logd->loop);
+    if (!store_is_readable(self->store) && now_ms >= self->warn_ms) {
+        self->warn_ms = now_ms + WARN_MS;
+        log_warn("a replica that leaves waits for the object store",
+                 "log_group=%" PRIu64 " reason=\"it may have the last copy of older records\" "
+                 "remedy=\"adminctl store check\"",
+                 self->stream->log_group);
+    }
+}
+
 /* Read the next records in the store. If that is of no use now, another node may have them. */
 static void prove_next(struct leaver *self)
 {
     uint64_t first = skip(self, self->offset, false);
     self->offset = skip(self, first, true);
     if (first >= self->end) {
-        self->stream->leaving = STREAM_MAY_GO;
+        struct stream *stream = self->stream;
+        stream->leaving = stream->leaving == STREAM_GIVEN_UP ? STREAM_MAY_GO : stream->leaving;
+        stream->is_seen_elsewhere = self->logd->is_removing;
         self->stream = NULL;
     } else if (!store_is_readable(self->store) ||
                proof_has_any(self->stream->ship.missing, first, self->offset - 1)) {
+        warn_of_store(self);
         ask_next(self);
     } else {
         self->is_proving = true;
@@ -107,9 +143,10 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct span report = pb_find_bytes(pb_find_bytes(ok, CLUSTER_OK__REPAIR), REPAIR_OK__REPLICAS);
     uint64_t state = pb_find_varint(report, REPLICA_REPORT__STATE);
     uint64_t local_from = pb_find_varint(report, REPLICA_REPORT__LOCAL_FROM);
-    if ((state != RAILGUN__REPLICA_REPORT__STATE__VOTES &&
-         state != RAILGUN__REPLICA_REPORT__STATE__LEADS) ||
-        pb_find_varint(report, REPLICA_REPORT__NEXT_OFFSET) < stream->shipped.end) {
+    /* A leader has all records that count. After a repair, they may be fewer than here. */
+    if (state != RAILGUN__REPLICA_REPORT__STATE__LEADS &&
+        (state != RAILGUN__REPLICA_REPORT__STATE__VOTES ||
+         pb_find_varint(report, REPLICA_REPORT__NEXT_OFFSET) < stream->shipped.end)) {
         ask_next(self);
         return;
     }
@@ -132,8 +169,10 @@ static void ask_next(struct leaver *self)
     pb_append_varint(&meta, REPAIR__LOG_GROUP, self->stream->log_group);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, .meta = buf_span(&meta)};
     while (!is_sent && away != NULL && self->asked < away->node_count) {
-        struct bus_link *link = neighbours_link(logd->neighbours, away->nodes[self->asked++]);
-        is_sent = bus_request(link, &out, TIMEOUT_MS, on_report, self, NULL) == 0;
+        uint32_t node = away->nodes[self->asked++];
+        is_sent = node != bus_own_node(logd->bus) &&
+                  bus_request(neighbours_link(logd->neighbours, node), &out, TIMEOUT_MS, on_report,
+                              self, NULL) == 0;
     }
     buf_release(&meta);
     self->stream = is_sent ? self->stream : NULL;
@@ -160,14 +199,15 @@ void leaver_turn(struct leaver *self)
     while (self->is_proving && proof_result(self->proof) != NULL) {
         take_proof(self, proof_result(self->proof));
     }
-    while (self->stream == NULL && (logd->has_given_up || self->cursor != 0) && logd->bus != NULL &&
+    while (self->stream == NULL && logd->bus != NULL &&
+           (logd->has_given_up || logd->is_removing || self->cursor != 0) &&
            loop_now_ms(logd->loop) >= self->pause_until_ms) {
         struct stream *stream = hash64_next(logd->streams, &self->cursor);
         if (stream == NULL) {
             self->cursor = 0;
             self->pause_until_ms = loop_now_ms(logd->loop) + PAUSE_MS;
             logd->has_given_up = false; /* place_leave sets it again */
-        } else if (stream->leaving == STREAM_GIVEN_UP && !stream->is_removed) {
+        } else if (needs_check(stream)) {
             self->stream = stream;
             self->asked = 0;
             ask_next(self);

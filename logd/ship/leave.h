@@ -4,7 +4,9 @@
  *
  * It asks a replica that stays which records are on its disk. The others are read in the store, as
  * before an eviction. What the store lacks is uploaded again first (audit.h). Nothing of this is
- * saved: after a restart, it begins again. */
+ * saved: after a restart, it begins again.
+ *
+ * A node that is being removed does the same for the replicas that no other node can take. */
 #ifndef LOGD_SHIP_LEAVE_H
 #define LOGD_SHIP_LEAVE_H
 
@@ -15,11 +17,14 @@ struct stream;
 
 /* From this offset on, the disk has all uploaded records of the stream. */
 uint64_t leave_local_from(const struct stream *stream);
+/* May this replica have the last copy of uploaded records, so that its node must not be removed?
+ * It is true before the removal begins, too: no report can then be too old to say it. */
+bool leave_holds_node(const struct stream *stream);
 
 struct leaver *leaver_new(struct logd *logd, struct store *store);
 void leaver_destroy(struct leaver **self); /* call it when the bus is closed; accepts NULL */
 
-/* Go on with the streams in STREAM_GIVEN_UP. Call it at the end of each turn. */
+/* Go on with the checks. Call it at the end of each turn. */
 void leaver_turn(struct leaver *self);
 /* The store or its state has changed: what is being read there does not count. */
 void leaver_forget(struct leaver *self);

@@ -214,22 +214,13 @@ static void sort_parts(struct sweeper *self)
     end_object(self);
 }
 
-static bool is_whole(struct span content)
-{
-    struct recent_reader reader = {.rest = content};
-    struct recent_part part;
-    while (recent_next(&reader, &part)) { /* only the end matters */
-    }
-    return !reader.is_damaged;
-}
-
 static void on_object(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct sweeper *self = ud;
     struct object *object = object_at(self, self->next);
     object->stays =
         request_error(outcome, reply) != 0 ||
-        (!is_whole(reply->body.bytes) && object->time_us > days_ago_us(self, DAMAGED_DAYS));
+        (!recent_is_whole(reply->body.bytes) && object->time_us > days_ago_us(self, DAMAGED_DAYS));
     if (object->stays) {
         end_object(self);
         return;

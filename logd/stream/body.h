@@ -108,6 +108,7 @@ struct stream {
     uint64_t sent_bytes;  /* that other replicas have copied from this one */
     struct stream_rate rate;
     enum stream_leaving leaving;
+    bool is_seen_elsewhere; /* its uploaded records, while this node is being removed */
 
     /* deleted in the catalogue, but can be undeleted: no reads, publishes or consumers. This is not
      * in the log */

@@ -41,7 +41,7 @@ struct plan_node {
     bool is_dead;                 /* down for repair_after */
     bool is_steady;               /* up for long enough to be a target */
     bool is_unsure;               /* the size of one of its streams is not known */
-    bool is_named;                /* by a placement, or as a replica that leaves */
+    bool is_named;                /* by a placement, or it has a replica that leaves */
     uint32_t replicas;
     uint32_t leads;
     uint32_t copies;   /* that it receives */

@@ -88,7 +88,11 @@ static void read_nodes(struct view *self)
         if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
             node->disk_bytes = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_BYTES);
             node->disk_used = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_USED);
+            node->is_named = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) != 0;
         }
+        /* a logd that restarts cannot tell whether it has the last copy of some records */
+        node->is_named = node->is_named ||
+                         (report != NULL && report->is_up && report->logd != REPORT_LOGD_REPORTS);
         (void) hash64_put(self->by_number, known->node, node); /* each node comes once */
     }
     hash_destroy(&zones);

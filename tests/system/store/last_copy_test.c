@@ -24,11 +24,11 @@ static void move(struct cluster *cluster, const char *nodes)
 }
 
 /* Nodes 1 and 2 have evicted the oldest records, and node 3 has not. */
-static void evict_on_two(struct cluster *cluster)
+static void evict_on_two(struct cluster *cluster, int nodes)
 {
     char token[CLUSTER_TOKEN_SIZE];
-    cluster_open(cluster, 4);
-    for (int i = 0; i < 4; i++) {
+    cluster_open(cluster, nodes);
+    for (int i = 0; i < nodes; i++) {
         ck_assert_int_eq(setenv("RAILGUN_LOGD_HISTORY_LOCAL", i < 2 ? "1M" : "1G", 1), 0);
         ck_assert_int_eq(setenv("RAILGUN_LOGD_HISTORY_JOURNAL", "1M", 1), 0);
         ck_assert_int_eq(setenv("RAILGUN_LOGD_JOURNAL_FILE_SIZE", "4M", 1), 0);
@@ -51,13 +51,18 @@ static void evict_on_two(struct cluster *cluster)
     RUN(cluster, 2, "until [ " CHUNK_BYTES " -gt 4000000 ]; do sleep 0.1; done");
 }
 
+/* Only reading the object shows this damage. */
+static void damage_oldest_object(struct cluster *cluster)
+{
+    RUN(cluster, 0,
+        "printf 12345678 | dd of=$(ls $D/store/s/*/* | head -1) bs=1 seek=500000 conv=notrunc");
+}
+
 TEST_WITHIN(a_replica_that_moves_away_first_uploads_what_the_store_has_lost, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
-    evict_on_two(&cluster);
-    /* Only reading the object shows this damage. And the node cannot read now. */
-    RUN(&cluster, 0,
-        "printf 12345678 | dd of=$(ls $D/store/s/*/* | head -1) bs=1 seek=500000 conv=notrunc");
+    evict_on_two(&cluster, 4);
+    damage_oldest_object(&cluster);
     cluster_hang(&cluster, 2, "tierd-0");
     move(&cluster, "1,2,4");
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A node remove 3 --yes 3 --timeout 2s"), 0);
@@ -66,7 +71,36 @@ TEST_WITHIN(a_replica_that_moves_away_first_uploads_what_the_store_has_lost, 240
     ck_assert_int_eq(kill(cluster_pid(&cluster, 2, "logd-0"), SIGKILL), 0);
     cluster_resume(&cluster, 2, "tierd-0");
     RUN(&cluster, 2, "until [ " CHUNK_BYTES " = 0 ]; do sleep 0.1; done");
-    RUN(&cluster, 0, "$A read s | cmp - $D/all && $A node remove 3 --yes 3");
+    RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
+    RUN(&cluster, 0, "until [ $($A node ls | grep -c '^ *[0-9]') = 3 ]; do sleep 0.1; done");
+}
+
+/* No other node can take its replica. */
+TEST_WITHIN(one_of_three_nodes_is_removed_only_after_it_has_uploaded_what_the_store_has_lost, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    evict_on_two(&cluster, 3);
+    damage_oldest_object(&cluster);
+    RUN(&cluster, 0, "$A node remove 3 --yes 3");
+    cluster_crash(&cluster, 2);
+    RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
+}
+
+TEST_WITHIN(a_replica_that_a_repair_has_not_chosen_first_uploads_what_the_store_has_lost, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    evict_on_two(&cluster, 3);
+    for (int i = 2; i > 0; i--) {
+        RUN(&cluster, i, "$A down && $A node restored $D/data/logd");
+    }
+    damage_oldest_object(&cluster);
+    for (int i = 2; i > 0; i--) {
+        ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
+    }
+    RUN(&cluster, 0,
+        "until $A stream repair s --from 1 --accept-loss | grep repaired; do sleep 0.1; done");
+    RUN(&cluster, 2, "until [ " CHUNK_BYTES " -lt 4000000 ]; do sleep 0.1; done");
+    RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
 }
 
 TEST_WITHIN(the_source_of_a_move_is_named_and_cannot_be_removed_while_it_is_down, 240)
@@ -85,6 +119,8 @@ TEST_WITHIN(the_source_of_a_move_is_named_and_cannot_be_removed_while_it_is_down
                        LONG));
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A node remove 3 --yes 3 --timeout 20s"), 0);
     ck_assert(cluster_said(&cluster, "streams need their replicas on node 3: default/s"));
+    RUN(&cluster, 0,
+        "until $A --timeout 11s stream info s 2>&1 | grep 'when its move has ended'; do :; done");
     ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
     move(&cluster, "2");
     RUN(&cluster, 0, "$A read s | cmp - <(seq 100)");

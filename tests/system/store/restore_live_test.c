@@ -163,10 +163,17 @@ TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
                  "repair s; said 'the records 2 to 3 were uploaded'; is 1 $A read s");
 }
 
-TEST_WITHIN(a_repair_says_if_an_object_with_recent_changes_is_damaged, 300)
+TEST_WITHIN(a_repair_names_what_the_store_has_lost_and_takes_what_is_put_back, 300)
 {
-    play(SHORT_LAG, REPAIRS "$A stream ensure s; $A pub s 1; ship; $A pub s 2; uploaded $a; wipe; "
-                            "truncate -s 30 $S/r/*/*; repair s; said 'are damaged'");
+    play(SHORT_LAG,
+         REPAIRS "$A stream ensure s; $A pub s 1; ship; own=$(ls $S/s/*/*); $A pub s 2; ship; "
+                 "$A pub s 3; uploaded $a; wipe; cp -a $S $a/whole; "
+                 "plan() { until ends $1 $A stream repair s && said \"$2\"; do sleep 0.1; done; }; "
+                 "truncate -s 30 $S/r/*/*; plan 4 'are damaged'; "
+                 "rm $own; plan 4 'has lost the records 1 to 1'; "
+                 "head=$(ls $S/h/*/* | tail -1); truncate -s 30 $head; plan 5 ${head#$S/}; "
+                 "cp -a $a/whole/. $S; repair s; is '' grep -e damaged -e 'has lost' $a/out; "
+                 "is '1 2 3' $A read s");
 }
 
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)

@@ -480,6 +480,23 @@ TEST_WITH(world, the_plan_knows_the_cut_links_between_logds_that_are_up)
     }
 }
 
+/* The catalogue names a replica no more when it is given up. */
+TEST_WITH(world, a_node_is_not_removed_while_it_may_have_the_last_copy_of_uploaded_records)
+{
+    enum { EMPTY, STARTS, WAITS, STATES };
+    for (int state = EMPTY; state < STATES; state++) {
+        struct plan plan CLOSED_BY(view_release) = {0};
+        world->nodes[4].states[LOGD] = state == STARTS ? "starting" : NULL;
+        daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__LEAVING,
+                              state == WAITS);
+        collect(world);
+        view_read(&plan, world->catalog, world->reports, 0);
+        plan.is_old_level = false;
+        plan.nodes[3].is_removing = true;
+        ck_assert_int_eq(plan_forgets(&plan, &plan.nodes[3]), state == EMPTY);
+    }
+}
+
 /* In a large cluster, most nodes never try to reach it. */
 TEST_WITH(world, a_silent_logd_that_its_near_nodes_miss_is_down)
 {
