@@ -46,6 +46,7 @@ class Differs(Enum):
     NEW_FILTER = "In an `interest` stream, a new filter"
     GIVEN_UP = "stream removes such a message"
     REMOVED_LATER = "Records beyond a limit are removed within"
+    LOWER_LIMIT = "A lowered `max_ack_pending`"
     ACK_ALL = "that another open connection holds"
     READER = "longer for an ephemeral consumer without acknowledgements"
     SEQUENCES = "Consumer sequences"
@@ -271,6 +272,10 @@ class Run:
         name = choice(["one", "two", "three"])
         if name in self.consumers:
             return
+        if self.retention == "interest" and any(
+            self.holds_others(each, each.filter) for each in self.consumers.values()
+        ):
+            return  # nats-server 2.9 would remove those messages, as in change_filter
         config: dict[str, Any] = {"name": name, "ack_policy": "explicit", "deliver_policy": "all"}
         config |= choice([{"durable_name": name}, {"inactive_threshold": HOUR}])
         if self.retention != "workqueue":
@@ -302,16 +307,13 @@ class Run:
         return any(self.words[seq] not in FILTERS[filter_] for seq in consumer.held)
 
     def delete(self, consumer: Consumer) -> None:
-        if self.retention == "interest" and any(
-            self.holds_others(each, each.filter) for each in self.consumers.values()
-        ):
-            return  # nats-server 2.9 would remove those messages
         self.api(f"CONSUMER.DELETE.{self.stream}.{consumer.name}")
         del self.consumers[consumer.name]
 
     def change_limit(self, consumer: Consumer) -> None:
         if "max_ack_pending" in consumer.config:
-            consumer.config["max_ack_pending"] = self.dice.choice([2, 5, 1000])
+            least = len(consumer.held)  # Differs.LOWER_LIMIT
+            consumer.config["max_ack_pending"] = max(self.dice.choice([2, 5, 1000]), least)
             assert self.configure(consumer.name, consumer.config, consumer.filter)
 
     def change_filter(self, consumer: Consumer) -> None:
