@@ -10,6 +10,8 @@
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/saved_streams.h"
 
+static const char GIVE_OBJECT[] = "let the store give this object";
+
 /* Streams that were deleted or not restored are left out. */
 static int check_streams(struct ctl *ctl, struct span masters, const struct lost_copy *copy,
                          const char *remedy)
@@ -29,7 +31,8 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
                 lost_read_state(ctl, masters, NULL, &folders.items[i], &stream, &error, &problem);
         }
         if (result == 0 && (error == ERR_DENIED || error == ERR_TIER_UNAVAILABLE)) {
-            result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&problem), remedy,
+            result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&problem),
+                                   error == ERR_DENIED ? remedy : GIVE_OBJECT,
                                    "a restore could not read the stream %s",
                                    entry != NULL ? entry->path : "in this object");
         }
@@ -53,7 +56,7 @@ static int check_catalogue(const struct lost_copy *copy, const char *remedy)
                          copy->error == ERR_DENIED ? remedy
                          : copy->error == ERR_CORRUPT
                              ? "delete this object: the cluster then writes it again"
-                             : "let the store give this object",
+                             : GIVE_OBJECT,
                          "a restore could not read the catalogue");
 }
 

@@ -97,9 +97,12 @@ TEST_WITHIN(a_replica_that_a_repair_has_not_chosen_first_uploads_what_the_store_
     for (int i = 2; i > 0; i--) {
         ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
     }
+    RUN(&cluster, 0, "until $A stream repair s --from 1 | grep planned; do sleep 0.1; done");
+    RUN(&cluster, 0, "until $A stream repair s --from 1 --accept-loss; do sleep 0.1; done");
+    /* node 3 has a new replica only when its old one is gone */
     RUN(&cluster, 0,
-        "until $A stream repair s --from 1 --accept-loss | grep repaired; do sleep 0.1; done");
-    RUN(&cluster, 2, "until [ " CHUNK_BYTES " -lt 4000000 ]; do sleep 0.1; done");
+        "until $A -o json stream info s | grep 'copying\": false'; do sleep 0.1; done");
+    cluster_wait_ok(&cluster, 0);
     RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
 }
 

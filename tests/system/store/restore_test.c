@@ -105,14 +105,15 @@ TEST_WITHIN(a_stream_whose_state_the_store_refuses_is_restored_later, 120)
     place_close(&place);
 }
 
-TEST_WITHIN(a_store_that_refuses_the_state_of_a_stream_passes_the_check_and_is_taken_over, 120)
+TEST_WITHIN(a_store_that_refuses_the_state_of_a_stream_fails_the_check_but_is_taken_over, 120)
 {
     struct place place;
     place_open(&place);
     RUN(&place, "$O pub a 1 && $O pub b 1 && $O store ship --wait && curl -sfX PUT $P/archive/a/h/"
                 "$($O stream info b -o json | grep -o '\"stream_id\": \"[^\"]*' | "
                 "cut -d '\"' -f 4 | tr -d -)");
-    RUN(&place, "$O store check && $O store set \"$U\"");
+    ck_assert_int_eq(shell(&place, "$O store check"), 5); /* because a restore would fail */
+    RUN(&place, "{ $O store check 2>&1 || :; } | grep 'let the store give' && $O store set \"$U\"");
     ck_assert_int_eq(shell(&place, "restore"), 1);
     RUN(&place, "$A store take-over \"$U\" --yes && $A pub a 2 && $A store ship --wait");
     place_close(&place);
