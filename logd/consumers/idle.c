@@ -7,7 +7,10 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/run/log.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
@@ -73,10 +76,26 @@ static bool may_expire(const struct hosted *hosted)
            group_replicated(hosted->group)->limits.inactive_ttl_ms != 0;
 }
 
+/* A client of JetStream may work on a message, or wait for its next attempt, without being a
+ * member. Such messages are delayed, and the group is in use until the last of them is due. */
+static uint64_t in_use_for_ms(const struct groups *self, const struct hosted *hosted)
+{
+    struct span spec = buf_span(&group_replicated(hosted->group)->spec);
+    for (struct span labels = pb_find_bytes(spec, GROUP_SPEC__LABELS); labels.size != 0;) {
+        if (span_begins_with(str_take(&labels, '\n'), span_of("nats.config="))) {
+            uint64_t due_ms = group_last_due_ms(hosted->group);
+            uint64_t clock_ms = stream_wait_ms(self->stream);
+            return due_ms > clock_ms ? due_ms - clock_ms : 0;
+        }
+    }
+    return 0;
+}
+
 void groups_idle(struct groups *self, struct hosted *hosted)
 {
     hosted->idle_since_ms = groups_now_ms(self);
     if (may_expire(hosted)) {
+        hosted->idle_since_ms += in_use_for_ms(self, hosted);
         uint64_t at_ms =
             hosted->idle_since_ms + group_replicated(hosted->group)->limits.inactive_ttl_ms;
         self->expiry_at_ms = at_ms < self->expiry_at_ms ? at_ms : self->expiry_at_ms;

@@ -121,3 +121,14 @@ uint64_t group_next_ms(struct group *self)
     }
     return self->keys != NULL ? min_u64(at_ms, keys_next_ms(self)) : at_ms;
 }
+
+uint64_t group_last_due_ms(const struct group *self)
+{
+    const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
+    struct range range;
+    uint64_t due_ms = 0;
+    for (uint64_t at = 0; ranges_find_from(delayed, at, &range); at = range.last + 1) {
+        due_ms = max_u64(due_ms, range.value);
+    }
+    return due_ms;
+}

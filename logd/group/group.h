@@ -104,6 +104,8 @@ void group_tick(struct group *self, uint64_t clock_ms, uint64_t now_ms);
 /* Returns the monotonic time of the next call of group_tick: when the first delay or deadline may
  * end. UINT64_MAX: there is none. */
 uint64_t group_next_ms(struct group *self);
+/* When the last delayed message is due, by the clock of delays; 0: none. Looks at all of them. */
+uint64_t group_last_due_ms(const struct group *self);
 /* Take back a range whose deadline has passed; suspects.h decides what has failed. Returns false if
  * there is none. */
 struct group_expired {

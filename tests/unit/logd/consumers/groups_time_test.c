@@ -167,6 +167,44 @@ static void begin_unused(void)
     fake_turn();
 }
 
+/* The only consumer of a group with these labels delays two messages, the longer for 100 s, and
+ * leaves. */
+static void leave_delayed(char *labels)
+{
+    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
+    spec.has_inactive_ttl_ms = 1;
+    spec.inactive_ttl_ms = 20000;
+    spec.labels = labels;
+    talk_publish(2);
+    talk_attach_with(&talk_front, 5, 2, &spec, 1);
+    talk_nack(&talk_front, 5, 1, 100000, false);
+    talk_nack(&talk_front, 5, 2, 5000, false);
+    talk_detach(&talk_front, 5, false);
+    fake_turn();
+}
+
+static void expect_deletion_after(uint64_t ms)
+{
+    fake.now_ms += ms - 1000;
+    fake_turn();
+    ck_assert_uint_eq(fake.expired_group, 0);
+    fake.now_ms += 1001;
+    fake_turn();
+    ck_assert_uint_eq(fake.expired_group, FAKE_GROUP);
+}
+
+TEST(a_consumer_of_jetstream_is_in_use_until_its_last_message_is_due)
+{
+    leave_delayed((char[]){"team=a\nnats.config={}"});
+    expect_deletion_after(120000);
+}
+
+TEST(delayed_messages_keep_no_native_group)
+{
+    leave_delayed((char[]){"team=a"});
+    expect_deletion_after(20000);
+}
+
 TEST(a_clean_stop_deletes_no_group)
 {
     begin_unused();
