@@ -89,6 +89,8 @@ TEST_WITHIN(one_of_three_nodes_is_removed_only_after_it_has_uploaded_what_the_st
 TEST_WITHIN(a_replica_that_a_repair_has_not_chosen_first_uploads_what_the_store_has_lost, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
+    /* if a node that has just started leads the catalogue, uploads wait for a part of this time */
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_MAX_LAG", "15s", 1), 0);
     evict_on_two(&cluster, 3);
     for (int i = 2; i > 0; i--) {
         RUN(&cluster, i, "$A down && $A node restored $D/data/logd");
