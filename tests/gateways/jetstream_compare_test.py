@@ -429,6 +429,8 @@ class Run:
     def give_up(self, consumer: Consumer, seq: int) -> None:
         del consumer.held[seq]
         self.catch_up(consumer)  # both notice it only when they would deliver it
+        if self.max_msgs > 0 and not self.stored(self.theirs, seq):
+            self.untold.add((consumer.name, seq))  # Differs.ADVISORIES
         self.has_leftovers = True
         if self.retention == "workqueue":  # Differs.GIVEN_UP
             self.same(lambda peer: self.stored(peer, seq))
