@@ -74,6 +74,9 @@ static int give_back(struct consuming *self, const struct rg_record *record)
         nack = (struct rg_nack){.uncounted = true};
         return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
     }
+    if (self->failures > 0 && nack.reason == NULL) {
+        nack.reason = "the command failed";
+    }
     if (nack.delay_ms == RETRY_USUAL) {
         nack.delay_ms = member_retry_ms(&self->member, record);
     }
