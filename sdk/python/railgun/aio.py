@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from . import _failures, _native
-from ._errors import USAGE, UsageError
+from ._errors import USAGE, Error, UsageError
 from ._native import Record
 from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
@@ -141,9 +141,15 @@ class Stream:
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
                    "strict": mode is not None or filter is not None, "priority": priority,
                    "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
-        source = await session.call(_native.open_consumer, session.link, session, self.name, group,
-                                    filter, bool(transactional) + 2 * bool(on_demand), work_ms,
-                                    options)
+        flags = bool(transactional) + 2 * bool(on_demand)
+        try:
+            source = await session.call(_native.open_consumer, session.link, session, self.name,
+                                        group, filter, flags, work_ms, options)
+        except Error as error:
+            if error.name == "DIFFERS":
+                error.cause = f"the group {group} of {self.name} has another mode or filter"
+                error.remedy = "leave out `mode` and `filter`, or use another group"
+            raise
         return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event,
                         work_ms != 0)
 

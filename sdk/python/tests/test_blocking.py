@@ -96,7 +96,7 @@ def test_settings_info_and_delete(client: Client, stream: Stream) -> None:
     stream.seek_group("g", 3)
     with stream.consume("g") as consumer:
         assert take(consumer).offset == 3 and stream.group_info("g").member_count == 1
-        with pytest.raises(railgun.Error, match="DIFFERS"):
+        with pytest.raises(railgun.Error, match="DIFFERS.* has another mode or filter"):
             stream.consume("g", mode="shared")
         stream.delete_group("g")
         with pytest.raises(railgun.NotFoundError):
