@@ -220,6 +220,18 @@ void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us
     acks_unlock(self);
 }
 
+uint64_t acks_count_older(struct ack_book *self, uint64_t time_us)
+{
+    struct range range;
+    uint64_t count = 0;
+    acks_lock(self);
+    for (uint64_t at = 0; ranges_find_from(self->delivered, at, &range); at = range.last + 1) {
+        count += range.value != 0 && range.value <= time_us ? range.last - range.first + 1 : 0;
+    }
+    acks_unlock(self);
+    return count;
+}
+
 bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
                      struct hot_range *ret_held)
 {

@@ -142,7 +142,8 @@ void busy_give_back(struct rg_consumer *self)
 
 /* --- the regular check --- */
 
-/* Nack what the program has held for longer than its limit. */
+/* Nack what the program has held for longer than its limit. If it has held others for at least half
+ * as long, any of them may be the cause, and the group must find out which. */
 static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
 {
     static char reason[] = "the handler took too long";
@@ -152,10 +153,16 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
     struct buf ack = {0};
     acks_send(self);
     acks_note_time(&self->acks, untaken, now_us);
-    for (uint64_t at = 1; acks_take_older(
-             &self->acks, &at, now_us - min_u64(now_us, busy->work_ms * 1000), &overdue);) {
-        acks_append_nack(&ack, &(struct nack_item){.count = true, .reason = reason}, overdue.first,
-                         overdue.last);
+    uint64_t due_us = now_us - min_u64(now_us, busy->work_ms * 1000);
+    uint64_t half_us = due_us + (now_us - due_us) / 2;
+    if (acks_count_older(&self->acks, due_us) != 0 && acks_count_older(&self->acks, half_us) > 1) {
+        busy->batch_us = half_us;
+    }
+    const struct nack_item nack = {.count = true,
+                                   .is_unseen = acks_count_older(&self->acks, busy->batch_us) != 0,
+                                   .reason = reason};
+    for (uint64_t at = 1; acks_take_older(&self->acks, &at, due_us, &overdue);) {
+        acks_append_nack(&ack, &nack, overdue.first, overdue.last);
         if (ack.size >= FRAME_BYTES) {
             acks_queue_frame(self, &ack);
         }

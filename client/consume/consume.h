@@ -248,6 +248,8 @@ bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
 bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held);
 /* Note the time for what the program holds and has no time yet, except for `untaken`. */
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us);
+/* Count the messages whose time is `time_us` or earlier. */
+uint64_t acks_count_older(struct ack_book *self, uint64_t time_us);
 /* Take the first range from *at on whose time is `time_us` or earlier, and move *at behind it.
  * Returns false if there is none. */
 bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,

@@ -271,6 +271,8 @@ void group_handle_nack(struct group *self, struct group_member *member,
     struct saying saying = {.verb = GROUP_DELAY, .nack = nack};
     if (nack->has_delay ? nack->delay_ms == 0 : nack->no_count) {
         saying.verb = !nack->no_count ? GROUP_NACK : nack->is_unseen ? GROUP_UNSEEN : GROUP_RELEASE;
+    } else if (nack->is_unseen && !nack->has_delay) {
+        saying.verb = GROUP_EXPIRE; /* the program may not have begun some of them */
     }
     group_handle(self, member, &saying, first, last, results);
 }

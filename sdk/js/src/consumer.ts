@@ -111,6 +111,10 @@ export class Consumer extends Channel<Message> {
   #unread: Message | undefined;
   /** Since then, the program has left messages waiting. */
   #stillSince = 0;
+  /** What the program has taken until then has passed `maxWorkMs` together with others. */
+  #batchAt = -Infinity;
+  /** `run` has given each message to a handler of its own, so none waits for another. */
+  #hasHandlers = false;
   /** A loop would have ended after an exception, so `close` has another cause. */
   #isInLoop = false;
   /** Not sent yet. */
@@ -175,7 +179,7 @@ export class Consumer extends Channel<Message> {
    */
   async run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
-    this.#isInLoop = true;
+    this.#isInLoop = this.#hasHandlers = true;
     return this.work(async (message) => {
       try {
         await handler(message);
@@ -354,17 +358,30 @@ export class Consumer extends Channel<Message> {
     for (const message of unseen) this.use(1, message.size);
   }
 
+  /** The messages that the program has held since this time, or longer. */
+  #takenUntil(time: number): Message[] {
+    const messages = [];
+    for (const [message, takenAt] of this.#held) {
+      if (takenAt > time) break;
+      if (message.state === "held") messages.push(message);
+    }
+    return messages;
+  }
+
   /** Nacks what has taken too long, and gives back what the program does not get to. */
   #checkProgress(): void {
     const { now } = this.session.clock;
-    let isStuck = false;
-    for (const [message, takenAt] of this.#held) {
-      if (now - takenAt < this.#workMs + TICK_MS) break;
-      if (message.state !== "held") continue;
+    const overdue = this.#takenUntil(now - this.#workMs - TICK_MS).sort(byOffset);
+    let isStuck = overdue.length > 0;
+    if (isStuck) {
+      // If others were held at least half as long, the group must find out which is the cause.
+      const halfAt = now - this.#workMs / 2;
+      if (!this.#hasHandlers && this.#takenUntil(halfAt).length > 1) this.#batchAt = halfAt;
       const detail = "the handler took too long";
-      this.#nack([message], { reason: detail });
-      notify(this.#options.onEvent, { type: "deadline", range: rangesOf([message])[0], detail });
-      isStuck = true;
+      this.#nack(overdue, { reason: detail, unseen: this.#takenUntil(this.#batchAt).length > 0 });
+      for (const range of rangesOf(overdue)) {
+        notify(this.#options.onEvent, { type: "deadline", range, detail });
+      }
     }
     if (this.queued === 0) this.#stillSince = now;
     isStuck ||= this.#spec.mode !== "exclusive" // there, nobody else could get the messages

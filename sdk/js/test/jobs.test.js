@@ -1,5 +1,6 @@
 // Who has failed: workers that crash, hang, block the event loop, or leave in order.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { Writer } from "../dist/codec.js";
 import { Code } from "../dist/node.js";
@@ -26,10 +27,11 @@ async function queueOf(t, jobs, spec) {
   const dlq = { stream: `${stream.name}.dead`, maxFailed: 1 };
   await stream.ensureGroup("g", { dlq, ...spec });
   await stream.publishAll(jobs);
-  const dead = async () => {
+  // The floor passes a dead letter a moment before it counts as dying, so wait for `least` of them.
+  const dead = async (least = 1) => {
     await until(async () => {
-      const { floor, dying } = await stream.groupInfo("g");
-      return floor === BigInt(jobs.length) && !dying;
+      const { floor, dying, dead } = await stream.groupInfo("g");
+      return floor === BigInt(jobs.length) && !dying && (dead ?? 0) >= least;
     });
     const texts = [];
     for await (const { text } of client.stream(dlq.stream).read()) texts.push(text);
@@ -181,6 +183,30 @@ for (const mode of /** @type {const} */ (["shared", "exclusive"])) {
   });
 }
 
+for (const mode of /** @type {const} */ (["shared", "exclusive"])) {
+  test(`after maxWorkMs, only the job of a batch that hangs has failed: ${mode}`, async (t) => {
+    const { stream, dead } = await queueOf(t, ["1", "bad", "3"], { mode });
+    const consumer = await stream.consume({ group: "g", maxWorkMs: 1000 });
+    await Promise.all([take(consumer), take(consumer), take(consumer)]);
+    void (async () => {
+      for await (const message of consumer) {
+        if (message.text === "bad") message.nack({ reject: true });
+        else message.ack();
+      }
+    })();
+    assert.deepEqual(await dead(), ["bad"]);
+  });
+}
+
+test("after maxWorkMs, each handler that hangs has failed at once", async (t) => {
+  const { stream, dead } = await queueOf(t, ["1", "2"]);
+  const consumer = await stream.consume({ group: "g", maxWorkMs: 50 });
+  const done = new AbortController();
+  void consumer.run(() => once(done.signal, "abort"), { concurrency: 2 });
+  assert.deepEqual(await dead(2), ["1", "2"]);
+  done.abort();
+});
+
 test("a handler that blocks the event loop too long condemns no other job", async (t) => {
   const { stream, dead } = await queueOf(t, ["bad", "2", "3"],
     { ackWaitMs: 300, dlq: { stream: `s${streams + 1}.dead`, maxFailed: 2 } });
@@ -188,7 +214,7 @@ test("a handler that blocks the event loop too long condemns no other job", asyn
     const consumer = await client.stream("${stream.name}").consume({ group: "g" });
     const cell = new Int32Array(new SharedArrayBuffer(4));
     await consumer.run(({ text }) => text === "bad" && Atomics.wait(cell, 0, 0, 1500));`);
-  assert.deepEqual((await dead()).filter((text) => text !== "bad"), []);
+  assert.deepEqual((await dead(0)).filter((text) => text !== "bad"), []);
 });
 
 test("an old message never settles a newer delivery", async (t) => {

@@ -1,4 +1,4 @@
-/* The limit for work must not take a program that works well for a hung one. */
+/* The limit for work must blame neither a program that works well, nor a good message. */
 #include "tests/lib/test.h"
 #include "tests/system/group/consumer.h"
 #include "tests/system/lib/node.h"
@@ -66,4 +66,30 @@ TEST_WITHIN(messages_that_a_later_acknowledgement_includes_do_not_pass_the_limit
     ck_assert_int_eq(rg_consumer_limit_work(consumer, LIMIT_MS), RG_OK);
     ck_assert(WAIT_FOR(atomic_load(&first) != 0, LONG));
     ck_assert_uint_eq(atomic_load(&first), 3);
+}
+
+TEST_WITHIN(a_batch_that_passes_the_limit_for_work_counts_only_for_the_message_that_hangs, 90)
+{
+    enum { JOBS = 3, BAD = 2 };
+    struct node *node CLOSED_BY(node_destroy) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    struct rg_message jobs[JOBS] = {0};
+    struct rg_record record = {0};
+    ck_assert_int_eq(rg_stream_ensure(client, "orders", NULL, NULL), RG_OK);
+    ck_assert_int_eq(rg_publish_batch(client, "orders", jobs, JOBS, NULL, NULL), RG_OK);
+    ck_assert_int_eq(rg_consume(client, "orders", "workers", NULL, &consumer), RG_OK);
+    for (unsigned round = 0; round < 2; round++) {
+        for (unsigned i = 0; i < JOBS; i++) {
+            ck_assert_int_eq(rg_consumer_next(consumer, LONG * 1000, &record), RG_OK);
+            ck_assert_uint_eq(record.failed, 0);
+        }
+        ck_assert_int_eq(rg_consumer_limit_work(consumer, 4 * LIMIT_MS), RG_OK);
+    }
+    while (record.offset != BAD || record.failed == 0) {
+        ck_assert_int_eq(rg_consumer_next(consumer, LONG * 1000, &record), RG_OK);
+        if (record.offset != BAD) {
+            ck_assert_int_eq(rg_ack(consumer, record.offset, record.offset), RG_OK);
+        }
+    }
 }
