@@ -57,6 +57,9 @@ static void loop_dealloc(PyObject *object)
     if (self->last != NULL) {
         PyErr_Fetch(&type, &error, &traceback);
         PyErr_NormalizeException(&type, &error, &traceback);
+        if (traceback != NULL) {
+            (void) PyException_SetTraceback(error, traceback); /* it is of the right type */
+        }
         Py_XDECREF(PyObject_CallFunctionObjArgs(self->on_end, error != NULL ? error : Py_None,
                                                 self->is_batch ? Py_None : (PyObject *) self->last,
                                                 NULL));

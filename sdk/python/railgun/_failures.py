@@ -3,9 +3,11 @@ is nacked. Otherwise the consumer closes as if it had crashed, and the server fi
 import asyncio
 import collections
 import contextlib
+import itertools
 import os
 import sys
 import threading
+import traceback
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -25,18 +27,32 @@ def carry_out() -> None:
             verdicts.popleft()()
 
 
+def is_from_signal(error: BaseException) -> bool:
+    """A signal handler is known by its argument: the frame that it has interrupted."""
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(value is caller or type(value) is tuple and value[-1:] == (caller,)
+               for caller, frame in itertools.pairwise(frames) for value in frame.f_locals.values())
+
+
+def asks_to_stop(error: BaseException) -> bool:
+    if isinstance(error, SystemExit):  # codes above 128 name a signal
+        return (not error.code or isinstance(error.code, int) and error.code > 128
+                or is_from_signal(error))
+    return isinstance(error, KeyboardInterrupt)
+
+
 def is_failure(error: BaseException | None, *, is_new: bool = True) -> bool:
     """False for a request to stop, and for what follows from it. With `is_new`, also for what
     another consumer has dealt with."""
-    if not isinstance(error, Exception) or isinstance(error, StopIteration | StopAsyncIteration):
+    if (not isinstance(error, Exception | SystemExit)
+            or isinstance(error, StopIteration | StopAsyncIteration)):
         return False
     if isinstance(error, ExceptionGroup) and JUDGED not in vars(error):
         return any(is_failure(each, is_new=is_new) for each in error.exceptions)
     chain: list[BaseException] = [error]
     while (earlier := chain[-1].__context__) is not None and earlier not in chain:
         chain.append(earlier)
-    return not any(isinstance(each, KeyboardInterrupt | SystemExit)
-                   or is_new and JUDGED in vars(each) for each in chain)
+    return not any(asks_to_stop(each) or is_new and JUDGED in vars(each) for each in chain)
 
 
 def current_error() -> BaseException | None:

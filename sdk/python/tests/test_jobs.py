@@ -95,7 +95,7 @@ def test_waiting_pulls_delay_nothing_else(stream: Stream, consumers: int,
 
 # A worker whose `handle` fails for one message. Each run is a new process.
 WORKER = """
-import asyncio, itertools, threading
+import asyncio, itertools, signal, threading
 from railgun import aio
 def handle(message):
     if message.text == "bad":
@@ -151,7 +151,8 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape, failure", [
-    *((shape, "raise ValueError") for shape in SHAPES), ("async", "os._exit(1)")])
+    *((shape, "raise ValueError") for shape in SHAPES), ("async", "os._exit(1)"),
+    ("plain", "sys.exit(1)"), ("with", "sys.exit('cannot do this')")])
 def test_only_the_message_that_ends_its_worker_is_a_dead_letter(
         client: Client, stream: Stream, start: Start, shape: str, failure: str) -> None:
     if shape == "gevent":
@@ -173,6 +174,8 @@ def test_only_the_message_that_ends_its_worker_is_a_dead_letter(
 @pytest.mark.parametrize("shape, ending", [
     ("plain", "raise KeyboardInterrupt"), ("with", "sys.exit(143)"),
     ("finally", "raise KeyboardInterrupt"), ("async", "raise asyncio.CancelledError"),
+    ("plain", "signal.signal(15, lambda *_: sys.exit(1)); signal.raise_signal(15)"),
+    ("with", "signal.signal(15, lambda number, frame: sys.exit(1)); signal.raise_signal(15)"),
     ("with", "try: sys.exit(0)\n        finally: raise OSError")])
 def test_a_request_to_stop_is_no_failure(stream: Stream, start: Start, shape: str,
                                          ending: str) -> None:
