@@ -38,7 +38,7 @@ def titles(table):
 
 def answer(cluster, adminctl, number, question, only_shape):
     words = shlex.split(question.replace('\\', '\\\\'))
-    form = words.pop(0) if words[0] in ('sha256', 'columns') else None
+    form = words.pop(0) if words[0] in ('sha256', 'sorted', 'columns') else None
     target, variables = ['--dir', cluster.dir(number)], {}
     if words[0] == 'as':
         target, variables, words = [], {'RAILGUN_SERVER': cluster.connection_string(words[1])}, words[2:]
@@ -47,6 +47,8 @@ def answer(cluster, adminctl, number, question, only_shape):
     values = answers.parse(done.stdout) if output == 'json' else None
     if form == 'sha256':
         text = 'sha256 ' + hashlib.sha256(done.stdout.encode()).hexdigest()
+    elif form == 'sorted':
+        text = ' '.join(sorted(done.stdout.split()))
     elif form == 'columns':
         text = json.dumps(titles(done.stdout))
     elif values is None:
