@@ -152,7 +152,7 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 	    KILLS=$$((i < 200 ? i : 200)) CK_TIMEOUT_MULTIPLIER=10 $(SYSTEM_BIN) survives_killed_leaders 2>> $(B)/kills.log || exit 1; done
 	@awk '/^pause:/ { print $$2 }' $(B)/kills.log | sort -n | awk '{ ms[NR] = $$1 } END { \
 	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
-damage: ## flip a bit in each file of a node, cut it short and delete it, alone and on one node of three: SEEDS (2) times, from seed FIRST (1) on
+damage: ## flip a bit in each file of a node, cut it short, zero its end and delete it, alone and on one node of three: SEEDS (2) times, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),2) - 1))); do \
 	    DAMAGE_SEED=$$seed DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file || exit 1; done
