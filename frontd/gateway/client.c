@@ -284,16 +284,3 @@ void gateway_begin(struct gateway_client *self, struct session *session, const c
     session->outlet_ud = self;
     conn_use_protocol(self->conn, events->on_quiet != NULL ? &with_heartbeats : &without, self);
 }
-
-void gateway_error_text(struct buf *out, int error, struct span detail)
-{
-    const char *text = err_text(error);
-    bool names_detail = strstr(text, "in the detail") != NULL; /* after a semicolon */
-    buf_append(out, span_make(text, names_detail ? strcspn(text, ";") : strlen(text)));
-    if (detail.size != 0 && !span_is(detail, text)) {
-        buf_append_text(out, ": ");
-        for (size_t i = 0; i < detail.size; i++) {
-            buf_append_byte(out, detail.data[i] < ' ' ? ' ' : detail.data[i]);
-        }
-    }
-}
