@@ -273,12 +273,12 @@ static void world_run(struct world *self, uint64_t seed)
     for (unsigned i = 0; group_floor(self->group) < JOBS; i++) {
         HOLDS(i < STEPS_MAX, "it never ends");
         step(self);
+        HOLDS(self->crashes <= bad * (spec.max_failed + 10), "the search takes too many crashes");
     }
     for (uint64_t job = 1; job <= JOBS; job++) {
         HOLDS(self->is_bad[job] || !is_dead(self->group, job), "a good job is a dead letter");
         HOLDS(self->is_bad[job] ? is_dead(self->group, job) : self->is_done[job], "a job is lost");
     }
-    HOLDS(self->crashes <= bad * (spec.max_failed + 10), "the search takes too many crashes");
     group_end(&self->group);
 }
 
