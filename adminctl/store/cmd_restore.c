@@ -667,6 +667,10 @@ static int show(const struct restore_all *self)
     put_streams(self, out);
     output_end(out);
     tell(self);
+    if (self->wish.is_own && self->existing != 0) {
+        ctl_note("`lost` leaves out the streams that exist: `adminctl stream verify --all` names "
+                 "their lost records");
+    }
     bool is_complete = live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
                        self->counts.lost == 0 && self->counts.refused == 0 &&
                        recents_problems(live->recents)[0] == '\0';
