@@ -373,6 +373,9 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
         out, "paused",
         span_of(info->paused ? info->pause_reason != NULL ? info->pause_reason : "yes" : "no"));
     output_boolean(out, "is_paused", info->paused);
+    if (info->suspects != 0) {
+        output_number(out, "suspects", info->suspects);
+    }
     output_number(out, "dead", info->dead);
     output_number(out, "dying", info->dying);
     output_number(out, "skipped", info->skipped);

@@ -160,6 +160,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     info_append_members(self, hosted->group);
     pb_append_varint(meta, GROUP_INFO__CHECK_ERRORS, hosted->check_errors);
     pb_append_varint(meta, GROUP_INFO__SKIPPED, numbers.skipped);
+    pb_append_varint(meta, GROUP_INFO__SUSPECTS, group_suspect_count(hosted->group));
     if (state->epoch.epoch != 0) {
         pb_append_varint(meta, GROUP_INFO__EPOCH, state->epoch.epoch);
         pb_append_bytes(meta, GROUP_INFO__OWNER, buf_span(&state->epoch.owner));

@@ -46,6 +46,11 @@ void suspects_forget(struct group *self, uint64_t first, uint64_t last)
     }
 }
 
+uint64_t group_suspect_count(const struct group *self)
+{
+    return self->suspects.losses != NULL ? ranges_total(self->suspects.losses) : 0;
+}
+
 /* --- losses --- */
 
 static uint64_t doubled(uint64_t value)

@@ -66,6 +66,7 @@ void group_set_busy(struct group *self, struct group_member *member, bool is_bus
                     uint64_t at_work);
 /* The leader will change: delay what members with JetStream's rules have held for `held_ms`. */
 void group_keep_deadlines(struct group *self, uint64_t held_ms);
+uint64_t group_suspect_count(const struct group *self);
 
 /* --- for the other files of the group --- */
 

@@ -66,11 +66,19 @@ static void work(const struct node *node, bool is_pushed)
     }
 }
 
+static bool shows_suspects(const struct node *node)
+{
+    struct process ctl CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "info", "orders", "workers"), 0);
+    return strstr(buf_text(&ctl.out), "suspects") != NULL;
+}
+
 static void crash_until_done(bool is_pushed)
 {
     struct node *node CLOSED_BY(node_destroy) =
         node_with_jobs((struct rg_group_spec){.dlq_stream = "orders.dead", .dlq_max_failed = 2});
     bool is_done = false;
+    bool has_shown_suspects = false;
     for (unsigned starts = 0; !is_done; starts++) {
         ck_assert_uint_lt(starts, 12);
         pid_t worker = fork();
@@ -85,9 +93,11 @@ static void crash_until_done(bool is_pushed)
             (void) kill(worker, SIGKILL);
             (void) waitpid(worker, NULL, 0);
         }
+        has_shown_suspects = has_shown_suspects || shows_suspects(node);
     }
-    ck_assert(WAIT_FOR(group_number(node, "dying") == 0, 20));
+    ck_assert(WAIT_FOR(group_number(node, "dead") != 0 && group_number(node, "dying") == 0, 20));
     ck_assert_uint_eq(group_number(node, "dead"), 1);
+    ck_assert(has_shown_suspects && !shows_suspects(node));
     ck_assert_uint_eq(group_number(node, "check_errors"), 0);
 }
 
