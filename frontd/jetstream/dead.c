@@ -83,7 +83,7 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
     const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
     bool is_labelled = spec_is_dead_of_queue(dead);
     bool sets_limits = queue != NULL && (updates || dead == NULL);
-    bool differs = !is_labelled;
+    bool differs = dead == NULL || !is_labelled;
     struct buf body = {0};
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
     name_append(&body, ENSURE__NAME, buf_span(&call->stream));

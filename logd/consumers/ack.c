@@ -233,7 +233,8 @@ static void extend_note_busy(struct groups *self, struct member *member, struct 
 {
     uint64_t busy = UINT64_MAX;
     struct hot_range range = {0};
-    if (PB_READ(extend, PB_TO(EXTEND__BUSY, &busy)) == 0 && busy != UINT64_MAX) {
+    int error = PB_READ(extend, PB_TO(EXTEND__BUSY, &busy));
+    if (error == 0 && busy != UINT64_MAX) {
         /* a broken range is refused later */
         (void) hot_range_read(pb_find_bytes(extend, EXTEND__RANGES), &range);
         group_set_busy(member->hosted->group, &member->share, busy != 0, range.first);

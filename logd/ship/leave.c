@@ -44,7 +44,9 @@ static uint64_t run_end(const struct stream *stream, uint64_t offset, bool *ret_
     struct cold_stream places = stream_places(stream);
     struct range damaged = {.first = UINT64_MAX};
     uint64_t limit = min_u64(place != NULL ? place->first : UINT64_MAX, stream->shipped.end);
-    uint64_t end = limit <= offset ? place->last + 1 : cold_covered(chunks, &places, offset, limit);
+    uint64_t end = limit > offset  ? cold_covered(chunks, &places, offset, limit)
+                   : place != NULL ? place->last + 1
+                                   : offset;
     if (stream->corrupt != NULL) {
         (void) ranges_find_from(stream->corrupt, offset, &damaged); /* else there is none */
     }
