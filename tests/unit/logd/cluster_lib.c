@@ -1,5 +1,6 @@
 #include "tests/unit/logd/cluster_lib.h"
 
+#include <glob.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/uio.h>
@@ -40,6 +41,18 @@ static int on_rename(void *ud, int dir_fd, const char *from, const char *to)
 {
     struct trio_node *self = ud;
     return atomic_load(&self->writes_left) <= 0 ? 0 : renameat(dir_fd, from, dir_fd, to);
+}
+
+/* The journal writes <seq>.begun without `ops`, so this file may name writes that were dropped. */
+static void forget_dropped_writes(const struct trio_node *self)
+{
+    char pattern[sizeof(self->node.data_dir) + sizeof("/journal/*.begun")];
+    glob_t found;
+    (void) snprintf(pattern, sizeof(pattern), "%s/journal/*.begun", self->node.data_dir);
+    if (atomic_load(&self->writes_left) < 0 && glob(pattern, 0, NULL, &found) == 0) {
+        ck_assert_int_eq(unlink(found.gl_pathv[0]), 0);
+        globfree(&found);
+    }
 }
 
 /* --- one turn of all nodes --- */
@@ -387,6 +400,7 @@ void trio_kill(struct trio *self, unsigned number, unsigned writes)
     atomic_store(&own->writes_left, writes);
     own->node.logd->failed = true; /* a failed logd saves nothing when it ends */
     node_close(&own->node);
+    forget_dropped_writes(own);
     own->runs = false;
 }
 
