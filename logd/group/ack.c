@@ -8,6 +8,9 @@
 #include "common/wire/log.pb-c.h"
 #include "logd/group/private.h"
 
+/* Debug builds check the whole group after each range. With more holes, that stalls logd. */
+enum { CHECKED_HOLES_MAX = 256 };
+
 void group_settle(struct group *self, uint64_t first, uint64_t last)
 {
     if (ranges_count(self->tries) > 0) {
@@ -249,7 +252,7 @@ static void group_handle(struct group *self, struct group_member *member,
         exclusive_after_return(self, member, returned);
     }
     group_member_changed(self, member);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(ranges_count(self->acked) > CHECKED_HOLES_MAX || group_invariant(self));
 }
 
 void group_handle_range(struct group *self, struct group_member *member, enum group_verb verb,
@@ -285,7 +288,7 @@ void group_ack_up_to(struct group *self, struct group_member *member, uint64_t u
         group_do(self, member, &saying, held.first, min_u64(held.last, up_to), NULL);
     }
     group_member_changed(self, member);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(ranges_count(self->acked) > CHECKED_HOLES_MAX || group_invariant(self));
 }
 
 uint64_t group_floor(const struct group *self)
