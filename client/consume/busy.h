@@ -25,7 +25,7 @@ struct busy {
     uint64_t work_ms;    /* see rg_consumer_limit_work; 0: no limit */
     uint64_t seen;       /* `asks` plus `untaken` at the last check */
     uint64_t still_us;   /* since then, the program has left messages waiting */
-    uint64_t batch_us;   /* what the program has taken until then has passed work_ms with others */
+    uint64_t batch_us;   /* messages taken until then were in a batch that passed work_ms */
     uint64_t check_us;   /* when to check again */
 };
 

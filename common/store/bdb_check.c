@@ -1,6 +1,6 @@
 /* bdb_check: finds damaged pages of a table's file. Uses no environment, because opening one would
- * run recovery, which changes the files. Pages of a database that was not closed may contradict each
- * other, which is no damage. So this looks only at the checksum of each page. */
+ * run recovery, which changes the files. Pages of a database that was not closed may contradict
+ * each other, which is no damage. So this looks only at the checksum of each page. */
 #include "common/store/bdb.h"
 
 #include <errno.h>

@@ -51,8 +51,8 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
 bool jet_stores(struct jet *self, struct span subject);
 /* Call it after a subscription was added or removed. */
 void jet_interest(struct jet *self, struct span subject);
-/* If this is a copy of a push consumer's message, set *message to the original. Its subject is empty
- * if there is no such consumer: then drop it. */
+/* If this is a copy of a push consumer's message, set *message to the original. If there is no such
+ * consumer, the subject becomes empty, and the caller must drop the message. */
 bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message);
 /* Send the records and acknowledgements that were collected. Call it in on_turn. */
 void jet_flush(struct jet *self);

@@ -352,8 +352,8 @@ void jet_flow_answer(struct jet *jet, struct span subject);
 void jet_dead_append(struct buf *spec, struct span queue);
 bool jet_dead_exists(const struct jet *jet, struct span queue);
 bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stream);
-/* Create it with the queue's limits. If it exists, it gets them only with `updates`: that may remove
- * jobs, so the user must be allowed to change the queue. May call `done` at once. */
+/* Create it with the queue's limits. With `updates`, an existing one gets these limits, too. That
+ * may remove jobs, so the user must be allowed to change the queue. May call `done` at once. */
 void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done);
 /* Create it again if it was deleted: the group would wait for it. */
 void jet_dead_check(struct jet_member *member);

@@ -8,7 +8,7 @@
 #include "common/wire/log.pb-c.h"
 #include "logd/group/private.h"
 
-/* Debug builds check the whole group after each range. With more holes, that stalls logd. */
+/* Debug builds check the whole group after each range. Many holes would stall logd then. */
 enum { CHECKED_HOLES_MAX = 256 };
 
 void group_settle(struct group *self, uint64_t first, uint64_t last)

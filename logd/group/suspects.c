@@ -5,7 +5,7 @@
 #include "logd/group/private.h"
 
 enum {
-    /* A value in `losses` has these bits or not, plus how often the wait for it was doubled. */
+    /* A value in `losses` is the sum of these flags and of how often its wait was doubled. */
     PRIME = 1 << 8,
     CULPRIT = 1 << 9, /* a prime suspect that has failed although it got a quiet group */
     DOUBLINGS_MAX = 10,

@@ -60,8 +60,8 @@ struct group_suspects {
 
 /* --- for the daemon --- */
 
-/* The member's program asks for no messages (`is_busy`), or does so again. `at_work`: a message that
- * it works on; 0: none. */
+/* The member's program asks for no messages (`is_busy`), or does so again. `at_work`: a message
+ * that it works on; 0: none. */
 void group_set_busy(struct group *self, struct group_member *member, bool is_busy,
                     uint64_t at_work);
 /* The leader will change: delay what members with JetStream's rules have held for `held_ms`. */

@@ -32,7 +32,8 @@ static void end(struct gatherer *self, int error)
     struct list *node;
     self->lists = 0;
     self->count = 0;
-    /* Who has asked again during a long round must hear of its failure, or would ask for ever. */
+    /* Requests that were repeated during a long round get its error, too. Otherwise they would be
+     * repeated for ever. */
     while (error != 0 && !list_is_empty(&self->waiting)) {
         list_push_back(&self->served, list_pop_front(&self->waiting));
     }

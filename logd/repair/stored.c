@@ -390,7 +390,8 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
     }
     bool has_other_key = !uuid_is_nil(&stream->shipped.key_id) &&
                          !uuid_equal(&stream->shipped.key_id, &self->shipped.key_id);
-    /* An earlier repair has given up what an older head has more, if the stream got records since. */
+    /* The head is from before an earlier repair, and the stream has got records since. That repair
+     * has given up the head's further records. */
     bool is_outdated = pb_find_varint(config, ENTRY_CONFIG__REPAIRS) < stream->repairs &&
                        stream->last_ts_us > newest_us(self);
     if (is_outdated || (has_other_key && self->shipped.count == 0)) {

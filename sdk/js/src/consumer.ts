@@ -324,7 +324,7 @@ export class Consumer extends Channel<Message> {
     await this.cancel({ countFailed });
   }
 
-  // --- who has failed: see logd/group/suspects.h ---
+  // --- counting failures: see logd/group/suspects.h ---
 
   #tellBusy(busy: boolean, atWork?: Message): void {
     this.#flush(); // the next message may wait for these acknowledgements
