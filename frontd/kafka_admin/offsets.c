@@ -66,8 +66,8 @@ struct commit {
 
 static void commit_read(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I32, .since = 6),
-               GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
+    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I64, .since = 1, .before = 2),
+               SKIP(I32, .since = 6), GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
     if (partition->error == 0 && partition->note.size > METADATA_SIZE_MAX) {
         partition->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
     }
@@ -224,9 +224,10 @@ void admin_offset_commit(struct kafka_call *call)
     struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
     struct group_caller *who = &self->who;
     struct span native = {0};
-    KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation),
-               GET_BYTES(STRING, &who->member), GET_BYTES(NULLABLE, &who->instance, .since = 7),
-               SKIP(I64, .before = 5));
+    who->generation = -1;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation, .since = 1),
+               GET_BYTES(STRING, &who->member, .since = 1),
+               GET_BYTES(NULLABLE, &who->instance, .since = 7), SKIP(I64, .since = 2, .before = 5));
     (void) partitions_read(call, &self->list, commit_read);
     int error = commit_check(call, &native);
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
