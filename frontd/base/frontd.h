@@ -40,6 +40,7 @@ struct shares;
 struct stored;
 struct subscriptions;
 struct switch_state;
+struct tickets;
 struct to_logd;
 struct to_raftd;
 struct upstream;
@@ -72,6 +73,7 @@ struct frontd {
     struct listener *socket;     /* the Unix socket for the operator */
     struct dashboard *dashboard; /* NULL: HTTP is off */
     struct web *web;             /* HTTP on the client port */
+    struct tickets *tickets;     /* belongs to `web` */
     struct request_pool *requests;
     struct catalog *catalog;
     struct freshness *freshness; /* is the catalogue outdated? */

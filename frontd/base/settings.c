@@ -23,6 +23,10 @@ static const struct conf_key keys[] = {
     {"listen.local", CONF_STRING, AT(listen_local), "operator", 1, 16, false,
      "What programs on this machine may do without a token: a role (" ROLES_TEXT
      "), or none. Whoever can open the socket RUN_DIR/clients-INSTANCE.sock may do everything."},
+    {"listen.trusted_proxies", CONF_STRING, AT(listen_trusted_proxies), "", 0, 4096, false,
+     "Addresses or networks of reverse proxies, separated by commas, such as 10.0.0.0/28. Limits "
+     "and the audit log use the address in their header X-Forwarded-For. They always need a "
+     "token."},
     {"listen.advertise", CONF_STRING, AT(listen_advertise), "", 0, 253, false,
      "The name or address of this node in connection strings and in the cluster's certificate, "
      "with :PORT if clients use another port. Empty: the host name if listen.address means all "

@@ -26,8 +26,9 @@ struct settings {
     char *tls_key;
     char *tls_names;
     uint64_t tls_life_ms;
-    char *listen_local; /* the role of local clients without a token, or "none" */
-    char *http_origins; /* separated by commas or spaces */
+    char *listen_local;           /* the role of local clients without a token, or "none" */
+    char *listen_trusted_proxies; /* addresses and networks */
+    char *http_origins;           /* separated by commas or spaces */
     struct gateway_settings nats;
     bool nats_needs_tls;
     struct gateway_settings kafka;

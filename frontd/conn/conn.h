@@ -171,6 +171,11 @@ void conn_fail(struct conn *self, int error, const char *detail);
 void conn_hold_end(struct conn *self, bool is_held);
 /* The protocol has read that the peer sends no more: act as at the end of the input. */
 void conn_end_input(struct conn *self);
+/* The peer takes the end of the connection for the end of the data. So reset the connection, also
+ * if this process dies, unless `is_whole` is true and all output has been written. */
+void conn_end_means_whole(struct conn *self, bool is_whole);
+/* Fail with this error soon, unless the client begins TLS, another protocol, or a session. */
+void conn_refuse_if_silent(struct conn *self, int error);
 /* Write queued output, then close. */
 void conn_finish(struct conn *self);
 /* Close at once. */

@@ -42,7 +42,9 @@ struct session {
     const struct outlet *outlet; /* the functions of the client's protocol */
     void *outlet_ud;             /* for these functions */
     struct limits_address address;
-    char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312" */
+    struct limits_use use;                /* of an HTTP request or a WebSocket */
+    char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312"; behind a proxy, of its client */
+    bool is_proxy;                        /* `address` is in listen.trusted_proxies */
     bool is_owner;                        /* connected through the node's Unix socket */
     struct identity who;
     char client[48];         /* the beginning of Hello.client */

@@ -93,6 +93,8 @@ enum {
     WEB_BODY_IN_PIECES = 1, /* the route starts before the body, and gets it in on_body */
     WEB_NO_LOGIN = 2,       /* the session has had no Hello: for web_upgrade */
     WEB_PUBLIC = 4,         /* fixed content for everybody: no login, and no check of the origin */
+    WEB_VIEWER = 8,         /* it always waits for messages (conn/limits.h) */
+    WEB_CREATES = 16,       /* it honours If-None-Match: *. Other conditions never reach a route */
 };
 
 struct web_route {
@@ -115,6 +117,9 @@ struct web_part {
      * namespace. Returns false if it is not valid. */
     bool (*redeem)(void *part, struct span ticket, struct buf *token, struct buf *namespace_);
 };
+
+/* For `redeem`: the ticket stands for this token (may be empty) and namespace. */
+void web_redeemed(struct web_call *call, struct span token, struct span namespace_);
 
 /* --- the request --- */
 
@@ -168,6 +173,8 @@ bool web_has_room(struct web_call *call);
 /* Append an event for web_write. `name` and `id` may be NULL. All three must be single lines. */
 void web_event(struct buf *out, const char *name, const char *id, struct span data);
 
+/* Like web_fail, with a status of its own. */
+void web_fail_as(struct web_call *call, unsigned status, int error, const char *detail);
 /* End the call with a problem (application/problem+json). `error` is of common/base/err.h; `detail`
  * may be NULL. After web_begin, an event stream ends with the event `problem`. Other responses
  * break off, so that they do not look complete. */
