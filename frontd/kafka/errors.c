@@ -37,3 +37,8 @@ enum kafka_error kafka_error_of(int error)
                                                                 : KAFKA_NOT_LEADER_OR_FOLLOWER;
     }
 }
+
+enum kafka_error kafka_error_for(enum kafka_error error, bool is_old_client)
+{
+    return is_old_client && error == KAFKA_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER : error;
+}

@@ -2,6 +2,8 @@
 #ifndef FRONTD_KAFKA_ERRORS_H
 #define FRONTD_KAFKA_ERRORS_H
 
+#include <stdbool.h>
+
 enum kafka_error {
     KAFKA_UNKNOWN_SERVER_ERROR = -1,
     KAFKA_OK = 0,
@@ -11,6 +13,7 @@ enum kafka_error {
     KAFKA_LEADER_NOT_AVAILABLE = 5,
     KAFKA_NOT_LEADER_OR_FOLLOWER = 6,
     KAFKA_REQUEST_TIMED_OUT = 7,
+    KAFKA_REPLICA_NOT_AVAILABLE = 9,
     KAFKA_MESSAGE_TOO_LARGE = 10,
     KAFKA_OFFSET_METADATA_TOO_LARGE = 12,
     KAFKA_COORDINATOR_LOAD_IN_PROGRESS = 14,
@@ -57,10 +60,13 @@ enum kafka_error {
     KAFKA_GROUP_SUBSCRIBED_TO_TOPIC = 86,
     KAFKA_INVALID_RECORD = 87,
     KAFKA_UNKNOWN_TOPIC_ID = 100,
+    KAFKA_MISMATCHED_ENDPOINT_TYPE = 114,
 };
 
 /* The code for an error (ERR_..., or 0) of a request about a topic. Every failure that may pass
  * gets a code after which clients retry. */
 enum kafka_error kafka_error_of(int error);
+/* Clients from before Kafka 1.0 do not know KAFKA_STORAGE_ERROR, and would not retry. */
+enum kafka_error kafka_error_for(enum kafka_error error, bool is_old_client);
 
 #endif

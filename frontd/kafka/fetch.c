@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
 #include "frontd/session/auth.h"
@@ -29,6 +30,8 @@ enum {
     TIME_END = -1,
     TIME_FIRST = -2,
     TIME_NEWEST = -3,
+    TIME_FIRST_LOCAL = -4,
+    TIME_LAST_TIERED = -5,
 };
 
 struct fetch {
@@ -100,8 +103,13 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
         self->is_full = true;
         return; /* the next Fetch gets them */
     }
-    *call->kafka->fetched += (uint64_t) kafka_records_write(
-        kafka_page_make(answer->body, answer->batch, partition->has_append_time), &self->records);
+    struct kafka_page page =
+        kafka_page_make(answer->body, answer->batch, partition->has_append_time);
+    int64_t count = call->in.version >= 4
+                        ? kafka_records_write(page, &self->records)
+                        : kafka_old_records_write(page, call->in.version >= 2,
+                                                  (size_t) partition->bytes_max, &self->records);
+    *call->kafka->fetched += (uint64_t) count;
     partition->records_at = at;
     partition->records.size = self->records.size - at;
     kafka_call_count(call, partition->records.size);
@@ -113,15 +121,17 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
     if (partition->records.size != 0) {
         partition->records.data = self->records.data + partition->records_at;
     }
-    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(I64, partition->end_offset),
-                PUT(I64, partition->end_offset), PUT(I64, partition->first_offset, .since = 5),
-                PUT(ARRAY, 0), PUT(I32, -1, .since = 11), PUT_BYTES(BYTES, partition->records));
+    KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
+                PUT(I64, partition->end_offset), PUT(I64, partition->end_offset, .since = 4),
+                PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
+                PUT(I32, -1, .since = 11), PUT_BYTES(BYTES, partition->records));
 }
 
 static void fetch_reply(struct kafka_call *call, enum kafka_error error)
 {
     const struct fetch *self = call->state;
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, error, .since = 7), PUT(I32, 0, .since = 7));
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error, .since = 7),
+                PUT(I32, 0, .since = 7));
     kafka_partitions_write(&self->partitions, call, write_page);
     kafka_reply(call);
 }
@@ -239,10 +249,11 @@ void kafka_fetch(struct kafka_call *call)
     struct fetch *self = fetch_new(call);
     int64_t wait_ms = 0;
     int64_t bytes_min = 0;
-    int64_t bytes_max = 0;
+    int64_t bytes_max = INT32_MAX;
     int64_t session_epoch = 0;
-    KAFKA_READ(&call->in, SKIP(I32), GET(I32, &wait_ms), GET(I32, &bytes_min), GET(I32, &bytes_max),
-               SKIP(I8), SKIP(I32, .since = 7), GET(I32, &session_epoch, .since = 7));
+    KAFKA_READ(&call->in, SKIP(I32, .before = 15), GET(I32, &wait_ms), GET(I32, &bytes_min),
+               GET(I32, &bytes_max, .since = 3), SKIP(I8, .since = 4), SKIP(I32, .since = 7),
+               GET(I32, &session_epoch, .since = 7));
     if (session_epoch > 0) { /* it lists only the changes of a session */
         fetch_reply(call, KAFKA_FETCH_SESSION_ID_NOT_FOUND);
         return;
@@ -327,6 +338,17 @@ static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_ans
     }
 }
 
+/* Version 0 has a list of offsets. Its clients want one to read from, also for a late time. */
+static void write_old_offset(struct kafka_call *call, struct kafka_partition *partition)
+{
+    bool has_one = partition->error == KAFKA_OK && partition->offsets_max > 0;
+    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(ARRAY, has_one));
+    if (has_one) {
+        KAFKA_WRITE(&call->out,
+                    PUT(I64, partition->offset >= 0 ? partition->offset : partition->end_offset));
+    }
+}
+
 static void write_offset(struct kafka_call *call, struct kafka_partition *partition)
 {
     KAFKA_WRITE(&call->out, PUT(I16, partition->error),
@@ -338,13 +360,19 @@ static void offsets_reply(struct kafka_call *call)
 {
     const struct fetch *self = call->state;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
-    kafka_partitions_write(&self->partitions, call, write_offset);
+    kafka_partitions_write(&self->partitions, call,
+                           call->in.version == 0 ? write_old_offset : write_offset);
     kafka_reply(call);
 }
 
 static void read_time(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms));
+    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms),
+               GET(I32, &partition->offsets_max, .before = 1));
+    /* Clients see no tiers: all records are local. */
+    if (partition->wanted_ms == TIME_FIRST_LOCAL && call->in.version >= 8) {
+        partition->wanted_ms = TIME_FIRST;
+    }
 }
 
 void kafka_list_offsets(struct kafka_call *call)
@@ -357,7 +385,9 @@ void kafka_list_offsets(struct kafka_call *call)
     for (size_t i = 0; i < self->partitions.count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
         int64_t time_ms = partition->wanted_ms;
-        if (time_ms < TIME_NEWEST) {
+        if (time_ms == TIME_LAST_TIERED && call->in.version >= 9) {
+            (void) kafka_partition_begin(&self->partitions, call, partition); /* sets the error */
+        } else if (time_ms < TIME_NEWEST) {
             partition->error = KAFKA_UNSUPPORTED_VERSION;
         } else if (kafka_partition_begin(&self->partitions, call, partition) == NULL) {
             continue;

@@ -12,16 +12,15 @@ enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
 
 static void api_versions(struct kafka_call *call);
 
-/* Produce begins with 0, although its records are refused: otherwise librdkafka does not
- * compress. */
+/* Each request has all versions of Kafka 3.9. */
 static const struct kafka_api apis[] = {
-    {KEY_PRODUCE, 0, 9, 9, kafka_produce},
-    {KEY_FETCH, 4, 13, 12, kafka_fetch},
-    {KEY_LIST_OFFSETS, 1, 7, 6, kafka_list_offsets},
+    {KEY_PRODUCE, 0, 11, 9, kafka_produce},
+    {KEY_FETCH, 0, 17, 12, kafka_fetch},
+    {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
     {KEY_METADATA, 0, 12, 9, kafka_metadata},
     {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
-    {KEY_API_VERSIONS, 0, 3, 3, api_versions},
-    {KEY_INIT_PRODUCER_ID, 0, 4, 2, kafka_init_producer_id},
+    {KEY_API_VERSIONS, 0, 4, 3, api_versions},
+    {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
     {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
 };
 
@@ -69,7 +68,7 @@ void kafka_dispatch(struct kafka_call *call)
     bool is_known = api != NULL && version >= api->version_min && version <= api->version_max;
     ++*call->kafka->requests;
     if (api == NULL || (!is_known && key != KEY_API_VERSIONS)) {
-        /* The protocol has no reply for this. Clients learn from ApiVersions what they may send. */
+        /* The form of the reply is not known. Clients learn from ApiVersions what they may send. */
         uint64_t suppressed = 0;
         if (log_limit_pass(&call->kafka->unknown_log, loop_now_ms(call->frontd->loop), 1,
                            &suppressed)) {

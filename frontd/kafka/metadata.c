@@ -175,7 +175,8 @@ void kafka_metadata(struct kafka_call *call)
             KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
             continue;
         }
-        wanted->is_to_create = creates != 0 && may(call, ACCESS_ENSURE, wanted->name);
+        wanted->is_to_create = creates != 0 && !kafka_is_internal(wanted->name) &&
+                               may(call, ACCESS_ENSURE, wanted->name);
         if (wanted->is_to_create && settings->kafka_partitions > 1) {
             has_partitions = true;
         } else {

@@ -23,6 +23,7 @@ struct kafka_partition {
     struct kafka_sequences sequences;
     /* ListOffsets */
     int64_t wanted_ms;
+    int64_t offsets_max; /* in version 0 */
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;

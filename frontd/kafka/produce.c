@@ -11,6 +11,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
 #include "frontd/session/quotas.h"
@@ -153,8 +154,9 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     }
     buf_reset(&kafka->plain);
     size_t begin = pb_begin(body, PUBLISH__BATCH);
-    enum kafka_error error =
-        kafka_records_read(partition->records, size_max, &kafka->plain, body, &batch);
+    bool is_old = call->in.version < 3 && kafka_records_are_old(partition->records);
+    enum kafka_error error = (is_old ? kafka_old_records_read : kafka_records_read)(
+        partition->records, size_max, &kafka->plain, body, &batch);
     bool is_idempotent = (batch.producer | batch.epoch | batch.sequence) >= 0 && batch.count > 0;
     bool is_oldest = is_idempotent && open_batch(call, partition, &batch);
     if (error != KAFKA_OK) {
@@ -176,8 +178,9 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
 
 static void write_partition(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(I64, partition->offset),
-                PUT(I64, partition->time_ms, .since = 2), PUT(I64, -1, .since = 5));
+    KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 4)),
+                PUT(I64, partition->offset), PUT(I64, partition->time_ms, .since = 2),
+                PUT(I64, -1, .since = 5));
     buf_append(&call->out.bytes, partition->bad_records);
     KAFKA_WRITE(&call->out,
                 PUT(ARRAY, 0, .since = partition->bad_records.size == 0 ? 8 : INT16_MAX),

@@ -97,7 +97,7 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
     KAFKA_READ(&in, SKIP(I64), GET(I32, &length), SKIP(I32), GET(I8, &format));
     if (!in.is_bad && format != FORMAT) {
         return refuse(ret_batch, KAFKA_UNSUPPORTED_FOR_MESSAGE_FORMAT,
-                      "only record format 2 (Kafka 0.11 and later) is supported");
+                      "this version of Produce needs record format 2");
     }
     KAFKA_READ(&in, GET(I32, &checksum), GET(I16, &attributes), SKIP(I32), GET(I64, &first_ms),
                SKIP(I64), GET(I64, &ret_batch->producer), GET(I16, &ret_batch->epoch),

@@ -48,6 +48,11 @@ const char *kafka_topic_problem(struct span topic)
                                                   : name_check(topic);
 }
 
+bool kafka_is_internal(struct span topic)
+{
+    return span_is(topic, "__consumer_offsets") || span_is(topic, "__transaction_state");
+}
+
 static struct span label_of(const struct catalog_stream *first, const char *name)
 {
     struct span labels = pb_find_bytes(first->spec, STREAM_SPEC__LABELS);

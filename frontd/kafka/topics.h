@@ -18,6 +18,9 @@ struct span kafka_partition_name(struct span topic, int64_t partition, char room
 int64_t kafka_partition_of(struct span stream, struct span *ret_topic);
 /* Returns NULL if a topic may have this name, else the reason. */
 const char *kafka_topic_problem(struct span topic);
+/* Does Kafka keep its own data in a topic of this name? Such a topic is never created: a monitor
+ * would read it, and conclude that there are no groups. */
+bool kafka_is_internal(struct span topic);
 /* `first` is the topic's first stream. */
 int64_t kafka_partition_count(const struct catalog_stream *first);
 /* Do the topic's records show the time of storing, whatever their producer has said? */

@@ -329,6 +329,8 @@ static void create_read(struct kafka_call *call, struct change *change)
     const char *problem = kafka_topic_problem(change->name);
     if (problem != NULL) {
         change_fail(change, KAFKA_INVALID_TOPIC, problem);
+    } else if (kafka_is_internal(change->name)) {
+        change_fail(change, KAFKA_INVALID_TOPIC, "Kafka's internal topics cannot be created");
     } else if (replicas == 0 || replicas < -1) {
         change_fail(change, KAFKA_INVALID_REPLICATION_FACTOR, "the factor must be above 0, or -1");
     } else if (stream_named(call, change->name) != NULL &&

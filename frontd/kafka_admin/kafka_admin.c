@@ -138,12 +138,16 @@ void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream,
 static void describe_cluster(struct kafka_call *call)
 {
     enum { CREATE = 1 << 5, DESCRIBE = 1 << 8 | 1 << 10, IDEMPOTENT_WRITE = 1 << 12 };
+    enum { BROKERS = 1 }; /* the only type of endpoint here */
     const struct span nothing = {0};
     int64_t wants_operations = 0;
+    int64_t type = BROKERS;
     size_t count = 0;
-    KAFKA_READ(&call->in, GET(I8, &wants_operations));
+    KAFKA_READ(&call->in, GET(I8, &wants_operations), GET(I8, &type, .since = 1));
     const struct kafka_broker *brokers = kafka_brokers(call, &count);
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT_BYTES(NULLABLE, nothing),
+    KAFKA_WRITE(&call->out, PUT(I32, 0),
+                PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
+                PUT_BYTES(NULLABLE, nothing), PUT(I8, BROKERS, .since = 1),
                 PUT_BYTES(STRING, kafka_cluster_id(call)), PUT(I32, brokers[0].id),
                 PUT(ARRAY, (int64_t) count));
     for (size_t i = 0; i < count; i++) {
@@ -175,8 +179,8 @@ static void refuse_new_protocol(struct kafka_call *call)
 
 static const struct kafka_api APIS[] = {
     {8, 0, 8, 8, admin_offset_commit},      {9, 0, 8, 6, admin_offset_fetch},
-    {10, 0, 4, 3, admin_find_coordinator},  {11, 0, 7, 6, admin_join_group},
-    {12, 0, 4, 4, admin_heartbeat},         {13, 0, 4, 4, admin_leave_group},
+    {10, 0, 6, 3, admin_find_coordinator},  {11, 0, 7, 6, admin_join_group},
+    {12, 0, 4, 4, admin_heartbeat},         {13, 0, 5, 4, admin_leave_group},
     {14, 0, 5, 4, admin_sync_group},        {15, 0, 5, 5, admin_describe_groups},
     {16, 0, 5, 3, admin_list_groups},       {19, 0, 7, 5, admin_create_topics},
     {20, 0, 6, 4, admin_delete_topics},     {21, 0, 2, 2, admin_delete_records},
@@ -184,7 +188,7 @@ static const struct kafka_api APIS[] = {
     {33, 0, 2, 2, admin_alter_configs},     {35, 0, 4, 2, admin_describe_log_dirs},
     {37, 0, 3, 2, admin_create_partitions}, {42, 0, 2, 2, admin_delete_groups},
     {44, 0, 1, 1, admin_change_configs},    {47, 0, 0, 1, admin_offset_delete},
-    {60, 0, 0, 0, describe_cluster},        {68, 0, 1, 0, refuse_new_protocol},
+    {60, 0, 1, 0, describe_cluster},        {68, 0, 1, 0, refuse_new_protocol},
 };
 
 struct kafka_part *kafka_admin_new(struct frontd *frontd)

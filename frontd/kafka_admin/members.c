@@ -169,7 +169,7 @@ void admin_leave_group(struct kafka_call *call)
                 PUT(ARRAY, count, .since = 3));
     for (int64_t i = 0; i < count; i++) {
         KAFKA_READ(&call->in, GET_BYTES(STRING, &who.member), GET_BYTES(NULLABLE, &who.instance),
-                   SKIP(TAGS));
+                   SKIP(NULLABLE, .since = 5), SKIP(TAGS));
         if (!call->in.is_bad) {
             error = coordinator_leave(admin_coordinator(call), &who, now_of(call));
         }

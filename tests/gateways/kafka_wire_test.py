@@ -432,8 +432,8 @@ def test_a_newer_client_gets_the_versions_and_nonsense_ends_the_connection(node:
     client = Client(node)
     client.send_bytes(18, 99, b"\0")
     reply = admin.ApiVersionResponse[0].decode(client.receive_bytes())
-    assert reply.error_code == 35 and (0, 0, 9) in reply.api_versions
-    for key, version, body in (999, 0, b""), (1, 3, b""), (3, 1, b"\x7f\0\0\0"), (0, 7, b"\0"):
+    assert reply.error_code == 35 and (0, 0, 11) in reply.api_versions
+    for key, version, body in (999, 0, b""), (1, 18, b""), (3, 1, b"\x7f\0\0\0"), (0, 7, b"\0"):
         client = Client(node)
         client.send_bytes(key, version, body)
         assert client.input.read() == b""
