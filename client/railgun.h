@@ -702,9 +702,10 @@ enum rg_watch_event_type {
     RG_WATCH_LOST = 14,
     RG_WATCH_CORRUPT = 15,
     RG_WATCH_DLQ_ERROR = 16,     /* the dead-letter stream does not accept first..last */
-    RG_WATCH_GROUP_DELETED = 17, /* a group was unused for its inactive_ttl, so it was deleted */
+    RG_WATCH_GROUP_DELETED = 17, /* a group was deleted because it was long unused */
     /* outputs for the inputs first..last wait, or `count` of them were dropped; detail: why */
     RG_WATCH_OUTPUT_ERROR = 18,
+    RG_WATCH_GRACE_ENDED = 19, /* a deleted stream was removed early, because a disk is full */
 };
 
 struct rg_watch_event { /* texts are never NULL */

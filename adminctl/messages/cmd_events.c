@@ -121,7 +121,7 @@ static int events_show(struct showing *self, struct rg_watch *watch)
 
 static bool is_event_name(const char *name)
 {
-    for (unsigned type = RG_WATCH_GAP; type <= RG_WATCH_OUTPUT_ERROR; type++) {
+    for (unsigned type = RG_WATCH_GAP; type <= RG_WATCH_GRACE_ENDED; type++) {
         if (strcmp(rg_watch_event_name((enum rg_watch_event_type) type), name) == 0) {
             return true;
         }
