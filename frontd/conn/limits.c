@@ -26,7 +26,7 @@ struct limits {
 
 struct limits_address limits_address_of(const struct sockaddr *address)
 {
-    struct limits_address self = {{0}};
+    struct limits_address self = {0};
     if (address->sa_family == AF_INET) {
         struct sockaddr_in in;
         memcpy(&in, address, sizeof(in));
