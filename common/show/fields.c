@@ -442,7 +442,8 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         struct buf path = {0};
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
-        if (strcmp(field->name, "epochs_above") != 0) { /* a restore sets it, not the user */
+        /* a restore sets these, not the user */
+        if (strcmp(field->name, "epochs_above") != 0 && strcmp(field->name, "restored_end") != 0) {
             field_show(out, buf_text(&path), field, message);
         }
         buf_release(&path);

@@ -64,6 +64,31 @@ static void take_value(struct reading *self)
     }
 }
 
+/* Take the rest of the object push.headers, as lines. */
+static void take_headers(struct reading *self)
+{
+    struct parser *parser = &self->parser;
+    struct text name;
+    size_t lines = 0;
+    buf_reset(&self->value);
+    for (; parser_next_field(parser, lines == 0, &name); lines++) {
+        size_t start = self->value.size;
+        buf_append(&self->value, span_make(name.data, name.size));
+        bool has_colon = strchr(buf_text(&self->value) + start, ':') != NULL;
+        buf_append_text(&self->value, ": ");
+        bool is_text = take_plain(self);
+        if (has_colon || !is_text ||
+            strcspn(buf_text(&self->value) + start, "\n") != self->value.size - start) {
+            (void) parser_fail(parser, "a header needs a name, and a text of one line");
+        }
+        buf_append_byte(&self->value, '\n');
+    }
+    if (parser->problem == NULL &&
+        setting_put(self->spec, "push.headers", buf_text(&self->value), self->problem) != 0) {
+        (void) parser_fail(parser, "");
+    }
+}
+
 /* Take the rest of an object. */
 static void take_object(struct reading *self, unsigned depth)
 {
@@ -76,10 +101,12 @@ static void take_object(struct reading *self, unsigned depth)
         buf_append(&self->path, span_make(name.data, name.size));
         if (self->path.size > PATH_SIZE_MAX || depth > DEPTH_MAX) {
             (void) parser_fail(parser, "a name is too long, or nested too deeply");
-        } else if (parser_take(parser, '{')) {
-            take_object(self, depth + 1);
-        } else {
+        } else if (!parser_take(parser, '{')) {
             take_value(self);
+        } else if (span_is(buf_span(&self->path), "push.headers")) {
+            take_headers(self);
+        } else {
+            take_object(self, depth + 1);
         }
     }
 }
