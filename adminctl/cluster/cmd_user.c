@@ -6,6 +6,7 @@
 
 #include "common/access/roles.h"
 #include "common/access/rules.h"
+#include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
@@ -31,6 +32,7 @@ struct new_token {
     char text[TOKEN_SIZE + 1];
     char id[TOKEN_ID_SIZE + 1];
     uint8_t hash[TOKEN_HASH_SIZE];
+    uint8_t scram[SCRAM_VERIFIERS_SIZE];
     Railgun__UserToken message;
 };
 
@@ -46,6 +48,9 @@ static void new_token_make(struct new_token *self, Railgun__Access *request, uin
     self->message.token_id = self->id;
     self->message.has_hash = 1;
     self->message.hash = (ProtobufCBinaryData){sizeof(self->hash), self->hash};
+    scram_make_verifiers(span_of(request->user), span_of(self->text), self->scram);
+    self->message.has_scram = 1;
+    self->message.scram = (ProtobufCBinaryData){sizeof(self->scram), self->scram};
     request->token = &self->message;
     request->has_ttl_ms = ttl_ms != 0;
     request->ttl_ms = ttl_ms;

@@ -59,9 +59,9 @@ const Railgun__Quota *users_quota_at(const struct users *self, size_t index);
 uint64_t users_quota_serial(const struct users *self);
 bool quota_has_limits(const Railgun__Quota *quota);
 
-/* Decide the change that a request asks for, and append it to `out` as a UserChange. Returns 0 or
- * an error. *ret_detail: a text for people, never freed. */
+/* Decide the change that a request asks for at this level of the cluster, and append it to `out` as
+ * a UserChange. Returns 0 or an error. *ret_detail: a text for people, never freed. */
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
-                 bool is_level_2, struct buf *out, const char **ret_detail);
+                 uint32_t level, struct buf *out, const char **ret_detail);
 
 #endif

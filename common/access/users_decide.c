@@ -1,5 +1,5 @@
 /* users_decide: turns a request into a change of the table of users (users.h). Owns nothing. Must
- * decide at level 2 as older releases do, because each replica of the catalogue decides for
+ * decide below level 4 as older releases do, because each replica of the catalogue decides for
  * itself. */
 #include "common/access/users.h"
 
@@ -7,11 +7,13 @@
 
 #include "common/access/roles.h"
 #include "common/access/rules.h"
+#include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/fields.h"
+#include "common/wire/mode.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -66,6 +68,7 @@ struct draft {
     Railgun__User user;
     Railgun__UserToken token; /* the new token */
     Railgun__UserToken *tokens[USER_TOKENS_MAX];
+    bool keeps_scram;
 };
 
 static int set_roles(Railgun__User *user, const Railgun__Access *change, const char **ret_detail)
@@ -136,6 +139,8 @@ static int add_token(const struct users *self, struct draft *draft, const Railgu
     draft->token.token_id = change->token->token_id;
     draft->token.has_hash = 1;
     draft->token.hash = change->token->hash;
+    draft->token.has_scram = draft->keeps_scram && change->token->scram.len == SCRAM_VERIFIERS_SIZE;
+    draft->token.scram = change->token->scram;
     draft->token.has_created_us = 1;
     draft->token.created_us = now_us;
     draft->token.has_expires_us = change->has_ttl_ms;
@@ -229,15 +234,16 @@ static int set_quota(const struct users *self, const struct room *room, const Ra
 }
 
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
-                 bool is_level_2, struct buf *out, const char **ret_detail)
+                 uint32_t level, struct buf *out, const char **ret_detail)
 {
-    const struct room *room = &rooms[is_level_2];
+    const struct room *room = &rooms[level == CLUSTER_LEVEL_OLDEST];
     if (request->op == RAILGUN__ACCESS__OP__SET_QUOTA) {
         return set_quota(self, room, request->quota, out, ret_detail);
     }
     const char *name = request->user != NULL ? request->user : "";
     const Railgun__User *before = users_find(self, span_of(name));
     struct draft draft = {.user = RAILGUN__USER__INIT, .token = RAILGUN__USER_TOKEN__INIT};
+    draft.keeps_scram = level >= CLUSTER_LEVEL_JOBS;
     bool is_new = request->op == RAILGUN__ACCESS__OP__ADD_USER;
     *ret_detail = NULL;
     if ((before == NULL) != is_new) {

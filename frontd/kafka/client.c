@@ -2,6 +2,7 @@
  * Owns the calls. Must never reserve memory for a length that was only announced. */
 #include "frontd/kafka/private.h"
 
+#include "common/access/scram.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -260,6 +261,7 @@ static void client_closed(void *ud)
     self->kafka->connections--;
     hash64_destroy(&self->asks);
     kafka_producers_free(self);
+    scram_destroy(&self->session->scram);
     buf_erase(&self->request);
     mem_free(self);
 }

@@ -1,7 +1,8 @@
-/* login: SASL PLAIN, whose password is the token. The user name is not used. Turns the login into
- * the session's Hello. Must never log a token. */
+/* login: SASL PLAIN and SCRAM, whose password is the token. PLAIN does not use the user name. Turns
+ * the login into the session's Hello, which also checks the proof. Must never log a token. */
 #include "frontd/kafka/private.h"
 
+#include "common/access/scram.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/fields.h"
@@ -47,47 +48,83 @@ void kafka_sasl_handshake(struct kafka_call *call)
     struct span mechanism = {0};
     enum kafka_error error = KAFKA_OK;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &mechanism));
-    if (!span_is(mechanism, "PLAIN")) {
+    struct scram *scram = scram_new(mechanism);
+    if (scram == NULL && !span_is(mechanism, "PLAIN")) {
         error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
     } else if (client->login == LOGIN_ASKED) {
         error = KAFKA_ILLEGAL_SASL_STATE;
     } else {
         client->login = call->in.version == 0 ? LOGIN_EXPECTS_BYTES : LOGIN_EXPECTS_REQUEST;
+        struct scram *earlier = client->session->scram;
+        client->session->scram = scram;
+        scram = earlier;
     }
-    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(ARRAY, 1), PUT_BYTES(STRING, span_of("PLAIN")));
+    scram_destroy(&scram);
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(ARRAY, 3), PUT_BYTES(STRING, span_of("PLAIN")),
+                PUT_BYTES(STRING, span_of("SCRAM-SHA-256")),
+                PUT_BYTES(STRING, span_of("SCRAM-SHA-512")));
     kafka_reply(call);
 }
 
-static void reply_to_password(struct kafka_call *call, enum kafka_error error, struct span text)
+/* After SaslHandshake 0, the messages of SASL have no header, and so no error code. */
+static bool has_header(const struct kafka_call *call)
 {
-    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, text), PUT(BYTES, 0),
+    return call->out.bytes.size > 4;
+}
+
+static void refuse_password(struct kafka_call *call, enum kafka_error error, const char *text)
+{
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, span_of(text)), PUT(BYTES, 0),
                 PUT(I64, 0, .since = 1));
+    kafka_reply(call);
+}
+
+static void send_message(struct kafka_call *call, struct span message)
+{
+    if (has_header(call)) {
+        KAFKA_WRITE(&call->out, PUT(I16, KAFKA_OK), PUT_BYTES(NULLABLE, (struct span){0}),
+                    PUT_BYTES(BYTES, message), PUT(I64, 0, .since = 1));
+    } else {
+        buf_append(&call->out.bytes, message);
+    }
     kafka_reply(call);
 }
 
 /* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
 static void on_hello(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
-    bool has_header = call->out.bytes.size > 4;
+    const struct scram *scram = call->session->scram;
     (void) ud;
-    if (has_header && answer->error == ERR_AUTH_FAILED) {
-        reply_to_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
-                          span_of("the password must be a token (rgt1...); this one is wrong, "
-                                  "expired or revoked, or it came without TLS"));
-    } else if (has_header && answer->error == 0) {
-        reply_to_password(call, KAFKA_OK, (struct span){0});
+    if (answer->error == 0) {
+        send_message(call, scram != NULL ? scram_signature(scram) : span_of(""));
+    } else if (answer->error != ERR_AUTH_FAILED || !has_header(call)) {
+        kafka_call_end(call, REPLY_CLOSE);
+    } else if (scram != NULL) {
+        refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
+                        "the password must be a token (rgt1...) of this user; it is wrong, expired "
+                        "or revoked, or it came without TLS. If it is older than level 4 of the "
+                        "cluster, make a new token for SCRAM");
     } else {
-        kafka_call_end(call, answer->error == 0 ? REPLY_READY : REPLY_CLOSE);
+        refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
+                        "the password must be a token (rgt1...); this one is wrong, expired or "
+                        "revoked, or it came without TLS");
     }
 }
 
-/* The message is: identity, NUL, user, NUL, password. */
+/* The message of PLAIN is: identity, NUL, user, NUL, password. */
 void kafka_take_password(struct kafka_call *call, struct span message)
 {
     struct open_call *self = open_call_of(call);
-    (void) str_take(&message, '\0');
-    (void) str_take(&message, '\0');
-    say_hello(self->client, self, call->client_id, &message, on_hello);
+    struct scram *scram = call->session->scram;
+    struct buf answer = {0};
+    if (scram != NULL && scram_take(scram, message, &answer)) {
+        send_message(call, buf_span(&answer));
+    } else {
+        (void) str_take(&message, '\0');
+        (void) str_take(&message, '\0');
+        say_hello(self->client, self, call->client_id, &message, on_hello);
+    }
+    buf_release(&answer);
     explicit_bzero(self->request.data, self->request.size);
 }
 
@@ -98,7 +135,7 @@ void kafka_sasl_authenticate(struct kafka_call *call)
     if (open_call_of(call)->client->login == LOGIN_EXPECTS_REQUEST && message.size != 0) {
         kafka_take_password(call, message);
     } else {
-        reply_to_password(call, KAFKA_ILLEGAL_SASL_STATE,
-                          span_of("a password must follow SaslHandshake, and only once"));
+        refuse_password(call, KAFKA_ILLEGAL_SASL_STATE,
+                        "a password must follow SaslHandshake, and only once");
     }
 }

@@ -30,7 +30,7 @@ enum { PAGE_BYTES = 1 << 20, ITEM_BYTES_MAX = 16 << 10 };
 
 /* --- answers --- */
 
-/* Append a user without the hashes of the tokens. */
+/* Append a user without the hashes and verifiers of the tokens. */
 static void put_user(struct buf *out, uint32_t field, const Railgun__User *user)
 {
     size_t whole = pb_begin(out, field);
@@ -41,6 +41,7 @@ static void put_user(struct buf *out, uint32_t field, const Railgun__User *user)
         Railgun__UserToken token = *user->tokens[i];
         size_t part = pb_begin(out, USER__TOKENS);
         token.has_hash = 0;
+        token.has_scram = 0;
         scan_pack(out, &token.base);
         pb_end(out, part);
     }

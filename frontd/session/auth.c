@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/access/scram.h"
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -88,6 +89,34 @@ static const Railgun__User *credential_user(const struct frontd *frontd,
     return user;
 }
 
+/* Like credential_user, for the proof of a SCRAM login. *ret_why is for the log. */
+static const Railgun__User *proved_user(const struct session *session,
+                                        const Railgun__UserToken **ret_token, const char **ret_why)
+{
+    struct auth *self = session->frontd->auth;
+    const Railgun__User *user =
+        users_find(catalog_users(session->frontd->catalog), scram_user(session->scram));
+    bool has_verifiers = false;
+    *ret_why = "SCRAM without the name of a user"; /* the name may be a token: never log it */
+    if (user == NULL) {
+        return NULL;
+    }
+    for (size_t i = 0; i < user->n_tokens; i++) {
+        const Railgun__UserToken *token = user->tokens[i];
+        has_verifiers = has_verifiers || token->has_scram;
+        if (!user_token_is_over(token, now_us()) &&
+            scram_verify(session->scram, span_make(token->scram.data, token->scram.len))) {
+            *ret_token = token;
+            return user;
+        }
+    }
+    (void) snprintf(self->detail, sizeof(self->detail), "SCRAM for user %s: %s", user->name,
+                    has_verifiers ? "the token is wrong, expired or revoked"
+                                  : "it needs a new token, made at level 4");
+    *ret_why = self->detail;
+    return NULL;
+}
+
 static void identity_take(struct session *session, const Railgun__User *user,
                           const Railgun__UserToken *token)
 {
@@ -148,9 +177,11 @@ static int greet_user(struct session *session, const Railgun__Hello *hello, cons
     if (freshness_lacks_users(session->frontd->freshness)) {
         return freshness_is_stuck(session->frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
     }
-    const Railgun__User *user = credential_user(session->frontd, hello->auth, &token);
+    *ret_why = "no whole token";
+    const Railgun__User *user = session->scram != NULL
+                                    ? proved_user(session, &token, ret_why)
+                                    : credential_user(session->frontd, hello->auth, &token);
     if (user == NULL) {
-        *ret_why = "no whole token";
         if (token_id(span_make(hello->auth->data.data, hello->auth->data.len), &id) == 0) {
             (void) snprintf(self->detail, sizeof(self->detail),
                             "token %.*s is wrong, expired or revoked", (int) id.size, id.data);

@@ -47,6 +47,7 @@ struct session {
     bool is_proxy;                        /* `address` is in listen.trusted_proxies */
     bool is_owner;                        /* connected through the node's Unix socket */
     struct identity who;
+    struct scram *scram;     /* of a Kafka client that logs in with it; the gateway owns it */
     char client[48];         /* the beginning of Hello.client */
     uint64_t greeted_ms;     /* when its first Hello was accepted; 0: not yet */
     uint64_t leaves_by_ms;   /* it was sent away, and is closed at this time; 0: it was not */
@@ -121,6 +122,8 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
  * copied. An empty slice is left out. */
 void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
                         struct span meta, const struct slice *batch);
+/* Why the client cannot get this record, which was stored under other limits; NULL: it can. */
+const char *session_frame_problem(const struct session *self, struct span meta, struct span record);
 /* Answer a request with an Error, unless corr is 0. `detail` may be NULL. */
 void session_send_error(struct session *self, uint32_t channel, uint64_t corr, int error,
                         const char *detail);

@@ -579,8 +579,7 @@ static void catalog_apply_access(struct catalog *self, const Railgun__Access *me
 {
     struct buf change = {0};
     outcome->error =
-        users_decide(self->users, message, now_us, self->mode.level == CLUSTER_LEVEL_OLDEST,
-                     &change, &outcome->detail);
+        users_decide(self->users, message, now_us, self->mode.level, &change, &outcome->detail);
     if (outcome->error == 0) {
         outcome->error = users_apply(self->users, buf_span(&change));
     }

@@ -19,11 +19,13 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
     uint64_t now_us = timesource_real_us(timesource_system());
     struct buf change = {0};
     const char *detail = NULL;
-    int error = users_decide(users, request, now_us, false, &change, &detail);
+    uint32_t level = catalog_level(raftd_catalog(self));
+    uint32_t next = level == CLUSTER_LEVEL_OLDEST ? CLUSTER_LEVEL_GROUPS : level;
+    int error = users_decide(users, request, now_us, next, &change, &detail);
     if (error != 0) {
         buf_append_text(problem, detail);
-    } else if (catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST &&
-               users_decide(users, request, now_us, true, &change, &detail) != 0) {
+    } else if (level != next &&
+               users_decide(users, request, now_us, level, &change, &detail) != 0) {
         error = level_need(self, CLUSTER_LEVEL_GROUPS, detail, problem);
     }
     buf_release(&change);

@@ -1,11 +1,13 @@
-/* access_fuzz: what clients send about users: a token, a change of users, and a rule. No change may
- * leave a table that cannot be read again. Input: a byte that selects what is tested, then its
- * bytes. */
+/* access_fuzz: what clients send about users: a token, a change of users, a rule, and the messages
+ * of SCRAM. No change may leave a table that cannot be read again. Input: a byte that selects what
+ * is tested, then its bytes. */
 #include "common/access/rules.h"
+#include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/scan.h"
 #include "tests/unit/common/access/change.h"
 
@@ -63,14 +65,37 @@ static void fuzz_rule(struct span text)
     mem_free(rule);
 }
 
+/* The input is "FIRST\nLAST". A '%' in the last message stands for the server's "r=NONCE". */
+static void fuzz_scram(struct span text)
+{
+    static const uint8_t verifiers[SCRAM_VERIFIERS_SIZE] = {0};
+    struct scram *scram = scram_new(span_of(text.size % 2 ? "SCRAM-SHA-256" : "SCRAM-SHA-512"));
+    struct buf answer = {0};
+    struct buf last = {0};
+    if (scram_take(scram, str_take(&text, '\n'), &answer)) {
+        struct span rest = buf_span(&answer);
+        buf_append(&last, str_take(&text, '%'));
+        buf_append(&last, str_take(&rest, ','));
+        buf_append(&last, text);
+        uint8_t *copy = mem_copy(last.data, last.size);
+        INVARIANT(!scram_take(scram, span_make(copy, last.size), &answer));
+        mem_free(copy);
+    }
+    INVARIANT(!scram_verify(scram, span_make(verifiers, sizeof(verifiers))));
+    scram_destroy(&scram);
+    buf_release(&answer);
+    buf_release(&last);
+}
+
 /* A copy of exactly the given size, so that a sanitizer finds reads past the end. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size > 0) {
         uint8_t *copy = mem_copy(data + 1, size - 1);
         struct span input = span_make(copy, size - 1);
-        static void (*const choices[])(struct span) = {fuzz_token, fuzz_change, fuzz_rule};
-        choices[data[0] % 3](input);
+        static void (*const choices[])(struct span) = {fuzz_token, fuzz_change, fuzz_rule,
+                                                       fuzz_scram};
+        choices[data[0] % 4](input);
         mem_free(copy);
     }
     return 0;
