@@ -165,7 +165,7 @@ bool kafka_pass_frame(struct kafka_client *client)
     if (client->login != LOGIN_ASKED) {
         deliver(client, corr,
                 &(struct kafka_answer){.error = ERR_DENIED,
-                                       .detail = span_of("log in with SASL PLAIN and a token")});
+                                       .detail = span_of("log in with SASL and a token")});
         return true;
     }
     if (gives_up(client, ask)) {
@@ -224,6 +224,7 @@ const struct outlet kafka_outlet = {
     .protocol = "kafka",
     .send = outlet_send,
     .send_batch = outlet_send_batch,
+    .checks_limits = true,
 };
 
 /* --- the call --- */

@@ -11,6 +11,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/limits.h"
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
@@ -138,13 +139,14 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     const struct produce *self = call->state;
     struct kafka *kafka = call->kafka;
     struct buf *body = &kafka->scratch;
-    size_t size_max = call->frontd->settings->batch_bytes_max;
     struct kafka_batch batch;
     if (self->acks < -1 || self->acks > 1) {
         partition->error = KAFKA_INVALID_REQUIRED_ACKS;
         return 0;
     }
-    bool exists = kafka_partition_begin(&self->partitions, call, partition) != NULL;
+    const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
+    size_t size_max = kafka_unpacked_bytes_max(call->frontd, stream, partition);
+    bool exists = stream != NULL;
     if (!exists && partition->error != KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
         return 0;
     }
@@ -168,9 +170,10 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     if (is_idempotent) {
         append_numbers(body, &batch, is_oldest);
     }
+    struct span records = pb_find_bytes(buf_span(body), PUBLISH__BATCH);
     if (exists && !self->must_close &&
-        (!partition->is_compacted ||
-         has_keys(call, partition, pb_find_bytes(buf_span(body), PUBLISH__BATCH)))) {
+        kafka_takes_batch(call->frontd, stream, partition, records) &&
+        (!partition->is_compacted || has_keys(call, partition, records))) {
         kafka_ask(call, RAILGUN__FRAME__BODY_PUBLISH, buf_span(body), on_published, partition);
     }
     return body->size + kafka->plain.size;
@@ -214,6 +217,10 @@ static void produce_step(struct kafka_call *call)
             kafka_call_end(call, REPLY_CLOSE);
             return;
         }
+    }
+    if (call->kafka->plain.size + call->kafka->scratch.size > STEP_BYTES) { /* such are rare */
+        buf_release(&call->kafka->plain);
+        buf_release(&call->kafka->scratch);
     }
     open_call_of(call)->lets_next_begin = self->next == count && !call->in.is_bad;
     kafka_then(call, self->next == count ? produce_reply : produce_step);

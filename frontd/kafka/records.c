@@ -4,6 +4,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/wire/fields.h"
+#include "common/wire/large.h"
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/codec.h"
@@ -22,7 +23,6 @@ enum {
     COMPRESSION_BITS = 7,
     APPEND_TIME_BIT = 8,
     TRANSACTION_BITS = 3 << 4, /* records or markers of a transaction */
-    HEADERS_MAX = 32,
 };
 
 /* --- from Kafka --- */
@@ -44,8 +44,8 @@ static const char *read_record(struct kafka_in *records, int64_t first_ms, struc
     struct span key = take_bytes(&in);
     struct span value = take_bytes(&in);
     int64_t headers = kafka_take_varint(&in);
-    if (headers > HEADERS_MAX) {
-        return "a record has more than 32 headers";
+    if (headers > LARGE_HEADERS) {
+        return "a record has more than 65,536 headers";
     }
     size_t record = pb_begin(out, RECORD_BATCH__RECORDS);
     if (value.size != 0) {
@@ -54,7 +54,7 @@ static const char *read_record(struct kafka_in *records, int64_t first_ms, struc
     if (key.data != NULL) {
         pb_append_bytes(out, RECORD__KEY, key);
     }
-    for (int64_t i = 0; i < headers; i++) {
+    for (int64_t i = 0; i < headers && !in.is_bad; i++) {
         struct span name = take_bytes(&in);
         struct span content = take_bytes(&in);
         if (!pb_is_text(name)) {
@@ -86,7 +86,7 @@ static enum kafka_error refuse(struct kafka_batch *batch, enum kafka_error error
 enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
                                     struct buf *out, struct kafka_batch *ret_batch)
 {
-    static const char too_large[] = "without compression, the batch is larger than limits.batch";
+    static const char too_large[] = "without compression, the batch is too large";
     struct kafka_in in = {.rest = bytes};
     int64_t length = 0;
     int64_t format = 0;

@@ -53,7 +53,7 @@ bool kafka_is_internal(struct span topic)
     return span_is(topic, "__consumer_offsets") || span_is(topic, "__transaction_state");
 }
 
-static struct span label_of(const struct catalog_stream *first, const char *name)
+struct span kafka_label(const struct catalog_stream *first, const char *name)
 {
     struct span labels = pb_find_bytes(first->spec, STREAM_SPEC__LABELS);
     while (labels.size != 0) {
@@ -68,7 +68,7 @@ static struct span label_of(const struct catalog_stream *first, const char *name
 int64_t kafka_partition_count(const struct catalog_stream *first)
 {
     uint64_t count = 0;
-    return str_to_u64(label_of(first, KAFKA_PARTITIONS_LABEL), &count) == 0 && count != 0 &&
+    return str_to_u64(kafka_label(first, KAFKA_PARTITIONS_LABEL), &count) == 0 && count != 0 &&
                    count <= KAFKA_PARTITIONS_MAX
                ? (int64_t) count
                : 1;
@@ -76,12 +76,12 @@ int64_t kafka_partition_count(const struct catalog_stream *first)
 
 bool kafka_has_append_time(const struct catalog_stream *first)
 {
-    return span_is(label_of(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
+    return span_is(kafka_label(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
 }
 
 bool kafka_is_compacted(const struct catalog_stream *first)
 {
-    struct span policy = label_of(first, "kafka.config.cleanup.policy");
+    struct span policy = kafka_label(first, "kafka.config.cleanup.policy");
     return memmem(policy.data, policy.size, "compact", strlen("compact")) != NULL;
 }
 

@@ -21,7 +21,8 @@ const char *kafka_topic_problem(struct span topic);
 /* Does Kafka keep its own data in a topic of this name? Such a topic is never created: a monitor
  * would read it, and conclude that there are no groups. */
 bool kafka_is_internal(struct span topic);
-/* `first` is the topic's first stream. */
+/* `first` is the topic's first stream. A label that it lacks is empty. */
+struct span kafka_label(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);
 /* Do the topic's records show the time of storing, whatever their producer has said? */
 bool kafka_has_append_time(const struct catalog_stream *first);

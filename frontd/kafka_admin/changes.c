@@ -288,8 +288,9 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name),
                    GET(I8, &operation, .since = has_operations ? 0 : INT16_MAX),
                    GET_BYTES(NULLABLE, &value), SKIP(TAGS));
-        const char *problem =
-            change->error == 0 ? settings_change(&settings, name, operation, value) : NULL;
+        const char *problem = change->error == 0
+                                  ? settings_change(call->frontd, &settings, name, operation, value)
+                                  : NULL;
         if (problem != NULL) {
             change_refuse(call, change, KAFKA_INVALID_CONFIG, name, span_of(problem));
         }
@@ -354,7 +355,7 @@ static void create_write(struct kafka_call *call, const struct change *change)
     if (change->error != 0) {
         KAFKA_WRITE(&call->out, PUT(ARRAY, 0, .since = 5));
     } else if (call->out.version >= 5) {
-        settings_write_created(&call->out, change->settings);
+        settings_write_created(call, first, change->settings);
     }
 }
 

@@ -79,15 +79,16 @@ int groups_error_of(int error);
 /* A topic's settings are lines of the form name=value. */
 void settings_of_stream(const struct catalog_stream *stream, struct buf *out);
 /* Change a line; `operation` is that of IncrementalAlterConfigs. Returns NULL, or what is wrong. */
-const char *settings_change(struct buf *settings, struct span name, int64_t operation,
-                            struct span value);
+const char *settings_change(const struct frontd *frontd, struct buf *settings, struct span name,
+                            int64_t operation, struct span value);
 /* Append the fields of a StreamSpec that all partitions get. */
 void settings_to_limits(struct span settings, struct buf *spec);
 /* Append the labels of the first stream. It keeps those of others; it may be NULL. */
 void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
                         struct buf *spec);
-/* Write the array of settings in the reply to CreateTopics. */
-void settings_write_created(struct kafka_out *out, struct span settings);
+/* Write the array of settings in the reply to CreateTopics. `first` may be NULL. */
+void settings_write_created(struct kafka_call *call, const struct catalog_stream *first,
+                            struct span settings);
 
 /* --- the handlers --- */
 

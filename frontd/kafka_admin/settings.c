@@ -1,6 +1,6 @@
 /* settings: the settings of topics, and DescribeConfigs. Three are limits of the streams; the
- * others are only kept, as labels of the first stream. Must not let limits remove the records of a
- * topic that is only compacted. */
+ * others are labels of the first stream. Must not let limits remove the records of a topic that is
+ * only compacted. Must not show a limit or a promise that does not hold. */
 #include "frontd/kafka_admin/private.h"
 
 #include <inttypes.h>
@@ -10,6 +10,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/limits.h"
+
 #define LABEL_PREFIX "kafka.config."
 
 enum { SET, DELETE, APPEND, SUBTRACT };
@@ -18,7 +20,6 @@ enum { SETTINGS_SIZE_MAX = 8192 };
 
 static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
                                      "compression.type=producer\n"
-                                     "max.message.bytes=1048576\n"
                                      "message.timestamp.type=CreateTime\n"
                                      "min.insync.replicas=1\n"
                                      "retention.bytes=-1\n"
@@ -27,31 +28,57 @@ static const char BROKER_SETTINGS[] = "default.replication.factor=1\n"
                                       "delete.topic.enable=true\n"
                                       "log.cleanup.policy=delete\n"
                                       "log.retention.bytes=-1\n"
-                                      "log.retention.ms=-1\n"
-                                      "message.max.bytes=1048576\n";
-/* Kafka's other settings of topics, and the beginnings of their names. */
-static const char *const KEPT[] = {
-    "compression.",
-    "confluent.",
-    "delete.retention.ms",
-    "file.delete.delay.ms",
-    "flush.messages",
-    "flush.ms",
-    "follower.replication.throttled.replicas",
-    "index.interval.bytes",
-    "leader.replication.throttled.replicas",
-    "local.retention.",
-    "max.compaction.lag.ms",
-    "message.downconversion.enable",
-    "message.format.version",
-    "message.timestamp.",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
-    "min.insync.replicas",
-    "preallocate",
-    "remote.",
-    "segment.",
-    "unclean.leader.election.enable",
+                                      "log.retention.ms=-1\n";
+static const char NUMBER[] = "a number";
+static const char ANY[] = "any text";
+static const char NO_TIERS[] = "the object store is set for the whole cluster: adminctl store";
+static const char NO_SCHEMAS[] = "Railgun does not check schemas";
+static const char NO_MOVES[] = "the cluster decides where replicas are, and how fast they move";
+
+/* Kafka's other settings of topics. Most tune its files, or promise what always holds here.
+ * Ordinary tools set them, and compare what they read back. A value that promises more is
+ * refused. */
+static const struct kept {
+    const char *name;   /* with a dot at the end: all that begin so */
+    const char *values; /* with a comma after each; NUMBER; ANY */
+    const char *why;    /* another value is refused */
+} KEPT[] = {
+    {"compression.gzip.level", NUMBER, NULL},
+    {"compression.lz4.level", NUMBER, NULL},
+    {"compression.type", "producer,uncompressed,gzip,snappy,lz4,zstd,", "there is no such type"},
+    {"compression.zstd.level", NUMBER, NULL},
+    {"confluent.key.schema.validation", "false,", NO_SCHEMAS},
+    {"confluent.placement.constraints", ",", NO_MOVES},
+    {"confluent.value.schema.validation", "false,", NO_SCHEMAS},
+    {"confluent.", ANY, NULL},
+    {"delete.retention.ms", NUMBER, NULL},
+    {"file.delete.delay.ms", NUMBER, NULL},
+    {"flush.messages", NUMBER, NULL},
+    {"flush.ms", NUMBER, NULL},
+    {"follower.replication.throttled.replicas", ",", NO_MOVES},
+    {"index.interval.bytes", NUMBER, NULL},
+    {"leader.replication.throttled.replicas", ",", NO_MOVES},
+    {"local.retention.bytes", "-2,", NO_TIERS},
+    {"local.retention.ms", "-2,", NO_TIERS},
+    {"max.compaction.lag.ms", "9223372036854775807,",
+     "Railgun never compacts, so old values would stay"},
+    {"message.downconversion.enable", "true,", "old clients always get their record format"},
+    {"message.format.version", ANY, NULL},
+    {"message.timestamp.after.max.ms", NUMBER, NULL},
+    {"message.timestamp.before.max.ms", NUMBER, NULL},
+    {"message.timestamp.difference.max.ms", NUMBER, NULL},
+    {"message.timestamp.type", "CreateTime,LogAppendTime,",
+     "the value must be CreateTime or LogAppendTime"},
+    {"min.cleanable.dirty.ratio", ANY, NULL},
+    {"min.compaction.lag.ms", NUMBER, NULL},
+    {"min.insync.replicas", "1,2,", "a write waits for a majority of the replicas: give 1 or 2"},
+    {"preallocate", "true,false,", "the value must be true or false"},
+    {"remote.", "false,", NO_TIERS},
+    {"segment.bytes", NUMBER, NULL},
+    {"segment.index.bytes", NUMBER, NULL},
+    {"segment.jitter.ms", NUMBER, NULL},
+    {"segment.ms", NUMBER, NULL},
+    {"unclean.leader.election.enable", "false,", "a leader always has all acknowledged records"},
 };
 
 static const struct limit {
@@ -125,14 +152,32 @@ static const struct limit *limit_named(struct span name)
     return NULL;
 }
 
-static bool is_kept(struct span name)
+static const struct kept *kept_named(struct span name)
 {
     for (size_t i = 0; i < sizeof(KEPT) / sizeof(KEPT[0]); i++) {
-        if (span_begins_with(name, span_of(KEPT[i]))) {
-            return true;
+        if (str_ends_with(KEPT[i].name, ".") ? span_begins_with(name, span_of(KEPT[i].name))
+                                             : span_is(name, KEPT[i].name)) {
+            return &KEPT[i];
         }
     }
-    return false;
+    return NULL;
+}
+
+/* Returns NULL if the value can be kept, else the reason. */
+static const char *kept_problem(const struct kept *kept, struct span value)
+{
+    uint64_t number = 0;
+    if (kept->values == NUMBER) {
+        size_t sign = span_begins_with(value, span_of("-")) ? 1 : 0;
+        bool is_number = str_to_u64(span_make(value.data + sign, value.size - sign), &number) == 0;
+        return is_number ? NULL : "the value must be a number";
+    }
+    for (struct span rest = span_of(kept->values); rest.size != 0;) {
+        if (span_equal(str_take(&rest, ','), value)) {
+            return NULL;
+        }
+    }
+    return kept->why;
 }
 
 /* A bit for each word of a cleanup.policy: 1 compact, 2 delete, 4 any other. */
@@ -184,13 +229,14 @@ void settings_of_stream(const struct catalog_stream *stream, struct buf *out)
     }
 }
 
-const char *settings_change(struct buf *settings, struct span name, int64_t operation,
-                            struct span value)
+const char *settings_change(const struct frontd *frontd, struct buf *settings, struct span name,
+                            int64_t operation, struct span value)
 {
     static const char *const policies[] = {"", "compact", "delete", "compact,delete"};
     bool is_policy = span_is(name, "cleanup.policy");
+    const struct kept *kept = kept_named(name);
     uint64_t number = 0;
-    if (name_check(name) != NULL || !(is_policy || limit_named(name) != NULL || is_kept(name))) {
+    if (name_check(name) != NULL || !(is_policy || limit_named(name) != NULL || kept != NULL)) {
         return "this is not the name of a setting";
     }
     if (operation == DELETE) {
@@ -203,9 +249,12 @@ const char *settings_change(struct buf *settings, struct span name, int64_t oper
     if (limit_named(name) != NULL && !span_is(value, "-1") && str_to_u64(value, &number) != 0) {
         return "the value must be a number, or -1";
     }
-    if (span_is(name, "message.timestamp.type") && !span_is(value, "CreateTime") &&
-        !span_is(value, "LogAppendTime")) {
-        return "the value must be CreateTime or LogAppendTime";
+    if (span_is(name, "max.message.bytes") && number > kafka_message_bytes_most(frontd)) {
+        return "the most is 30 MiB, and less than limits.frame of frontd; before `adminctl cluster "
+               "upgrade` to level 4, it is limits.record";
+    }
+    if (kept != NULL && kept_problem(kept, value) != NULL) {
+        return kept_problem(kept, value);
     }
     if (is_policy && policy_bits(value) > 3) {
         return "the value must be delete, compact, or both";
@@ -298,14 +347,44 @@ static void listing_write(struct kafka_out *out, const struct listing *self)
     kafka_end_array(out, begin, count);
 }
 
-void settings_write_created(struct kafka_out *out, struct span settings)
+/* List what is in effect: earlier releases accepted more, and limits and replicas may have changed.
+ * Without a stream, the settings are those of a topic that would be created. */
+static void topic_write(struct kafka_call *call, const struct catalog_stream *first,
+                        struct listing listing)
 {
-    const struct listing listing = {settings, span_of(TOPIC_DEFAULTS), .is_short = true};
-    listing_write(out, &listing);
+    struct buf shown = {0};
+    struct buf defaults = {0};
+    for (struct span rest = listing.settings, name, value; next_line(&rest, &name, &value);) {
+        const struct kept *kept = kept_named(name);
+        if (first != NULL && span_is(name, "max.message.bytes")) {
+            buf_printf(&shown, "max.message.bytes=%" PRIu64 "\n",
+                       kafka_message_bytes(call->frontd, first));
+        } else if (first != NULL && span_is(name, "min.insync.replicas") &&
+                   pb_find_varint(first->spec, STREAM_SPEC__REPLICAS) <= 1) {
+            line_append(&shown, "", name, span_of("1"));
+        } else if (limit_named(name) != NULL || span_is(name, "cleanup.policy") ||
+                   (kept != NULL && kept_problem(kept, value) == NULL)) {
+            line_append(&shown, "", name, value);
+        }
+    }
+    buf_printf(&defaults, "%smax.message.bytes=%" PRIu64 "\n", TOPIC_DEFAULTS,
+               kafka_message_bytes(call->frontd, NULL));
+    listing.settings = buf_span(&shown);
+    listing.defaults = buf_span(&defaults);
+    listing_write(&call->out, &listing);
+    buf_release(&shown);
+    buf_release(&defaults);
+}
+
+void settings_write_created(struct kafka_call *call, const struct catalog_stream *first,
+                            struct span settings)
+{
+    topic_write(call, first, (struct listing){.settings = settings, .is_short = true});
 }
 
 static void describe_resource(struct kafka_call *call)
 {
+    const struct catalog_stream *first = NULL;
     struct listing listing = {0};
     struct buf settings = {0};
     struct span name = {0};
@@ -325,18 +404,18 @@ static void describe_resource(struct kafka_call *call)
         error = KAFKA_INVALID_REQUEST;
         message = span_of("ask for fewer resources");
     } else if (type == RESOURCE_TOPIC) {
-        const struct catalog_stream *first = NULL;
         error = kafka_find_partition(call, name, 0, &first);
         if (error == 0) {
             settings_of_stream(first, &settings);
             listing.settings = buf_span(&settings);
-            listing.defaults = span_of(TOPIC_DEFAULTS);
         }
     } else if (type == RESOURCE_BROKER) {
         error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
         buf_printf(&settings, "auto.create.topics.enable=%s\n%snum.partitions=%" PRIu64 "\n",
                    call->frontd->settings->kafka_creates_topics ? "true" : "false", BROKER_SETTINGS,
                    call->frontd->settings->kafka_partitions);
+        buf_printf(&settings, "message.max.bytes=%" PRIu64 "\n",
+                   kafka_message_bytes(call->frontd, NULL));
         listing.defaults = error == 0 ? buf_span(&settings) : span_of("");
         listing.is_read_only = true;
     } else {
@@ -345,7 +424,11 @@ static void describe_resource(struct kafka_call *call)
     }
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, message), PUT(I8, type),
                 PUT_BYTES(STRING, name));
-    listing_write(&call->out, &listing);
+    if (first != NULL) {
+        topic_write(call, first, listing);
+    } else {
+        listing_write(&call->out, &listing);
+    }
     KAFKA_WRITE(&call->out, PUT_TAGS());
     if (listing.keys != NULL) {
         hash_destroy(&listing.keys);

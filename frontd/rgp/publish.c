@@ -23,8 +23,8 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-static const char *publish_problem(const struct settings *settings,
-                                   const struct hot_publish *publish, int *ret_error)
+static const char *publish_problem(const struct session *self, const struct hot_publish *publish,
+                                   int *ret_error)
 {
     *ret_error = ERR_BAD_REQUEST;
     if (!publish->has_batch || publish->batch.size == 0) {
@@ -42,7 +42,8 @@ static const char *publish_problem(const struct settings *settings,
          (number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
         return "after: needs an atomic publish with a producer and another number, below 2^32";
     }
-    if (publish->batch.size > settings->batch_bytes_max) {
+    if (publish->batch.size > self->frontd->settings->batch_bytes_max &&
+        !self->outlet->checks_limits) {
         *ret_error = ERR_TOO_LARGE;
         return "batch";
     }
@@ -80,7 +81,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
         conn_fail(self->conn, ERR_CREDIT_VIOLATION, "publish window");
         return 0;
     }
-    const char *problem = publish_problem(frontd->settings, &publish, &error);
+    const char *problem = publish_problem(self, &publish, &error);
     if (problem != NULL) {
         return session_refuse(self, view, error, problem);
     }

@@ -22,8 +22,13 @@ static void read_done(struct request *request, enum bus_outcome outcome,
 {
     struct session *session = request->session;
     if (session != NULL && outcome == BUS_OK && reply->status == 0) {
-        session_send_batch(session, request->channel, request->corr, RAILGUN__FRAME__BODY_READ_OK,
-                           reply->meta, &reply->body);
+        const char *problem = session_frame_problem(session, reply->meta, reply->body.bytes);
+        if (problem != NULL) {
+            session_send_error(session, request->channel, request->corr, ERR_TOO_LARGE, problem);
+        } else {
+            session_send_batch(session, request->channel, request->corr,
+                               RAILGUN__FRAME__BODY_READ_OK, reply->meta, &reply->body);
+        }
         return;
     }
     session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_READ_OK, false);

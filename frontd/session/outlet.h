@@ -4,6 +4,7 @@
 #ifndef FRONTD_SESSION_OUTLET_H
 #define FRONTD_SESSION_OUTLET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/payload.h"
@@ -23,6 +24,7 @@ struct outlet {
     /* The messages of an EsDeliver. They are copied unless they have an `owner`. */
     void (*send_messages)(struct session *session, uint32_t channel, struct span messages,
                           struct payload *owner);
+    bool checks_limits; /* the protocol has checked its batches: the large limits apply to them */
 };
 
 #endif

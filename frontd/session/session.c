@@ -96,6 +96,13 @@ void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, u
     self->outlet->send_batch(self, channel, corr, field, meta, batch);
 }
 
+const char *session_frame_problem(const struct session *self, struct span meta, struct span record)
+{
+    return FRAME_HEAD_SIZE_MAX + meta.size + record.size > self->frontd->settings->frame_bytes_max
+               ? "the next record is larger than a frame: raise limits.frame of frontd"
+               : NULL;
+}
+
 void session_send_error(struct session *self, uint32_t channel, uint64_t corr, int error,
                         const char *detail)
 {

@@ -17,6 +17,19 @@
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/memory_group.h"
 
+/* The client could not read the frame, and would connect again and again. */
+static void cancel_too_large(struct frontd *frontd, struct channel *channel, const char *problem)
+{
+    struct buf cancel = {0};
+    pb_append_varint(&cancel, CANCEL__CODE, (uint64_t) -ERR_TOO_LARGE);
+    pb_append_bytes(&cancel, CANCEL__DETAIL, span_of(problem));
+    channel_detach(frontd, channel->logd, channel->consumer, false);
+    session_send(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL,
+                 buf_span(&cancel));
+    channel_remove(channel);
+    buf_release(&cancel);
+}
+
 static void deliver_batch(struct frontd *frontd, struct channel *channel,
                           const struct bus_message *message)
 {
@@ -24,6 +37,12 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     if (hot_deliver_read(message->meta, &delivery) != 0) {
         log_error("logd sent a delivery that cannot be read",
                   "consumer=%" PRIu64 " action=\"it is not delivered\"", channel->consumer);
+        return;
+    }
+    const char *problem =
+        session_frame_problem(channel->session, message->meta, message->body.bytes);
+    if (problem != NULL && delivery.count == 1) {
+        cancel_too_large(frontd, channel, problem);
         return;
     }
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,

@@ -260,6 +260,10 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     if (publish->has_after) {
         pb_append_varint(meta, LOG_PUBLISH__AFTER, publish->after);
     }
+    if (request->session->outlet->checks_limits &&
+        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
+        pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
+    }
     pb_append_varint(meta, LOG_PUBLISH__REVISION, catalog_revision(self->frontd->catalog));
     pb_append_bytes(meta, LOG_PUBLISH__STREAM_ID, uuid_span(&stream->id));
     bool is_led = has_leader(self, stream);

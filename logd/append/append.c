@@ -526,6 +526,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->ticket = message->ticket;
     publish->stream = stream;
     publish->atomic = meta.atomic;
+    publish->is_large = meta.is_large;
     publish->origin = meta.origin;
     publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
+#include "common/wire/large.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
 
@@ -27,6 +28,9 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
             break;
         case LOG_PUBLISH__ATOMIC:
             result.atomic = field.value != 0;
+            break;
+        case LOG_PUBLISH__LARGE:
+            result.is_large = field.value != 0;
             break;
         case LOG_PUBLISH__STREAM_ID:
             result.stream_id = field.bytes;
@@ -240,7 +244,9 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
 {
     struct batch_limits limits = logd->options.limits;
     uint64_t record_bytes_max = publish->stream->record_bytes_max;
-    if (record_bytes_max != 0 && record_bytes_max < limits.record_bytes_max) {
+    if (publish->is_large) {
+        limits = large_limits(limits, logd->options.journal.file_bytes);
+    } else if (record_bytes_max != 0 && record_bytes_max < limits.record_bytes_max) {
         limits.record_bytes_max = record_bytes_max;
     }
     if (publish->own !=

@@ -42,6 +42,7 @@ struct publish {
     uint64_t held_for; /* the publish waits until the record at this offset is committed */
     uint32_t with_id;
     bool atomic;
+    bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */
     bool is_past;         /* a later publish of its producer is stored, so this one must not be */
     struct origins_chained chained;
@@ -92,6 +93,7 @@ struct publish_meta {
     struct span fence;
     struct span stream_id;
     bool atomic;
+    bool is_large;
     struct origin origin;
     struct origins_chained chained;
     uint64_t term; /* only the leader of this term may take the publish; 0: any leader */

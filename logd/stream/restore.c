@@ -9,6 +9,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/large.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -57,7 +58,8 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
                         struct answer_error *ret_refusal)
 {
     struct restoring *self = ret_restoring;
-    struct batch_limits limits = self->stream->logd->options.limits;
+    const struct logd *logd = self->stream->logd;
+    struct batch_limits limits = logd->options.limits;
     struct batch_summary summary;
     uint32_t wrong = 0;
     struct span id = {0};
@@ -67,6 +69,9 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
                         PB_TO(RESTORE__STORED, &self->stored));
     error = error == 0 ? next_mark(self) : error;
     if (error == 0 && self->batch.size != 0) {
+        if (logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
+            limits = large_limits(limits, logd->options.journal.file_bytes);
+        }
         limits.batch_bytes_max = UINT32_MAX; /* a larger one is split */
         limits.records_max = UINT32_MAX;
         error = batch_check(self->batch, &limits, &summary, &wrong);

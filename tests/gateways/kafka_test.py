@@ -112,16 +112,15 @@ def test_clients_show_why_they_are_refused(node: Node) -> None:
     assert "Broker: Message size too large" in kcat_fails(
         node, "-P", "-t", "no", *large, stdin="x" * 1100000
     )
-    headers = [f"-Hh{i}=v" for i in range(33)]
-    assert "failed to validate record" in kcat_fails(node, "-P", "-t", "no", *headers)
     assert "Invalid topic" in kcat_fails(node, "-P", "-t", "two..dots")
     assert "Transactional Id authorization failed" in kcat_fails(
         node, "-P", "-t", "no", "-X", "transactional.id=t"
     )
     assert "Unknown topic" in kcat_fails(node, "-C", "-t", "absent", "-e")
     assert "absent" not in node.adminctl("stream", "ls") and not stored(node, "no")
-    scram = login("x", mechanism="SCRAM-SHA-256")
-    assert "supported mechanisms: PLAIN" in kcat_fails(node, "-L", "-m", "2", *scram)
+    other = [*login("x", mechanism="OAUTHBEARER"), "-Xenable.sasl.oauthbearer.unsecure.jwt=true"]
+    other.append("-Xsasl.oauthbearer.config=principal=any")
+    assert "supported mechanisms: PLAIN,SCRAM" in kcat_fails(node, "-L", "-m", "2", *other)
 
 
 def test_the_token_decides_namespace_and_rights_also_with_tls(node: Node) -> None:

@@ -350,7 +350,7 @@ def test_bad_batches_get_an_error_and_no_offset(node: Node) -> None:
     node.adminctl("stream", "ensure", "bad")
     client = Client(node)
     good = batch(b"good")
-    huge = bytes(5 << 20)
+    huge = bytes(31 << 20)
     packers = [
         (1, gzip.compress),
         (2, lambda plain: codec.snappy_encode(plain, xerial_compatible=False)),

@@ -142,7 +142,7 @@ TEST_WITHIN(a_frame_of_no_length_is_a_protocol_error, 60)
 
 TEST_WITHIN(an_announced_length_over_the_limit_is_refused_at_once, 60)
 {
-    static const uint32_t lengths[] = {(8 << 20) + 1, 64 << 20, 1U << 31, UINT32_MAX};
+    static const uint32_t lengths[] = {(32 << 20) + 1, 64 << 20, 1U << 31, UINT32_MAX};
     struct scene scene CLOSED_BY(scene_end);
     scene_begin(&scene, NULL);
     for (size_t i = 0; i < 4; i++) {

@@ -196,11 +196,11 @@ static void check_frames(const struct node *node, struct raw *raw)
     put_message(&more, span_of("a"), 0, (struct span){0});
     ck_assert_int_eq(ask(raw, ES_PUBLISH, &body), 0);
     ck_assert_int_eq(ask(raw, ES_PUBLISH, &more), -ERR_TOO_LARGE);
-    for (int i = 0; i < 8; i++) {
+    for (int i = 0; i < 32; i++) {
         put_message(&more, span_of("a"), 1000000, (struct span){0});
     }
-    ck_assert_int_eq(ask(raw, ES_PUBLISH, &more), 0); /* slightly less than 8 MiB */
-    for (int i = 0; i < 9; i++) {
+    ck_assert_int_eq(ask(raw, ES_PUBLISH, &more), 0); /* slightly less than 32 MiB */
+    for (int i = 0; i < 34; i++) {
         put_message(&more, span_of("a"), 1000000, (struct span){0});
     }
     struct raw *other CLOSED_BY(raw_close) = raw_open(node);
