@@ -495,7 +495,6 @@ static void frontd_stop(void *ud)
     wheel_cancel(wheel, &self->hourly_timer);
     wheel_cancel(wheel, &self->drain_timer);
     to_logd_bus_closed(self->logd);
-    upstream_bus_closed(to_raftd_upstream(self->raftd));
     ephemeral_bus_closed(self);
     listener_close(&self->listener);
     listener_close(&self->socket);
@@ -543,13 +542,7 @@ static void frontd_on_up(void *ud, struct bus_link *link)
 {
     struct frontd *self = ud;
     freshness_greet(self->freshness, link);
-    if (to_logd_on_up(self->logd, link)) {
-        return;
-    }
-    if (upstream_notice(to_raftd_upstream(self->raftd), link)) {
-        to_raftd_on_up(self->raftd);
-        certificates_renew(self->certificates);
-    } else {
+    if (!to_logd_on_up(self->logd, link) && !to_raftd_on_up(self->raftd, link)) {
         (void) ephemeral_on_up(self, link);
     }
 }
@@ -560,9 +553,7 @@ static void frontd_on_down(void *ud, struct bus_link *link)
     struct upstream *logd = to_logd_of(self->logd, link);
     if (logd != NULL) {
         to_logd_on_down(self->logd, logd);
-    } else if (upstream_is(to_raftd_upstream(self->raftd), link)) {
-        to_raftd_on_down(self->raftd);
-    } else {
+    } else if (!to_raftd_on_down(self->raftd, link)) {
         (void) ephemeral_on_down(self, link);
     }
 }

@@ -19,7 +19,7 @@
 
 void raftd_on_up(void *ud, struct bus_link *link)
 {
-    if (bus_link_node(link) != 0) {
+    if (link_is_other_raftd(link)) {
         generation_on_up(((struct raftd *) ud)->generation, link);
         quorum_on_up(((struct raftd *) ud)->quorum, link);
         membership_greet(((struct raftd *) ud)->membership, link);
@@ -146,7 +146,7 @@ void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *messa
         return;
     } else if (raftd_leads(self)) {
         raftd_lead_request(self, message);
-    } else if (bus_link_node(link) != 0 && !raftd_passes_for(self, bus_link_node(link))) {
+    } else if (link_is_other_raftd(link) && !raftd_passes_for(self, bus_link_node(link))) {
         /* passed on by a node that takes this one for the leader; that node may be gone */
         (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_NOT_LEADER, NULL);
     } else {

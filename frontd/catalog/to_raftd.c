@@ -1,5 +1,6 @@
 /* to_raftd: see the header. Owns the connection to raftd, and the requests that wait until the
- * catalogue reaches a revision. While raftd is away, the last known catalogue stays in use. */
+ * catalogue reaches a revision. While raftd is away, the last known catalogue stays in use, and a
+ * gateway turns to the raftd of another node (standby.h). */
 #include "frontd/catalog/to_raftd.h"
 
 #include <inttypes.h>
@@ -15,6 +16,8 @@
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/certificates.h"
+#include "frontd/catalog/standby.h"
 #include "frontd/conn/listener.h"
 #include "frontd/base/upstream.h"
 
@@ -28,7 +31,10 @@ enum {
 struct to_raftd {
     struct frontd *frontd;
     struct to_raftd_events events;
-    struct upstream *upstream;
+    struct upstream *own;      /* the raftd of this node */
+    struct upstream *upstream; /* the raftd in use */
+    struct standby *standby;   /* NULL: this frontd does not serve Kafka */
+    bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
     bool is_watch_open; /* the watch was sent, but not answered yet */
     uint64_t nodes_ms;  /* when the list of nodes last arrived */
@@ -48,11 +54,43 @@ struct to_raftd {
 
 static void to_raftd_watch(struct to_raftd *self);
 static void waiting_fire(struct wheel_timer *timer, void *ud);
+static void refresh_ask(struct to_raftd *self);
 
 static void watch_fire(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
     to_raftd_watch(ud);
+}
+
+static void begin_session(struct to_raftd *self)
+{
+    freshness_set_raftd(self->frontd->freshness, upstream_link(self->upstream));
+    upstream_ready(self->upstream);
+    to_raftd_watch(self);
+}
+
+static void use_raftd(void *ud, struct upstream *raftd)
+{
+    struct to_raftd *self = ud;
+    if (raftd == self->upstream) {
+        return;
+    }
+    if (raftd == self->own) {
+        log_info("the raftd of this node is used again", "revision=%" PRIu64,
+                 catalog_revision(self->frontd->catalog));
+    } else {
+        log_warn("the raftd of this node does not work",
+                 "action=\"the raftd of node %" PRIu32 " is used\"", upstream_node(raftd));
+    }
+    self->upstream = raftd;
+    self->has_switched = true;
+    self->is_watch_open = false;
+    catalog_unwatched(self->frontd->catalog);
+    begin_session(self);
+    if (self->refresh_done < self->refresh_asked) {
+        refresh_ask(self);
+    }
+    frontd_retry(self->frontd);
 }
 
 struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events events)
@@ -63,7 +101,7 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
     list_init(&self->waiting);
     wheel_timer_init(&self->watch_timer, watch_fire, self);
     wheel_timer_init(&self->waiting_timer, waiting_fire, self);
-    self->upstream = upstream_new(&(struct upstream_options){
+    const struct upstream_options options = {
         .loop = frontd->loop,
         .bus = frontd->bus,
         .daemon = "raftd-0",
@@ -72,7 +110,11 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
         .on_room = frontd_retry,
         .on_end = events.on_end,
         .ud = frontd,
-    });
+    };
+    self->upstream = self->own = upstream_new(&options);
+    if (frontd->settings->kafka.is_enabled) {
+        self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
+    }
     return self;
 }
 
@@ -117,7 +159,9 @@ void to_raftd_destroy(struct to_raftd **self)
         return;
     }
     struct wheel *wheel = loop_wheel(raftd->frontd->loop);
-    upstream_destroy(&raftd->upstream);
+    standby_destroy(&raftd->standby);
+    upstream_bus_closed(raftd->own);
+    upstream_destroy(&raftd->own);
     waiting_resume(raftd, true);
     wheel_cancel(wheel, &raftd->watch_timer);
     wheel_cancel(wheel, &raftd->waiting_timer);
@@ -142,7 +186,9 @@ bool to_raftd_has_room(struct to_raftd *self)
 void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type, struct span meta)
 {
     struct bus_outgoing out = {.type = type, .meta = meta};
-    upstream_ask(self->upstream, request, &out, self->frontd->settings->request_timeout_ms);
+    bool is_about_node = type == RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN;
+    upstream_ask(is_about_node ? self->own : self->upstream, request, &out,
+                 self->frontd->settings->request_timeout_ms);
 }
 
 void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revision)
@@ -157,13 +203,11 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
 
 /* --- is the catalogue here as new as the leader's? --- */
 
-static void refresh_ask(struct to_raftd *self);
-
 static void refresh_end(struct request *request)
 {
     struct to_raftd *self = request->frontd->raftd;
-    if (self == NULL) {
-        return; /* shutting down */
+    if (self == NULL || request->ud != self->upstream) {
+        return; /* shutting down, or another raftd was asked since */
     }
     self->refresh_done = self->refresh_asked;
     if (self->refresh_wanted > self->refresh_asked) {
@@ -191,14 +235,16 @@ static void refresh_ask(struct to_raftd *self)
     self->refresh_asked++;
     request->frontd = self->frontd;
     request->done = refresh_answered;
+    request->ud = self->upstream;
     request->is_session_bound = true;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, (struct span){0});
 }
 
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
 {
-    if (!self->has_others || upstream_link(self->upstream) == NULL ||
-        freshness_is_stuck(self->frontd->freshness)) {
+    bool is_away =
+        upstream_link(self->upstream) == NULL || freshness_is_stuck(self->frontd->freshness);
+    if (!self->has_others || (is_away && !standby_is_expected(self->standby))) {
         *mark = 0;
         return true;
     }
@@ -297,8 +343,8 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
     struct uuid cluster = {{0}};
     uint64_t node = 0;
     uint64_t revision = 0;
-    if (self == NULL) {
-        return; /* shutting down */
+    if (self == NULL || request->ud != self->upstream) {
+        return; /* shutting down, or another raftd is used */
     }
     self->is_watch_open = false;
     if (outcome != BUS_OK) {
@@ -319,7 +365,8 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
         watch_again_later(self);
         return;
     }
-    frontd->node = node;
+    frontd->node = self->upstream == self->own ? node : frontd->node;
+    self->has_switched = false;
     if (uuid_is_nil(&frontd->cluster) && !uuid_is_nil(&cluster)) {
         frontd->cluster = cluster;
         bus_set_cluster(frontd->bus, &cluster);
@@ -336,41 +383,56 @@ static void to_raftd_watch(struct to_raftd *self)
     }
     struct buf meta = {0};
     pb_append_varint(&meta, CATALOG_WATCH__AFTER_REVISION, catalog_revision(frontd->catalog));
-    if (listener_address(frontd->listener)[0] != '\0') {
+    bool is_own = self->upstream == self->own; /* raftd takes the addresses for those of its node */
+    if (is_own && listener_address(frontd->listener)[0] != '\0') {
         pb_append_bytes(&meta, CATALOG_WATCH__CLIENT, span_of(listener_address(frontd->listener)));
         pb_append_varint(&meta, CATALOG_WATCH__EVERYWHERE,
                          listener_is_everywhere(frontd->listener));
     }
-    buf_append(&meta, buf_span(&frontd->gateways));
+    buf_append(&meta, is_own ? buf_span(&frontd->gateways) : (struct span){0});
     if (!uuid_is_nil(&frontd->cluster)) {
         pb_append_bytes(&meta, CATALOG_WATCH__CLUSTER, uuid_span(&frontd->cluster));
     }
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
     request->done = watch_done;
+    request->ud = self->upstream;
     request->is_session_bound = true;
     self->is_watch_open = true;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH, buf_span(&meta));
     buf_release(&meta);
 }
 
-void to_raftd_on_up(struct to_raftd *self)
+bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link)
 {
+    if (!upstream_notice(self->own, link)) {
+        return standby_on_up(self->standby, link);
+    }
     log_info("connected to raftd", "revision=%" PRIu64, catalog_revision(self->frontd->catalog));
-    freshness_set_raftd(self->frontd->freshness, upstream_link(self->upstream));
-    upstream_ready(self->upstream);
-    to_raftd_watch(self);
+    if (self->upstream == self->own) {
+        begin_session(self);
+    } else {
+        upstream_ready(self->own);
+    }
+    certificates_renew(self->frontd->certificates);
+    return true;
 }
 
-void to_raftd_on_down(struct to_raftd *self)
+bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link)
 {
+    if (!upstream_is(self->own, link)) {
+        return standby_on_down(self->standby, link);
+    }
     log_line(self->frontd->is_draining ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
              "connection to raftd lost",
              "revision=%" PRIu64 " action=\"the last known catalogue is used\"",
              catalog_revision(self->frontd->catalog));
-    freshness_set_raftd(self->frontd->freshness, NULL);
-    catalog_unwatched(self->frontd->catalog);
-    upstream_down(self->upstream);
+    if (self->upstream == self->own) {
+        freshness_set_raftd(self->frontd->freshness, NULL);
+        catalog_unwatched(self->frontd->catalog);
+    }
+    upstream_down(self->own);
+    return true;
 }
 
 void to_raftd_on_credit(struct to_raftd *self)
@@ -395,6 +457,9 @@ static void nodes_keep(struct frontd *frontd, struct span changes)
 
 void to_raftd_on_changes(struct to_raftd *self, struct span changes)
 {
+    if (self->has_switched) {
+        return;
+    }
     int result = catalog_apply(self->frontd->catalog, changes);
     if (result != 0) {
         log_error("catalogue changes cannot be read", "error=%s action=\"asking for a snapshot\"",

@@ -19,8 +19,10 @@ struct to_raftd_events {
 
 struct to_raftd;
 struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events events);
+/* Call it after the bus was closed. */
 void to_raftd_destroy(struct to_raftd **self);
 
+/* The raftd in use. */
 struct upstream *to_raftd_upstream(const struct to_raftd *self);
 bool to_raftd_has_room(struct to_raftd *self);
 /* When the list of nodes last arrived, by the loop's clock; 0: never. */
@@ -44,9 +46,9 @@ bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
  * handler is called again; or ERR_UNSUPPORTED or ERR_NO_QUORUM if that has just failed. */
 int to_raftd_raise_level(struct to_raftd *self);
 
-/* Handle bus events about the link to raftd. */
-void to_raftd_on_up(struct to_raftd *self);
-void to_raftd_on_down(struct to_raftd *self);
+/* Handle bus events. The first two return false if the link does not lead to a raftd. */
+bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link);
+bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link);
 void to_raftd_on_credit(struct to_raftd *self);
 /* Handle a BUS_CATALOG_CHANGES message. */
 void to_raftd_on_changes(struct to_raftd *self, struct span changes);

@@ -18,8 +18,8 @@ import sys
 import tempfile
 import time
 import traceback
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -119,6 +119,18 @@ class Node:
         """Send a signal to a daemon, such as "logd". If it dies, the node starts it again."""
         log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")
         os.kill(int(re.findall(r'event="starting".* pid=(\d+)', log)[-1]), how)
+
+    @contextmanager
+    def hang_gateway(self) -> Iterator[None]:
+        """Suspend the gateway, and also the supervisor, which would soon kill it."""
+        supervisor = int((self.dir / "lock").read_text())
+        os.kill(supervisor, signal.SIGSTOP)
+        self.kill("frontd-15", signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.kill("frontd-15", signal.SIGCONT)
+            os.kill(supervisor, signal.SIGCONT)
 
     def command(self, *words: str) -> list[str]:
         """Return a command line of adminctl for this node."""

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from typing import Any
 
 from gateway_node import Node, wait_for
-from kafka.protocol import commit, group, metadata  # type: ignore[import]
+from kafka.protocol import admin, commit, group, metadata  # type: ignore[import]
 from kafka_wire_test import Client, batch
 
 NAMES = "abcdefghijklmnopqrst"
@@ -22,6 +22,10 @@ def has_brokers(node: Node, count: int) -> bool:
         return len(describe(node).brokers) == count
     except OSError:  # the gateway is starting
         return False
+
+
+def attempt(node: Node, *words: str) -> bool:
+    return subprocess.run(node.command(*words), capture_output=True, check=False).returncode == 0
 
 
 def leader(node: Node, topic: str) -> int:
@@ -62,12 +66,9 @@ def check_a_delayed_commit_does_not_go_back(second: Node, *others: Node) -> None
     name, client = groups_of(second)[0], Client(second)
     member = client.join(name)
     assert client.commit(name, "t", 1, member).error() == 0
-    second.kill("frontd-15", signal.SIGSTOP)
-    try:
+    with second.hang_gateway():
         client.commit(name, "t", 2, member)
         wait_for(lambda: any(Client(each).commit(name, "t", 4).error() == 0 for each in others))
-    finally:
-        second.kill("frontd-15", signal.SIGCONT)
     while (error := client.error()) == 14:
         client.commit(name, "t", 2, member)
     assert error in (16, 25), error
@@ -110,13 +111,29 @@ def check_a_node_without_the_others(first: Node, second: Node) -> None:
     assert groups_of(first) == []
 
 
-def check_no_position_needs_the_leader_of_the_catalogue(node: Node) -> None:
-    name = groups_of(node)[-1]
-    node.kill("raftd", signal.SIGSTOP)
+def check_a_gateway_uses_another_raftd_while_its_own_hangs(node: Node, first: Node) -> None:
+    """The first node's requests do not time out, and so never race with the change of raftd."""
+    name = groups_of(first)[-1]
+    first.kill("raftd", signal.SIGSTOP)
     try:
-        assert Client(node).position(name, "single") == (-1, "", 14)
+        wait_for(lambda: attempt(node, "stream", "ensure", "meanwhile"))
+        reply = Client(first).send(metadata.MetadataRequest[4](["meanwhile"], False)).receive()
+        assert reply.topics[0][:2] == (0, "meanwhile"), reply
+        wait_for(lambda: Client(first).position(name, "single") == (-1, "", 0))
+        create = admin.CreateTopicsRequest[0]([("made", 2, 3, [], [])], 60000)
+        assert Client(first).send(create).receive().topic_errors == [("made", 0)]
     finally:
-        node.kill("raftd", signal.SIGCONT)
+        first.kill("raftd", signal.SIGCONT)
+    wait_for(lambda: "the raftd of this node is used again" in first.log())
+
+
+def check_no_position_needs_the_leader_of_the_catalogue(node: Node, *others: Node) -> None:
+    name = groups_of(node)[-1]
+    with ExitStack() as stack:
+        for each in others:
+            each.kill("raftd", signal.SIGSTOP)
+            stack.callback(each.kill, "raftd", signal.SIGCONT)
+        assert Client(node).position(name, "single") == (-1, "", 14)
 
 
 def main() -> None:
@@ -141,7 +158,8 @@ def main() -> None:
         check_no_batch_overtakes_through_another_broker(first, second)
         check_a_delayed_commit_does_not_go_back(second, first, third)
         check_a_move_is_never_out_of_range(first)
-        check_no_position_needs_the_leader_of_the_catalogue(third)
+        check_a_gateway_uses_another_raftd_while_its_own_hangs(second, first)
+        check_no_position_needs_the_leader_of_the_catalogue(third, first, second)
         check_a_partition_without_a_leader_holds_up_nothing(first, third)
         check_a_node_without_the_others(first, second)
     print("1 passed, 0 failed")
