@@ -136,7 +136,12 @@ spec:
     #|   args: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true",
     #|          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
     #|   ports: [{containerPort: 4222}, {containerPort: 9092}]
-    #|   livenessProbe: {httpGet: {path: /livez, port: 8620}, failureThreshold: 6}
+    #|   livenessProbe:
+    #|     httpGet: {path: /livez, port: 8620}
+    #|     periodSeconds: 2
+    #|     timeoutSeconds: 2
+    #|     failureThreshold: 5
+    #|     terminationGracePeriodSeconds: 1
     #|   resources: {limits: {memory: 1Gi}}
     #|   securityContext: *secure
     #|   volumeMounts: *volumes

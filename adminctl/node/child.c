@@ -75,6 +75,7 @@ bool child_hear(struct child *self)
     bool was_ready = self->ready;
     while ((size = recv(self->notify_fd, text, sizeof(text) - 1, 0)) > 0) {
         text[size] = 0;
+        self->silent_rounds = 0;
         /* A daemon that still waits for another daemon sends "READY=1" together with "STATUS=not
          * ready", so that a service manager does not give up. It is not ready, so ignore this. */
         if (strstr(text, "READY=1") != NULL && strstr(text, "STATUS=not ready") == NULL &&
@@ -138,7 +139,9 @@ static void child_exec(const struct child *self, const struct child_place *place
     }
     notify_name(self, notify, sizeof(notify));
     (void) setenv("NOTIFY_SOCKET", notify, 1);
-    (void) unsetenv("WATCHDOG_USEC");
+    (void) unsetenv("WATCHDOG_PID");
+    (void) snprintf(part, sizeof(part), "%d", self->has_watchdog ? CHILD_ROUND_MS * 1000 : 0);
+    (void) setenv("WATCHDOG_USEC", part, 1);
     (void) snprintf(instance, sizeof(instance), "%u", self->instance);
     char option_config[] = "--config"; /* execv does not take const strings */
     char option_instance[] = "--instance";

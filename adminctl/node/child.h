@@ -11,6 +11,7 @@ enum {
     CHILD_NAME_SIZE = 24,
     CHILD_ERROR_SIZE = 1024,
     CHILD_SETTING_SIZE = 96,
+    CHILD_ROUND_MS = 1000,
     CHILD_EXIT_USAGE = 2
 };
 
@@ -30,6 +31,8 @@ struct child {
     int notify_fd;              /* -1: never started */
     bool ready;
     bool was_ready;
+    bool has_watchdog;      /* set it before the start: the daemon reports twice in each round */
+    unsigned silent_rounds; /* since its last report; the supervisor counts them */
     /* fields for the supervisor: */
     bool is_wanted;
     bool is_stopping; /* the supervisor has asked the daemon to end */

@@ -1,6 +1,6 @@
 /* supervisor: the parent of a node's daemons. Owns their processes and the folder's lock (taken by
- * the caller). Restarts daemons that end, after a delay that grows if they end soon. Never touches
- * data. Single-threaded, because it forks.
+ * the caller). Restarts daemons that end, after a delay that grows if they end soon, and a gateway
+ * that hangs. Never touches data. Single-threaded, because it forks.
  *
  * The node needs the first instance of each daemon: if one of those never becomes ready, the
  * supervisor stops the node. If an additional frontd or routerd never becomes ready, it reports
@@ -33,6 +33,7 @@ enum {
     STOP_MS = 35000,   /* a little longer than a daemon's own drain_timeout */
     /* a daemon counts as failing after this many failed starts */
     FAILED_STARTS_MAX = 3,
+    SILENT_ROUNDS_MAX = 10, /* of the gateway, like WatchdogSec in its unit */
     CHILDREN = 4 + 2 * SCALE_MAX,
 };
 
@@ -47,6 +48,7 @@ struct supervisor {
     /* port of all frontds, set when the first one listens; "" before */
     char port[8];
     int signal_fd;
+    uint64_t round_at_ms; /* of the watchdog */
     bool stopping;
     bool reported;
     int exit;
@@ -309,6 +311,7 @@ static const char *setting_of(const struct supervisor *self, const struct child 
 static void start(struct supervisor *self, struct child *child)
 {
     char setting[CHILD_SETTING_SIZE];
+    child->has_watchdog = is_gateway(self, child);
     int result = child_start(child, &self->place, setting_of(self, child, setting));
     if (result < 0) {
         child->restart_at_ms = now_ms() + RESTART_DELAY_MAX_MS;
@@ -331,12 +334,33 @@ static void kill_overdue(struct child *child)
     child->kill_at_ms = UINT64_MAX;
 }
 
+/* Kafka's clients have no heartbeat: they wait for a gateway that hangs until their connections
+ * end. Rounds are counted instead of time, because this process may have stood still, too. Returns
+ * the time of the next round. */
+static uint64_t watch_gateway(struct supervisor *self, uint64_t now)
+{
+    if (now < self->round_at_ms) {
+        return self->round_at_ms;
+    }
+    for (size_t i = 0; i < CHILDREN; i++) {
+        struct child *child = &self->children[i];
+        if (child->has_watchdog && child->ready && !child->is_stopping &&
+            ++child->silent_rounds == SILENT_ROUNDS_MAX) {
+            log_warn("daemon hangs", "daemon=%s action=\"killed\"", child->name);
+            (void) kill(child->pid, SIGKILL);
+        }
+    }
+    self->round_at_ms = now + CHILD_ROUND_MS;
+    return self->round_at_ms;
+}
+
 /* Start and stop daemons that are due. Returns how long the next poll may wait. Frontds that are no
  * longer wanted all stop at the same time, so that their clients reconnect to those that stay. */
 static int tend(struct supervisor *self)
 {
     uint64_t now = now_ms();
-    uint64_t next = UINT64_MAX;
+    uint64_t next =
+        scale_has_gateway(&self->options->scale) ? watch_gateway(self, now) : UINT64_MAX;
     for (size_t i = CHILDREN; i-- > 0;) {
         struct child *child = &self->children[i];
         if (child->pid != 0 && !child->is_wanted && !child->is_stopping) {

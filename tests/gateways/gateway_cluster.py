@@ -6,15 +6,16 @@
             with cluster.cut(0, 1, 2): ...
 """
 
+import json
 import os
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from gateway_node import Node, run
+from gateway_node import Node, run, wait_for
 
 
 def enter_network() -> bool:
@@ -36,16 +37,21 @@ class Cluster:
         self.nodes: list[Node] = []
         bridge = "ip link add br0 type bridge; ip addr add 10.9.0.9/24 dev br0; ip link set br0 up"
         run("sh", "-ec", f"ip link set lo up; {bridge}")
+        self.options = options
+        self.networks = [self.make_network(stack, number) for number in (1, 2, 3, 4)]
         joining: list[str] = []
         for number in 1, 2, 3:
-            env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true"}
-            env["RAILGUN_FRONTD_TIMEOUTS_REQUEST"] = "2s"
-            env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] = f"10.9.0.{number}"
-            node = Node(*options, "--listen", "0.0.0.0", *joining, env=env)
-            node.prefix = self.make_network(stack, number)
-            self.nodes.append(stack.enter_context(node))
-            joining = joining or ["--join", node.adminctl("cluster", "token").strip()]
+            self.nodes.append(stack.enter_context(self.make_node(number, *joining)))
+            joining = joining or ["--join", self.nodes[0].adminctl("cluster", "token").strip()]
         self.wait_until_healthy()
+
+    def make_node(self, number: int, *joining: str) -> Node:
+        env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true"}
+        env["RAILGUN_FRONTD_TIMEOUTS_REQUEST"] = "2s"
+        env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] = f"10.9.0.{number}"
+        node = Node(*self.options, "--listen", "0.0.0.0", *joining, env=env)
+        node.prefix = self.networks[number - 1]
+        return node
 
     @staticmethod
     def make_network(stack: ExitStack, number: int) -> list[str]:
@@ -70,6 +76,34 @@ class Cluster:
         self.nodes[victim].up()
 
     @contextmanager
+    def restart(self, victim: int) -> Iterator[None]:
+        """Drain a node and stop it, as the manual says."""
+        node, other = self.nodes[victim], self.nodes[victim - 1]
+        other.adminctl("node", "drain", str(victim + 1))
+        node.adminctl("down")
+        yield
+        node.up()
+        other.adminctl("node", "undrain", str(victim + 1))
+
+    @contextmanager
+    def restart_gateway(self, victim: int) -> Iterator[None]:
+        node = self.nodes[victim]
+        starts = node.log().count('event="ready"')
+        node.kill("frontd-15", signal.SIGTERM)
+        wait_for(lambda: node.log().count('event="ready"') > starts)
+        yield
+
+    @contextmanager
+    def grow(self) -> Iterator[None]:
+        """Add a fourth node, and remove it afterwards."""
+        first = self.nodes[0]
+        with self.make_node(4, "--join", first.adminctl("cluster", "token").strip()):
+            self.wait_until_healthy()
+            yield
+            nodes = json.loads(first.adminctl("node", "ls", "-o", "json"))["nodes"]
+            first.adminctl("node", "remove", str(max(each["node"] for each in nodes)))
+
+    @contextmanager
     def hang(self, victim: int, daemon: str = "") -> Iterator[None]:
         def send(how: int) -> None:
             if daemon:
@@ -82,7 +116,8 @@ class Cluster:
         try:
             yield
         finally:
-            send(signal.SIGCONT)
+            with suppress(ProcessLookupError):  # a gateway that hangs is killed
+                send(signal.SIGCONT)
 
     @contextmanager
     def cut(self, victim: int, *others: int) -> Iterator[None]:

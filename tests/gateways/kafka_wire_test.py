@@ -174,11 +174,10 @@ def test_a_gateway_that_stood_still_drops_the_batches_that_waited(_: Node) -> No
     with Node("--kafka-port", "0", env={"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
         client = Client(node)
         wait_for(lambda: client.send(metadata.MetadataRequest[1](["t"])).receive().topics[0][3])
-        node.kill("frontd-15", signal.SIGSTOP)
-        time.sleep(3.2)  # the pause is what is tested
-        records = batch(b"old", producer=1, sequence=0)
-        client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, records)])]))
-        node.kill("frontd-15", signal.SIGCONT)
+        with node.hang_gateway():
+            time.sleep(3.2)  # the pause is what is tested
+            records = batch(b"old", producer=1, sequence=0)
+            client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, records)])]))
         assert client.input.read(1) == b""
         wait_for(lambda: Client(node).ask_records(0, t=0).records() == [(0, 0, [])])
 

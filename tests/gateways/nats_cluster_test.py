@@ -1,7 +1,6 @@
 """NATS core in a cluster of three nodes. Needs the ports 22000 to 22299."""
 
 import json
-import signal
 import socket
 import ssl
 import subprocess
@@ -123,14 +122,13 @@ def check_a_client_moves_on(nodes: list[Node]) -> None:
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         try:
             assert client.stdout and client.stdout.readline() == "ready\n"
-            nodes[1].kill("frontd-15", signal.SIGSTOP)
-            nodes[2].adminctl("down")
-            assert client.stdout.readline() == "ldm\n"
-            assert client.stdout.readline().strip() == nodes[0].address("nats")
-            assert "hi" in nodes[0].adminctl("req", "echo", "hi", "--timeout", "60s")
+            with nodes[1].hang_gateway():
+                nodes[2].adminctl("down")
+                assert client.stdout.readline() == "ldm\n"
+                assert client.stdout.readline().strip() == nodes[0].address("nats")
+                assert "hi" in nodes[0].adminctl("req", "echo", "hi", "--timeout", "60s")
         finally:
             client.kill()
-            nodes[1].kill("frontd-15", signal.SIGCONT)
 
 
 def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:

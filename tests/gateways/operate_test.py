@@ -10,7 +10,7 @@ import ssl
 import subprocess
 import tarfile
 import urllib.request
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
@@ -193,12 +193,14 @@ def test_a_gateway_that_hangs_or_cannot_start_again_is_reported(_: Node) -> None
         return result[0] == code and re.search(text, result[1]) is not None
 
     with Node("--nats-port", "7690", "--kafka-port", "7691") as node:
-        node.kill("frontd-15", signal.SIGSTOP)
-        try:
+        with node.hang_gateway():
             wait_for(lambda: says(5, "(?s)frontd-15 +down.*degraded: frontd-15.*answer", "status"))
             assert says(1, r"frontd-15 runs, but does not answer \(pid", "doctor")
-        finally:
-            node.kill("frontd-15", signal.SIGCONT)
+        with socket.create_connection(("127.0.0.1", 7691), PATIENCE) as client:
+            node.kill("frontd-15", signal.SIGSTOP)
+            with suppress(ConnectionResetError):  # the supervisor kills it, and starts another
+                assert client.recv(1) == b""
+        wait_for(lambda: node.log().count('event="starting"') == 2 and says(0, "", "status"))
         with socket.socket() as other:  # takes the port before the gateway starts again
             other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
             other.bind(("127.0.0.1", 7691))

@@ -4,6 +4,10 @@ livenessProbe:
   httpGet: {path: /livez, port: {{ . }}}
   failureThreshold: 6
   terminationGracePeriodSeconds: 160
+{{- include "railgun.readyProbes" . | nindent 0 }}
+{{- end }}
+
+{{- define "railgun.readyProbes" -}}
 readinessProbe:
   httpGet: {path: /readyz, port: {{ . }}}
 startupProbe:

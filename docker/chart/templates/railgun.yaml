@@ -218,7 +218,14 @@ spec:
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
           {{- if eq $role "gateway" }}
           ports: [{containerPort: 4222}, {containerPort: 9092}]
-          {{- include "railgun.probes" 8620 | nindent 10 }}
+          # Kafka's clients wait for a gateway that hangs until it is killed.
+          livenessProbe:
+            httpGet: {path: /livez, port: 8620}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 5
+            terminationGracePeriodSeconds: 1
+          {{- include "railgun.readyProbes" 8620 | nindent 10 }}
           {{- else }}
           ports:
             - containerPort: 7470
