@@ -205,7 +205,9 @@ int member_report(struct member *self, int result)
     int closed_code = atomic_load(&self->closed_code);
     if (result == RG_ERR_CLOSED && closed_code < 0) {
         return ctl_fail(self->ctl, closed_code,
-                        "the server closed the consumer: was the group or stream deleted?",
+                        closed_code == RG_ERR_TOO_LARGE
+                            ? "the next record is larger than limits.frame of frontd"
+                            : "the server closed the consumer: was the group or stream deleted?",
                         "consuming ended");
     }
     return result < 0

@@ -95,7 +95,7 @@ def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> No
         node.env["RAILGUN_FRONTD_LIMITS_FRAME"] = "8M"
         node.up()
         assert "limits.frame" in fails(node, "read", "t")
-        assert "TOO_LARGE" in fails(node, "consume", "t", "-g", "g", "-n", "1")
+        assert "limits.frame" in fails(node, "consume", "t", "-g", "g", "-n", "1")
         wait_for(lambda: Client(node).produce("t", batch(b"small"))[0] == 0)
         assert Client(node).produce("t", zeros(9 * MIB)) == (10, -1)
         assert int(shown(node, "t")["max.message.bytes"]) < 8 * MIB
