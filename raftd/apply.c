@@ -129,6 +129,9 @@ static void raftd_answer(struct raftd *self, uint64_t ticket, const struct catal
     case CATALOG_MODE:
         level_reply(self, ticket);
         break;
+    case CATALOG_ROSTER:
+        handle_revision(self, ticket);
+        break;
     case CATALOG_CLUSTER:
         handle_cluster_reply(self, ticket, outcome);
         break;

@@ -302,6 +302,9 @@ static void put_members(struct output *out, const Railgun__GroupInfo *info)
         output_number(out, "member", member->member);
         output_text(out, "consumer", span_of(member->consumer != NULL ? member->consumer : ""));
         output_text(out, "address", span_of(member->address != NULL ? member->address : ""));
+        if (member->partitions != NULL) {
+            output_text(out, "kafka_partitions", span_of(member->partitions));
+        }
         output_number(out, "in_flight", member->in_flight);
         output_number(out, "credit_messages", member->credit_messages);
         output_number_as(out, "credit_bytes", member->credit_bytes,

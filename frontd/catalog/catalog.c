@@ -42,6 +42,7 @@ struct catalog {
     struct hash *deleted;        /* by path: the stream with this name that was deleted last */
     struct hash64 *groups;       /* table of struct group by ID; owns them */
     struct catalog_exchanges *exchanges;
+    struct rosters rosters;
     struct users *users;
     uint64_t users_serial;
     struct cluster_mode mode;
@@ -67,6 +68,7 @@ struct catalog *catalog_new(void)
     self->by_log_group = hash64_new();
     self->groups = hash64_new();
     self->exchanges = catalog_exchanges_new();
+    self->rosters.by_key = hash_new();
     self->users = users_new();
     return self;
 }
@@ -145,6 +147,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->by_log_group);
     hash64_destroy(&catalog->groups);
     catalog_exchanges_destroy(&catalog->exchanges);
+    rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     mem_free(catalog);
 }
@@ -317,6 +320,7 @@ static void catalog_sweep(struct catalog *self)
         }
     }
     catalog_exchanges_sweep(self->exchanges, self->generation);
+    rosters_sweep(&self->rosters, self->generation, NULL, NULL);
 }
 
 static void catalog_drop_stream(struct catalog *self, uint64_t log_group)
@@ -365,6 +369,9 @@ static int catalog_apply_field(struct catalog *self, const struct pb_field *fiel
     }
     if (field->number == CATALOG_CHANGES__EXCHANGES_DELETED && field->type == PB_BYTES) {
         return catalog_exchanges_drop(self->exchanges, field->bytes);
+    }
+    if (field->number == CATALOG_CHANGES__ROSTERS && field->type == PB_BYTES) {
+        rosters_put(&self->rosters, field->bytes, self->generation);
     }
     if (field->number == CATALOG_CHANGES__USERS && field->type == PB_BYTES) {
         int result = users_set(self->users, field->bytes);
@@ -452,6 +459,11 @@ const struct users *catalog_users(const struct catalog *self)
 uint64_t catalog_users_serial(const struct catalog *self)
 {
     return self->users_serial;
+}
+
+const struct rosters *catalog_rosters(const struct catalog *self)
+{
+    return &self->rosters;
 }
 
 uint64_t catalog_revision(const struct catalog *self)

@@ -9,6 +9,7 @@
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/wire/mode.h"
+#include "common/wire/rosters.h"
 
 struct catalog;
 
@@ -70,6 +71,8 @@ bool catalog_is_known(const struct catalog *self);
 uint64_t catalog_revision(const struct catalog *self);
 
 const struct cluster_mode *catalog_mode(const struct catalog *self);
+
+const struct rosters *catalog_rosters(const struct catalog *self);
 
 /* The users of the cluster; never NULL. */
 const struct users *catalog_users(const struct catalog *self);

@@ -62,7 +62,7 @@ static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
     return broker;
 }
 
-static bool is_live(const struct frontd *frontd, uint32_t node)
+bool kafka_is_live(const struct frontd *frontd, uint32_t node)
 {
     int instance = presence_instance("frontd", frontd->name);
     int number = numbers_find(&frontd->frontds, name_make(node, (unsigned) instance));
@@ -120,10 +120,11 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
         uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
         char address[CLUSTER_CLIENT_SIZE];
         if (str_copy(address, sizeof(address), pb_find_bytes(node, CLUSTER_NODE__KAFKA)) == 0 &&
-            address[0] != '\0' && id != own_id(frontd) && (lists_all || is_live(frontd, id)) &&
+            address[0] != '\0' && id != own_id(frontd) &&
+            (lists_all || kafka_is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {
             brokers[count] = broker_at(call, id, address);
-            brokers[count++].is_out_of_reach = !is_live(frontd, id);
+            brokers[count++].is_out_of_reach = !kafka_is_live(frontd, id);
         }
     }
     qsort(brokers, count, sizeof(*brokers), compare_brokers);

@@ -16,6 +16,8 @@ struct kafka_broker {
  * with the call. A node that is cut off from most others also lists the brokers that are out of its
  * reach: clients should turn to those. */
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
+/* Is the broker of this other node live? */
+bool kafka_is_live(const struct frontd *frontd, uint32_t node);
 bool kafka_is_in_cluster(const struct frontd *frontd);
 /* Has this node of a cluster missed the stream's leader for longer than an election takes? The time
  * counts from the first call that finds none, and again after 10 s without a call. */

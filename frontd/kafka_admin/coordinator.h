@@ -73,6 +73,8 @@ struct kafka_member {
     struct group_waiter *waiter;
     uint64_t expires_ms; /* unless it waits */
     bool knows_id;
+    int32_t epoch; /* these two belong to the consumer protocol */
+    int32_t previous_epoch;
 };
 
 /* What the members of a group have last read or committed for a partition. See offsets.c. */
@@ -80,8 +82,11 @@ struct group_position {
     uint64_t log_group; /* of the stream */
     uint64_t floor;
     uint64_t settled; /* the floor without removed records, when they read it */
+    uint64_t key;
 };
+#define POSITION_UNKNOWN ((uint64_t) 1 << 63) /* this floor and higher ones are no offsets */
 
+/* These numbers are stored. */
 enum group_state { GROUP_PREPARING, GROUP_COMPLETING, GROUP_STABLE };
 
 /* A group exists while it has members. */
@@ -90,6 +95,7 @@ struct kafka_group {
     struct buf name;
     struct buf protocol;
     enum group_state state;
+    bool is_incremental; /* it uses the consumer protocol */
     int32_t generation;
     struct list members; /* the oldest first: the leader */
     size_t member_count;
@@ -116,7 +122,7 @@ int coordinator_leave(struct coordinator *self, const struct group_caller *who, 
 /* May the caller commit offsets? Without members, anybody may who names no generation. */
 int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
                              uint64_t now_ms);
-/* A new one is zeroed. NULL if the group has no members, or if there is no room. */
+/* A new one has only its key. NULL if the group has no members, or if there is no room. */
 struct group_position *coordinator_position(struct coordinator *self, struct span group,
                                             struct span stream);
 /* The client of a waiter is gone. `done` is not called. */

@@ -16,8 +16,8 @@
 
 /* --- coordinators and rights --- */
 
-/* Rendezvous hashing: when a broker comes or goes, only its own groups move. A node that is cut
- * off leaves all groups to the brokers that it does not reach. */
+/* A group with members stays with its broker while that is live. Otherwise rendezvous hashing
+ * decides. A node that is cut off leaves all groups to the brokers that it does not reach. */
 static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct span group)
 {
     size_t count = 0;
@@ -25,11 +25,13 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
     const struct kafka_broker *best = brokers;
     uint64_t seed = hash_bytes(group, hash_bytes(call->session->namespace_, 0));
     uint64_t highest = 0;
+    uint32_t last = handover_node(call->frontd, call->session->namespace_, group);
     for (size_t i = 0; i < count; i++) {
         uint8_t id[sizeof(uint64_t)];
         kafka_put_number(id, sizeof(id), brokers[i].id);
         uint64_t weight = hash_bytes(span_make(id, sizeof(id)), seed);
-        weight = weight >> 1 | (uint64_t) brokers[i].is_out_of_reach << 63;
+        weight = weight >> 2 | (uint64_t) (brokers[i].id == last) << 62 |
+                 (uint64_t) brokers[i].is_out_of_reach << 63;
         if (weight >= highest) {
             highest = weight;
             best = &brokers[i];
@@ -60,10 +62,35 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
         return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     }
     if (!coordinator_of(call, group)->is_self) {
-        coordinator_drop(admin_coordinator(call), group);
+        handover_drop(admin_handover(call), group);
         return KAFKA_NOT_COORDINATOR;
     }
+    handover_take(admin_handover(call), group);
     return 0;
+}
+
+static bool is_in_doubt(struct kafka_call *call, const struct group_caller *who)
+{
+    return who->member.size != 0 && !handover_is_claimed(admin_handover(call), who->group);
+}
+
+void groups_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next)
+{
+    if (!call->in.is_bad && is_in_doubt(call, who)) {
+        kafka_confirm_catalog(call, next);
+    } else {
+        next(call);
+    }
+}
+
+int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
+                        struct span *ret_native)
+{
+    int error = groups_check(call, who->group, ret_native);
+    /* Java's heartbeats fail on COORDINATOR_LOAD_IN_PROGRESS */
+    return error == 0 && !call->is_catalog_confirmed && is_in_doubt(call, who)
+               ? KAFKA_COORDINATOR_NOT_AVAILABLE
+               : error;
 }
 
 /* May the user do this with the group in at least one stream? Looks at *room streams at most. */
@@ -82,11 +109,11 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
     return may;
 }
 
-int groups_check_member(struct kafka_call *call, struct span group)
+int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
     size_t room = SIZE_MAX;
-    int error = groups_check(call, group, &native);
+    int error = groups_check_caller(call, who, &native);
     if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &room)) {
         const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
         audit_denial(call->session, &wish, "the user may consume no stream in this group");
@@ -144,12 +171,29 @@ static struct known_group *known_add(struct kafka_call *call, struct hash *known
     return group;
 }
 
+/* Load the groups of this broker whose members have not come here yet. */
+static void rosters_take(struct kafka_call *call)
+{
+    const struct hash *rosters = catalog_rosters(call->frontd->catalog)->by_key;
+    size_t cursor = 0;
+    for (const struct roster *each; (each = hash_next(rosters, &cursor)) != NULL;) {
+        struct buf name = {0};
+        foreign_name_decode(&name, name_path_name(each->key));
+        if (span_equal(name_path_namespace(each->key), call->session->namespace_) &&
+            coordinator_of(call, buf_span(&name))->is_self) {
+            handover_take(admin_handover(call), buf_span(&name));
+        }
+        buf_release(&name);
+    }
+}
+
 struct hash *groups_known(struct kafka_call *call)
 {
     struct catalog *catalog = call->frontd->catalog;
     const struct coordinator *coordinator = admin_coordinator(call);
     const struct span all = {0};
     struct hash *known = hash_new();
+    rosters_take(call);
     /* in order of stream, so that the partitions of a topic follow each other */
     for (const struct catalog_group *group =
              catalog_next_group(catalog, call->session->namespace_, all, all, all, all);

@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/foreign_name.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/session/audit.h"
@@ -17,6 +18,7 @@
 
 enum {
     TICK_MS = 100,
+    ADOPT_MS = 10000,
     PAUSE_MS = 1500, /* after so long, other brokers may take this one for dead */
 };
 
@@ -26,12 +28,14 @@ struct kafka_admin {
     struct loop *loop;
     struct hash *namespaces;
     struct wheel_timer timer;
+    struct wheel_timer adopt_timer;
     bool was_cut_off;
 };
 
 struct namespace_groups {
     struct buf name;
     struct coordinator *coordinator;
+    struct handover *handover;
 };
 
 /* --- coordinators --- */
@@ -39,6 +43,7 @@ struct namespace_groups {
 static void namespace_remove(struct kafka_admin *self, struct namespace_groups *groups)
 {
     (void) hash_remove(self->namespaces, buf_span(&groups->name));
+    handover_destroy(&groups->handover);
     coordinator_destroy(&groups->coordinator);
     buf_release(&groups->name);
     mem_free(groups);
@@ -48,14 +53,17 @@ static void tick(struct wheel_timer *timer, void *ud)
 {
     struct kafka_admin *self = ud;
     size_t cursor = 0;
-    /* The groups may have had another coordinator meanwhile: their members must join again. */
+    /* The groups may have had another coordinator meanwhile: begin with their rosters again. */
     bool is_cut_off = to_logd_is_cut_off(self->frontd->logd);
     bool was_away =
         (is_cut_off && !self->was_cut_off) ||
         (kafka_is_in_cluster(self->frontd) && loop_now_ms(self->loop) > timer->due_ms + PAUSE_MS);
     self->was_cut_off = is_cut_off;
     for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
-        if (was_away || !coordinator_tick(each->coordinator, loop_now_ms(self->loop))) {
+        bool has_members =
+            !was_away && coordinator_tick(each->coordinator, loop_now_ms(self->loop));
+        bool has_rosters = !was_away && handover_tick(each->handover);
+        if (!has_members && !has_rosters) {
             namespace_remove(self, each);
         }
     }
@@ -64,20 +72,50 @@ static void tick(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct coordinator *admin_coordinator(const struct kafka_call *call)
+static struct namespace_groups *namespace_of(struct kafka_admin *self, struct span name)
 {
-    struct kafka_admin *self = call->part;
-    struct namespace_groups *groups = hash_get(self->namespaces, call->session->namespace_);
+    struct namespace_groups *groups = hash_get(self->namespaces, name);
     if (groups == NULL) {
         groups = MEM_NEW(struct namespace_groups);
         groups->coordinator = coordinator_new();
-        buf_append(&groups->name, call->session->namespace_);
+        buf_append(&groups->name, name);
+        groups->handover = handover_new(self->frontd, buf_span(&groups->name), groups->coordinator);
         (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
     }
     if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(self->loop, &self->timer, TICK_MS);
     }
-    return groups->coordinator;
+    return groups;
+}
+
+struct coordinator *admin_coordinator(const struct kafka_call *call)
+{
+    return namespace_of(call->part, call->session->namespace_)->coordinator;
+}
+
+struct handover *admin_handover(const struct kafka_call *call)
+{
+    return namespace_of(call->part, call->session->namespace_)->handover;
+}
+
+/* Take the groups that no gateway holds, so that members expire even if nobody asks for them. */
+static void adopt(struct wheel_timer *timer, void *ud)
+{
+    struct kafka_admin *self = ud;
+    const struct frontd *frontd = self->frontd;
+    const struct hash *rosters = catalog_rosters(frontd->catalog)->by_key;
+    bool may = !frontd->is_draining && !to_logd_is_cut_off(frontd->logd);
+    size_t cursor = 0;
+    for (const struct roster *each; may && (each = hash_next(rosters, &cursor)) != NULL;) {
+        if (each->node == frontd->node || !kafka_is_live(frontd, each->node)) {
+            struct buf name = {0};
+            foreign_name_decode(&name, name_path_name(each->key));
+            handover_take(namespace_of(self, name_path_namespace(each->key))->handover,
+                          buf_span(&name));
+            buf_release(&name);
+        }
+    }
+    loop_timer_start(self->loop, timer, ADOPT_MS);
 }
 
 static uint64_t read_members(void *ud)
@@ -200,6 +238,8 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
     self->loop = frontd->loop;
     self->namespaces = hash_new();
     wheel_timer_init(&self->timer, tick, self);
+    wheel_timer_init(&self->adopt_timer, adopt, self);
+    loop_timer_start(self->loop, &self->adopt_timer, ADOPT_MS);
     metrics_gauge(daemon_metrics(frontd->context), "railgun_kafka_group_members", read_members,
                   self);
     return &self->part;
@@ -213,6 +253,7 @@ void kafka_admin_free(void *state)
         namespace_remove(admin, each);
     }
     wheel_cancel(loop_wheel(admin->loop), &admin->timer);
+    wheel_cancel(loop_wheel(admin->loop), &admin->adopt_timer);
     hash_destroy(&admin->namespaces);
     mem_free(admin);
 }

@@ -8,6 +8,7 @@ struct waiting_call {
     struct group_waiter waiter; /* must come first */
     struct kafka_call *call;
     struct span member;
+    size_t begin; /* of the reply's body */
 };
 
 static uint64_t now_of(const struct kafka_call *call)
@@ -25,9 +26,28 @@ static struct group_waiter *waiter_new(struct kafka_call *call, const struct gro
     struct waiting_call *waiting = KAFKA_NEW(call, 1, struct waiting_call);
     waiting->call = call;
     waiting->member = who->member;
+    waiting->begin = call->out.bytes.size;
     call->state = &waiting->waiter;
     call->on_end = waiting_end;
     return &waiting->waiter;
+}
+
+static void waiting_fail(struct kafka_call *call, int error)
+{
+    struct group_waiter *waiter = call->state;
+    waiter->done(waiter, error, NULL);
+}
+
+/* A member is only told what the next coordinator will know. */
+static void waiting_reply(const struct group_waiter *waiter, const struct kafka_member *member)
+{
+    const struct waiting_call *waiting = (const struct waiting_call *) waiter;
+    if (member == NULL) {
+        kafka_reply(waiting->call);
+    } else {
+        handover_reply(admin_handover(waiting->call), buf_span(&member->group->name), waiting->call,
+                       waiting->begin, waiting_fail);
+    }
 }
 
 static void join_done(struct group_waiter *waiter, int error, const struct kafka_member *member)
@@ -61,10 +81,10 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
                         PUT_BYTES(BYTES, coordinator_metadata(each)), PUT_TAGS());
         }
     }
-    kafka_reply(waiting->call);
+    waiting_reply(waiter, member);
 }
 
-void admin_join_group(struct kafka_call *call)
+static void join_begin(struct kafka_call *call)
 {
     struct group_caller who = {0};
     struct group_join join = {.client = call->client_id, .takes_id_first = call->in.version >= 4};
@@ -85,12 +105,21 @@ void admin_join_group(struct kafka_call *call)
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = join_done;
     int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL
-                                                  : groups_check_member(call, who.group);
+                                                  : groups_check_member(call, &who);
     if (error != 0) {
         join_done(waiter, error, NULL);
     } else {
         coordinator_join(admin_coordinator(call), &who, &join, waiter, now_of(call));
     }
+}
+
+void admin_join_group(struct kafka_call *call)
+{
+    struct kafka_in in = call->in;
+    struct group_caller who = {0};
+    KAFKA_READ(&in, GET_BYTES(STRING, &who.group), SKIP(I32), SKIP(I32, .since = 1),
+               GET_BYTES(STRING, &who.member));
+    groups_await(call, &who, join_begin);
 }
 
 static void sync_done(struct group_waiter *waiter, int error, const struct kafka_member *member)
@@ -107,7 +136,7 @@ static void sync_done(struct group_waiter *waiter, int error, const struct kafka
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error),
                 PUT_BYTES(NULLABLE, type, .since = 5), PUT_BYTES(NULLABLE, protocol, .since = 5),
                 PUT_BYTES(BYTES, assignment));
-    kafka_reply(call);
+    waiting_reply(waiter, member);
 }
 
 static struct group_caller caller_read(struct kafka_in *in)
@@ -118,7 +147,7 @@ static struct group_caller caller_read(struct kafka_in *in)
     return who;
 }
 
-void admin_sync_group(struct kafka_call *call)
+static void sync_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
     struct span native;
@@ -132,7 +161,7 @@ void admin_sync_group(struct kafka_call *call)
     }
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = sync_done;
-    int error = groups_check(call, who.group, &native);
+    int error = groups_check_caller(call, &who, &native);
     if (error != 0) {
         sync_done(waiter, error, NULL);
     } else {
@@ -141,16 +170,30 @@ void admin_sync_group(struct kafka_call *call)
     }
 }
 
-void admin_heartbeat(struct kafka_call *call)
+void admin_sync_group(struct kafka_call *call)
+{
+    struct kafka_in in = call->in;
+    const struct group_caller who = caller_read(&in);
+    groups_await(call, &who, sync_begin);
+}
+
+static void heartbeat_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
     struct span native;
-    int error = groups_check(call, who.group, &native);
+    int error = groups_check_caller(call, &who, &native);
     if (error == 0) {
         error = coordinator_heartbeat(admin_coordinator(call), &who, now_of(call));
     }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error));
     kafka_reply(call);
+}
+
+void admin_heartbeat(struct kafka_call *call)
+{
+    struct kafka_in in = call->in;
+    const struct group_caller who = caller_read(&in);
+    groups_await(call, &who, heartbeat_begin);
 }
 
 void admin_leave_group(struct kafka_call *call)
@@ -159,8 +202,9 @@ void admin_leave_group(struct kafka_call *call)
     int64_t count = 0;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &who.group),
                GET_BYTES(STRING, &who.member, .before = 3), GET(ARRAY, &count, .since = 3));
+    const struct group_caller anybody = {.group = who.group}; /* a leave does not wait */
     int error = count > COORDINATOR_MEMBERS_MAX ? KAFKA_INVALID_REQUEST
-                                                : groups_check_member(call, who.group);
+                                                : groups_check_member(call, &anybody);
     if (error == 0 && call->in.version < 3) {
         error = coordinator_leave(admin_coordinator(call), &who, now_of(call));
     }
@@ -176,5 +220,6 @@ void admin_leave_group(struct kafka_call *call)
         KAFKA_WRITE(&call->out, PUT_BYTES(STRING, who.member), PUT_BYTES(NULLABLE, who.instance),
                     PUT(I16, error), PUT_TAGS());
     }
+    handover_hurry(admin_handover(call), who.group);
     kafka_reply(call);
 }

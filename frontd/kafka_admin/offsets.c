@@ -16,7 +16,7 @@
 
 #define KEEP_FLOOR UINT64_MAX
 /* in a group_position */
-#define UNKNOWN  ((uint64_t) 1 << 63)
+#define UNKNOWN  POSITION_UNKNOWN
 #define UNREAD   (UNKNOWN + 1) /* the members have not asked for it */
 #define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream */
 
@@ -40,7 +40,7 @@ static struct group_position *position_of(struct kafka_call *call,
         coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
     buf_release(&name);
     if (position != NULL && position->log_group == 0) {
-        *position = (struct group_position){stream->log_group, UNREAD, UNKNOWN};
+        *position = (struct group_position){stream->log_group, UNREAD, UNKNOWN, position->key};
     } else if (position != NULL && position->log_group != stream->log_group) {
         position->floor = REPLACED;
     }
@@ -62,6 +62,14 @@ static void position_read(struct span answer, struct group_position *position)
 struct commit {
     struct partitions list;
     struct group_caller who;
+    struct recheck *rechecks;
+};
+
+/* A member's commit of a partition whose floor was found to be this one. See handover.h, rule 6. */
+struct recheck {
+    struct recheck *next;
+    struct partition *partition;
+    uint64_t floor;
 };
 
 static void commit_read(struct kafka_in *in, struct partition *partition)
@@ -125,7 +133,7 @@ static void commit_outside(struct kafka_call *call, void *ud, const struct kafka
 static int commit_check(struct kafka_call *call, struct span *ret_native)
 {
     const struct commit *self = call->state;
-    int error = groups_check(call, self->who.group, ret_native);
+    int error = groups_check_caller(call, &self->who, ret_native);
     return error != 0 ? error
                       : coordinator_check_commit(admin_coordinator(call), &self->who,
                                                  loop_now_ms(call->frontd->loop));
@@ -153,6 +161,7 @@ static void commit_refuse(struct kafka_call *call, struct partition *partition)
  * meanwhile, the partition may have got another owner. */
 static void commit_described(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
+    struct commit *self = call->state;
     struct partition *partition = ud;
     bool has_failed = answer->error != 0 && answer->error != ERR_NOT_FOUND;
     partition->error =
@@ -173,6 +182,10 @@ static void commit_described(struct kafka_call *call, void *ud, const struct kaf
     if (known != NULL && known->floor != UNREAD &&
         (known->floor == REPLACED || (!is_committed && now.settled != known->settled))) {
         commit_refuse(call, partition);
+    } else if (self->who.member.size != 0 && handover_is_on(call->frontd)) {
+        struct recheck *recheck = KAFKA_NEW(call, 1, struct recheck);
+        *recheck = (struct recheck){self->rechecks, partition, now.floor};
+        self->rechecks = recheck;
     } else {
         commit_try(call, partition, now.floor);
     }
@@ -202,33 +215,50 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_a
 static void commit_begin(struct kafka_call *call, struct partition *partition)
 {
     const struct group_position *known = position_of(call, partition);
-    if (known == NULL || known->floor == UNREAD) {
+    if (((const struct commit *) call->state)->who.member.size == 0) {
         commit_try(call, partition, UNKNOWN);
-    } else if (known->floor < UNKNOWN && partition->number >= 0) {
+    } else if (known != NULL && known->floor < UNKNOWN && partition->number >= 0) {
         commit_try(call, partition, known->floor);
     } else {
         commit_describe(call, partition);
     }
 }
 
+static kafka_step_fn commit_reply;
+
+static void commit_recheck(struct kafka_call *call)
+{
+    struct commit *self = call->state;
+    struct span native;
+    int error = call->is_catalog_confirmed ? commit_check(call, &native)
+                                           : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    for (const struct recheck *each = self->rechecks; each != NULL; each = each->next) {
+        each->partition->error = error;
+        if (error == 0) { /* logd begins a group that was never used at the wanted floor */
+            commit_try(call, each->partition,
+                       each->floor == UNKNOWN ? (uint64_t) each->partition->number : each->floor);
+        }
+    }
+    self->rechecks = NULL;
+    kafka_then(call, commit_reply);
+}
+
 static void commit_reply(struct kafka_call *call)
 {
     const struct commit *self = call->state;
+    if (self->rechecks != NULL) {
+        kafka_confirm_catalog(call, commit_recheck);
+        return;
+    }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
     partitions_write(&call->out, &self->list, partition_write_error);
     kafka_reply(call);
 }
 
-void admin_offset_commit(struct kafka_call *call)
+static void commit_all(struct kafka_call *call)
 {
-    struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
-    struct group_caller *who = &self->who;
+    const struct commit *self = call->state;
     struct span native = {0};
-    who->generation = -1;
-    KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation, .since = 1),
-               GET_BYTES(STRING, &who->member, .since = 1),
-               GET_BYTES(NULLABLE, &who->instance, .since = 7), SKIP(I64, .since = 2, .before = 5));
-    (void) partitions_read(call, &self->list, commit_read);
     int error = commit_check(call, &native);
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
@@ -238,6 +268,18 @@ void admin_offset_commit(struct kafka_call *call)
         }
     }
     kafka_then(call, commit_reply);
+}
+
+void admin_offset_commit(struct kafka_call *call)
+{
+    struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
+    struct group_caller *who = &self->who;
+    who->generation = -1;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation, .since = 1),
+               GET_BYTES(STRING, &who->member, .since = 1),
+               GET_BYTES(NULLABLE, &who->instance, .since = 7), SKIP(I64, .since = 2, .before = 5));
+    (void) partitions_read(call, &self->list, commit_read);
+    groups_await(call, who, commit_all);
 }
 
 /* --- OffsetFetch --- */

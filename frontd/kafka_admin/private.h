@@ -3,7 +3,7 @@
 #define FRONTD_KAFKA_ADMIN_PRIVATE_H
 
 #include "frontd/kafka/topics.h"
-#include "frontd/kafka_admin/coordinator.h"
+#include "frontd/kafka_admin/handover.h"
 
 enum {
     ADMIN_PARTITIONS_MAX = 20000, /* that one request may be about */
@@ -15,6 +15,7 @@ enum {
 
 /* The coordinator of the client's namespace. Valid during this turn. */
 struct coordinator *admin_coordinator(const struct kafka_call *call);
+struct handover *admin_handover(const struct kafka_call *call);
 /* False for a client that had to log in and did not. */
 bool admin_has_rights(const struct kafka_call *call);
 bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
@@ -69,8 +70,13 @@ struct known_group {
 struct hash *groups_known(struct kafka_call *call);
 /* Can this broker answer about the group? Returns an error, or 0 and the native name. */
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native);
-/* Like groups_check, and the user must be allowed to consume some stream in this group. */
-int groups_check_member(struct kafka_call *call, struct span group);
+/* Call `next`, now or later, when this broker can tell whether the caller is a member. */
+void groups_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next);
+/* Like groups_check, for the `next` of groups_await. */
+int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
+                        struct span *ret_native);
+/* The same, and the user must be allowed to consume some stream in this group. */
+int groups_check_member(struct kafka_call *call, const struct group_caller *who);
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */
 int groups_error_of(int error);
 

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/cluster.h"
@@ -41,7 +42,8 @@ static void describe_send(struct request *request, uint32_t field, struct span n
     size_t info = pb_begin(&body, field);
     size_t start = body.size;
     buf_append(&body, buf_span(&request->keep));
-    answer_append_without(&body, numbers, fields_known(buf_span(&request->keep)));
+    uint64_t from_both = field == DESCRIBE_OK__GROUP ? UINT64_C(1) << GROUP_INFO__MEMBERS : 0;
+    answer_append_without(&body, numbers, fields_known(buf_span(&request->keep)) & ~from_both);
     struct span whole = span_make(body.data + start, body.size - start);
     if (field == DESCRIBE_OK__GROUP && pushes_is_in_spec(pb_find_bytes(whole, GROUP_INFO__SPEC)) &&
         pb_find_bytes(whole, GROUP_INFO__PUSH_STATE).size == 0) {
@@ -187,6 +189,43 @@ static void group_head(struct buf *out, const struct catalog_stream *stream,
     locked_append(out, GROUP_INFO__LOCKED, group->message, CATALOG_GROUP__LOCKED);
 }
 
+/* The members of the Kafka group of this name that read the stream's topic, or nothing at all. */
+static void kafka_members_append(struct buf *out, const struct frontd *frontd,
+                                 const struct catalog_stream *stream, struct span group)
+{
+    uint8_t room[NAME_PATH_SIZE_MAX];
+    const struct roster *roster = hash_get(catalog_rosters(frontd->catalog)->by_key,
+                                           name_path(stream->namespace_, group, room));
+    struct span rest = roster != NULL ? buf_span(&roster->message) : span_of("");
+    struct span member;
+    for (uint64_t number = 1; pb_next_bytes(&rest, CATALOG_ROSTER__MEMBERS, &member); number++) {
+        struct span partitions = span_of("");
+        bool is_idle = true;
+        for (struct span topic, topics = member;
+             pb_next_bytes(&topics, ROSTER_MEMBER__TOPICS, &topic);) {
+            struct span name = pb_find_bytes(topic, ROSTER_TOPIC__NAME);
+            struct span its = pb_find_bytes(topic, ROSTER_TOPIC__PARTITIONS);
+            is_idle &= its.size == 0;
+            if (span_begins_with(stream->name, name) &&
+                (name.size == stream->name.size ||
+                 span_begins_with(
+                     span_make(stream->name.data + name.size, stream->name.size - name.size),
+                     span_of("._p")))) {
+                partitions = its;
+            }
+        }
+        if (is_idle || partitions.size != 0) {
+            size_t info = pb_begin(out, GROUP_INFO__MEMBERS);
+            pb_append_varint(out, MEMBER_INFO__MEMBER, number);
+            pb_append_bytes(out, MEMBER_INFO__CONSUMER,
+                            pb_find_bytes(member, ROSTER_MEMBER__CLIENT));
+            pb_append_bytes(out, MEMBER_INFO__ADDRESS, pb_find_bytes(member, ROSTER_MEMBER__HOST));
+            pb_append_bytes(out, MEMBER_INFO__PARTITIONS, partitions);
+            pb_end(out, info);
+        }
+    }
+}
+
 /* Find a group in the catalogue. *ret_group is NULL for a group that may be in memory only. Returns
  * 0, or 1 if the request was refused and answered. */
 static int find_group(struct session *self, const struct frame_view *view,
@@ -239,6 +278,9 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         group_ref(&ref, group, name);
         group_head(&request->keep, stream, group);
         pushes_append_info(frontd, stream, group, &request->keep);
+        if (frontd->ports == NULL) { /* gateways ask in order to find native consumers */
+            kafka_members_append(&request->keep, frontd, stream, name);
+        }
     } else {
         request->number = DESCRIBE_OK__STREAM;
         stream_head(&request->keep, stream);

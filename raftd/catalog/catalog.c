@@ -19,6 +19,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->groups_by_id = hash64_new();
     self->exchanges = hash_new();
     self->endpoints = hash_new();
+    self->rosters.by_key = hash_new();
     self->users = users_new();
     self->mode.level = CLUSTER_LEVEL_OLDEST;
     self->next_log_group = CATALOG_LOG_GROUP_FIRST;
@@ -59,6 +60,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->streams_by_group);
     hash_destroy(&catalog->streams);
     mem_free(catalog->nodes);
+    rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     MEM_FREE(*self);
 }
@@ -597,7 +599,7 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->delete_ != NULL) + (command->endpoint != NULL) +
                 (command->undelete != NULL) + (command->reap != NULL) + (command->lock != NULL) +
                 (command->lost != NULL) + (command->cluster != NULL) + (command->access != NULL) +
-                (command->replicas != NULL) + (command->mode != NULL);
+                (command->replicas != NULL) + (command->mode != NULL) + command->has_roster;
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -650,6 +652,14 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
     if (command->mode != NULL) {
         outcome->command = CATALOG_MODE;
         return catalog_apply_mode(self, command->mode);
+    }
+    if (command->has_roster) {
+        struct span change = span_make(command->roster.data, command->roster.len);
+        outcome->command = CATALOG_ROSTER;
+        if (rosters_accept(&self->rosters, change)) {
+            catalog_put_roster(self, change);
+        }
+        return 0;
     }
     outcome->command = CATALOG_ENDPOINT;
     return catalog_apply_endpoint(self, command->endpoint, &outcome->error);

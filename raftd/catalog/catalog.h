@@ -44,6 +44,7 @@ enum catalog_change_kind {
     CATALOG_NODES_CHANGED, /* see catalog_nodes */
     CATALOG_USERS_CHANGED, /* see catalog_users */
     CATALOG_MODE_CHANGED,  /* see catalog_mode */
+    CATALOG_ROSTER_CHANGED,
 };
 struct catalog_change {
     enum catalog_change_kind kind;
@@ -52,6 +53,7 @@ struct catalog_change {
     const struct catalog_exchange *exchange;
     const struct catalog_endpoint *endpoint;
     struct span user_change; /* a UserChange; empty: all users and quotas were replaced */
+    struct span roster;      /* a CatalogRoster */
 };
 typedef void catalog_change_fn(void *ud, const struct catalog_change *change);
 
@@ -136,6 +138,7 @@ enum catalog_command {
     CATALOG_ACCESS,
     CATALOG_REPLICAS,
     CATALOG_MODE,
+    CATALOG_ROSTER,
     CATALOG_NOTHING, /* the empty command */
 };
 
@@ -185,6 +188,7 @@ int catalog_restore_stream(struct catalog *self, struct span message);
 int catalog_restore_group(struct catalog *self, struct span message);
 int catalog_restore_exchange(struct catalog *self, struct span message);
 int catalog_restore_endpoint(struct catalog *self, struct span message);
+int catalog_restore_roster(struct catalog *self, struct span message);
 int catalog_restore_state(struct catalog *self, struct span message);
 /* Append the CatalogState to save. */
 void catalog_pack_state(const struct catalog *self, struct buf *out);

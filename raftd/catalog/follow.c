@@ -230,6 +230,9 @@ static int follow_field(struct catalog *self, const struct pb_field *field)
         return follow_users(self, field->bytes);
     case CATALOG_CHANGES__MODE:
         return follow_mode(self, field->bytes);
+    case CATALOG_CHANGES__ROSTERS:
+        catalog_put_roster(self, field->bytes);
+        return 0;
     case CATALOG_CHANGES__STREAMS_DELETED:
         if ((object = hash64_get(self->streams_by_group, field->value)) != NULL) {
             catalog_drop_stream(self, (struct catalog_stream *) object);
@@ -272,6 +275,7 @@ static void follow_sweep(struct catalog *self)
             catalog_drop_exchange(self, exchange);
         }
     }
+    rosters_sweep(&self->rosters, self->snapshot, catalog_tell_roster, self);
 }
 
 int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snapshot)

@@ -5,6 +5,7 @@
 #include "common/access/users.h"
 #include "common/base/hash.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/rosters.h"
 #include "raftd/catalog/catalog.h"
 
 struct catalog {
@@ -23,6 +24,7 @@ struct catalog {
     Railgun__CatalogNumbers lost;
     struct cluster_table *nodes; /* NULL: the cluster was never opened to a second node */
     struct users *users;
+    struct rosters rosters;
     struct cluster_mode mode;
     bool follows;      /* filled by catalog_follow, not by commands */
     bool in_snapshot;  /* a snapshot is being received */
@@ -51,6 +53,9 @@ struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct 
 void catalog_set_nodes(struct catalog *self, struct cluster_table *table);
 
 void catalog_tell(const struct catalog *self, const struct catalog_change *change);
+void catalog_tell_roster(void *catalog, struct span change);
+/* Store or remove a roster, and call on_change. */
+void catalog_put_roster(struct catalog *self, struct span change);
 void catalog_tell_mode(const struct catalog *self);
 
 /* Add an object whose key is new. Takes ownership of it. Deleted streams and their groups are added

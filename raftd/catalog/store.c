@@ -20,7 +20,8 @@ enum catalog_store_table {
     STORE_EXCHANGES, /* key -> CatalogExchange */
     /* key -> CatalogEndpoint. At level 3 also "/users/N" -> CatalogChanges: the first has all
      * users, the others have later changes. With a table of their own, each upgrade would rebuild
-     * the database; and version 0.1.0 aborts at a second row beside the state. */
+     * the database; and version 0.1.0 aborts at a second row beside the state. At level 4
+     * also "/roster/KEY" -> CatalogRoster. */
     STORE_ENDPOINTS,
     STORE_STATE, /* "state" -> CatalogState, with the applied index */
     STORE_TABLE_COUNT
@@ -29,6 +30,7 @@ static const char *const catalog_store_names[STORE_TABLE_COUNT + 1] = {
     "streams", "groups", "exchanges", "endpoints", "state", NULL};
 static const char CATALOG_STORE_STATE_KEY[] = "state";
 static const char CATALOG_STORE_USERS_KEY[] = "/users/";
+static const char CATALOG_STORE_ROSTER_KEY[] = "/roster/";
 
 struct catalog_store {
     struct bdb *bdb;
@@ -94,6 +96,8 @@ static int catalog_store_load_one(void *ud, struct span key, struct span value)
         loading->store->user_rows++;
         loading->store->user_bytes += value.size;
         loading->error = catalog_restore_users(loading->catalog, value);
+    } else if (span_begins_with(key, span_of(CATALOG_STORE_ROSTER_KEY))) {
+        loading->error = catalog_restore_roster(loading->catalog, value);
     } else {
         loading->error = loading->restore(loading->catalog, value);
     }
@@ -258,6 +262,17 @@ static int catalog_store_move(struct catalog_store *self, const struct catalog_s
     return error;
 }
 
+static int catalog_store_put_roster(struct catalog_store *self, struct span change)
+{
+    struct bdb_table *table = self->tables[STORE_ENDPOINTS];
+    buf_reset(&self->key);
+    buf_append_text(&self->key, CATALOG_STORE_ROSTER_KEY);
+    buf_append(&self->key, pb_find_bytes(change, CATALOG_ROSTER__KEY));
+    return pb_find_varint(change, CATALOG_ROSTER__VERSION) != 0
+               ? bdb_put(table, self->txn, buf_span(&self->key), change)
+               : bdb_delete(table, self->txn, buf_span(&self->key));
+}
+
 static int catalog_store_write(struct catalog_store *self, const struct catalog_change *change)
 {
     int error = catalog_store_begin(self);
@@ -288,6 +303,8 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
         catalog_endpoint_pack(change->endpoint, &self->packed);
         return bdb_put(self->tables[STORE_ENDPOINTS], self->txn, span_of(change->endpoint->key),
                        buf_span(&self->packed));
+    case CATALOG_ROSTER_CHANGED:
+        return catalog_store_put_roster(self, change->roster);
     case CATALOG_USERS_CHANGED:
         self->users_are_replaced = self->users_are_replaced || change->user_change.size == 0;
         pb_append_bytes(&self->user_changes, CATALOG_CHANGES__USER_CHANGES, change->user_change);

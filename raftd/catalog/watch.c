@@ -191,6 +191,9 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         catalog_endpoint_pack(change->endpoint, &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__ENDPOINTS, buf_span(&self->item));
         break;
+    case CATALOG_ROSTER_CHANGED:
+        pb_append_bytes(&to->content, CATALOG_CHANGES__ROSTERS, change->roster);
+        break;
     case CATALOG_NODES_CHANGED:
         cluster_table_write(catalog_nodes(self->catalog), false, &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__CLUSTER, buf_span(&self->item));

@@ -44,7 +44,10 @@ void handle_request(struct raftd *self, const struct bus_message *message)
         handle_cluster(self, message);
         break;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION:
-        handle_revision(self, message);
+        handle_revision(self, message->ticket);
+        break;
+    case RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER:
+        handle_roster(self, message);
         break;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN:
         (void) handle_sign(self, message); /* as the leader, this node always answers */

@@ -85,7 +85,10 @@ int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t 
 void handle_replicas_reply(struct raftd *self, uint64_t ticket,
                            const struct catalog_outcome *outcome);
 
-void handle_revision(struct raftd *self, const struct bus_message *message);
+void handle_roster(struct raftd *self, const struct bus_message *message);
+
+/* Answer with the present revision. */
+void handle_revision(struct raftd *self, uint64_t ticket);
 void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message);
 
 #endif

@@ -41,12 +41,12 @@ static int handle_watch_lost(struct raftd *self, Railgun__CatalogNumbers *known)
     return ERR_AGAIN;
 }
 
-void handle_revision(struct raftd *self, const struct bus_message *message)
+void handle_revision(struct raftd *self, uint64_t ticket)
 {
     Railgun__CatalogWatchOk ok = RAILGUN__CATALOG_WATCH_OK__INIT;
     ok.has_revision = 1;
     ok.revision = catalog_revision(raftd_catalog(self));
-    (void) handle_answer(self, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, 0,
+    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, 0,
                          &ok.base); /* the sender may be gone */
 }
 

@@ -9,10 +9,13 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/tails.h"
 #include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/kafka_admin/private.h"
+#include "frontd/kafka_admin/saved.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -141,6 +144,27 @@ bool kafka_is_in_cluster(const struct frontd *frontd)
     return frontd == NULL;
 }
 
+bool kafka_is_live(const struct frontd *frontd, uint32_t node)
+{
+    return frontd->node == node;
+}
+
+/* The catalogue here has no level for rosters. */
+bool to_raftd_has_room(struct to_raftd *self)
+{
+    return self != NULL;
+}
+
+void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type, struct span meta)
+{
+    INVARIANT(self != NULL && request != NULL && type != 0 && meta.size != 0);
+}
+
+void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revision)
+{
+    INVARIANT(self != NULL && request != NULL && revision != 0);
+}
+
 bool to_logd_is_cut_off(const struct to_logd *self)
 {
     return self != NULL;
@@ -240,6 +264,27 @@ static void call_end(struct fake_call *self)
     buf_release(&self->open.call.out.bytes);
 }
 
+/* Each group must load from its roster as it was. And the input is loaded as a saved state. */
+static void group_move(const struct coordinator *from, struct span state)
+{
+    struct coordinator *to = coordinator_new();
+    struct buf roster = {0};
+    size_t cursor = 0;
+    for (const struct kafka_group *each; (each = coordinator_walk(from, &cursor)) != NULL;) {
+        struct span name = buf_span(&each->name);
+        if (coordinator_save(from, name, &roster)) {
+            coordinator_load(to, name, buf_span(&roster), 0);
+            INVARIANT(coordinator_find(to, name)->generation == each->generation);
+        }
+        buf_release(&roster);
+    }
+    pb_append_bytes(&roster, CATALOG_ROSTER__STATE, state);
+    coordinator_load(to, span_of(""), buf_span(&roster), 0);
+    (void) coordinator_save(to, span_of(""), &roster); /* it reads the assignments */
+    buf_release(&roster);
+    coordinator_destroy(&to);
+}
+
 static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kind)
 {
     static const struct kafka_api own[] = {
@@ -298,6 +343,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t body = head[2] < input.rest.size ? head[2] : input.rest.size;
         call->in.rest = kafka_keep(call, kafka_take(&input, body));
         call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
+    }
+    if (count != 0) {
+        group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
     kafka_producers_free(&client);
     buf_release(&kafka.scratch);

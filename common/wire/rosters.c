@@ -1,0 +1,61 @@
+/* rosters: see the header. Owns copies of the messages. */
+#include "common/wire/rosters.h"
+
+#include "common/base/mem.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+static void roster_remove(struct rosters *self, struct span key)
+{
+    struct roster *roster = hash_remove(self->by_key, key);
+    if (roster != NULL) {
+        self->bytes -= roster->message.size;
+        buf_release(&roster->message);
+        mem_free(roster);
+    }
+}
+
+void rosters_release(struct rosters *self)
+{
+    rosters_sweep(self, UINT64_MAX, NULL, NULL);
+    hash_destroy(&self->by_key);
+}
+
+bool rosters_accept(const struct rosters *self, struct span change)
+{
+    const struct roster *old = hash_get(self->by_key, pb_find_bytes(change, CATALOG_ROSTER__KEY));
+    return pb_find_varint(change, CATALOG_ROSTER__AFTER) == (old != NULL ? old->version : 0);
+}
+
+void rosters_put(struct rosters *self, struct span change, uint64_t snapshot)
+{
+    uint64_t version = pb_find_varint(change, CATALOG_ROSTER__VERSION);
+    roster_remove(self, pb_find_bytes(change, CATALOG_ROSTER__KEY));
+    if (version != 0) {
+        struct roster *roster = MEM_NEW(struct roster);
+        buf_append(&roster->message, change);
+        roster->key = pb_find_bytes(buf_span(&roster->message), CATALOG_ROSTER__KEY);
+        roster->version = version;
+        roster->node = (uint32_t) pb_find_varint(change, CATALOG_ROSTER__NODE);
+        roster->snapshot = snapshot;
+        self->bytes += change.size;
+        (void) hash_put(self->by_key, roster->key, roster); /* the key is new */
+    }
+}
+
+void rosters_sweep(struct rosters *self, uint64_t snapshot,
+                   void (*on_change)(void *ud, struct span change), void *ud)
+{
+    size_t cursor = 0;
+    for (const struct roster *each; (each = hash_next(self->by_key, &cursor)) != NULL;) {
+        if (each->snapshot != snapshot) {
+            struct buf change = {0};
+            pb_append_bytes(&change, CATALOG_ROSTER__KEY, each->key);
+            roster_remove(self, each->key);
+            if (on_change != NULL) {
+                on_change(ud, buf_span(&change));
+            }
+            buf_release(&change);
+        }
+    }
+}
