@@ -32,6 +32,7 @@
 #include "frontd/stream/channel.h"
 #include "frontd/conn/conn.h"
 #include "frontd/dashboard/dashboard.h"
+#include "frontd/dashboard/history.h"
 #include "frontd/dashboard/operate.h"
 #include "frontd/dashboard/page.h"
 #include "frontd/stream/cut_off.h"
@@ -73,8 +74,8 @@ enum {
 
 /* The routes of HTTP on the client port. */
 static const struct web_part *const web_parts[] = {
-    &api_streams, &api_publish, &api_read,     &api_queue, &api_topics,
-    &api_socket,  &api_tickets, &operate_part, &page_part, NULL,
+    &api_streams, &api_publish,  &api_read,  &api_queue,    &api_topics, &api_socket,
+    &api_tickets, &operate_part, &page_part, &history_part, NULL,
 };
 
 static void *kafka_start(struct frontd *frontd)

@@ -271,6 +271,9 @@ static void listed(struct web_call *call, const struct web_answer *answer)
         if (!self->is_of_groups && item->has_next_offset) { /* it rises with the stream's rate */
             output_number(out, "next_offset", item->next_offset);
         }
+        if (item->has_lag_ms) {
+            output_number(out, "lag_ms", item->lag_ms);
+        }
         buf_append_text(&text, is_first && i == 0 ? "\n  " : ",\n  ");
         output_render(&out, &text);
         text.size--; /* its newline */

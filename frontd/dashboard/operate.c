@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/base/uuid.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -119,6 +120,14 @@ static void get_connections(struct web_call *call)
     describe(call, RAILGUN__KIND__KIND_CONNECTIONS, "search");
 }
 
+static void delete_connection(struct web_call *call)
+{
+    struct buf body = {0};
+    pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__CLOSE_CONNECTION);
+    put_text(&body, CLUSTER__CONNECTION, call, "id");
+    ask(call, BODY(CLUSTER), &body);
+}
+
 static void get_topics(struct web_call *call)
 {
     describe(call, RAILGUN__KIND__KIND_EXCHANGE, "exchange");
@@ -156,6 +165,27 @@ static void get_users(struct web_call *call)
     pb_append_varint(&body, ACCESS__OP, RAILGUN__ACCESS__OP__USERS);
     put_text(&body, ACCESS__AFTER, call, "after");
     ask(call, BODY(ACCESS), &body);
+}
+
+/* --- streams --- */
+
+/* `before` is needed, so that a request that is repeated removes nothing more. */
+static void post_purge(struct web_call *call)
+{
+    const char *pin = web_param(call, "stream_id");
+    struct uuid id;
+    struct buf body = {0};
+    put_text(&body, PURGE__STREAM, call, "stream");
+    size_t size = body.size;
+    put_number(&body, PURGE__BEFORE, call, "before", UINT64_MAX);
+    if (body.size == size) {
+        web_fail(call, ERR_BAD_REQUEST, "before: must be the first offset that stays");
+    } else if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
+        web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
+    } else if (pin != NULL) {
+        pb_append_bytes(&body, PURGE__STREAM_ID, uuid_span(&id));
+    }
+    ask(call, BODY(PURGE), &body);
 }
 
 /* --- groups --- */
@@ -241,7 +271,7 @@ static bool put_range(struct buf *body, struct span text)
     return true;
 }
 
-static void post_replay(struct web_call *call)
+static void change_dead_letters(struct web_call *call, Railgun__DeadLetters__Op op)
 {
     const char *text = web_param(call, "offsets");
     struct span rest = span_of(text != NULL ? text : "");
@@ -254,9 +284,19 @@ static void post_replay(struct web_call *call)
     if (!is_valid) {
         web_fail(call, ERR_BAD_REQUEST, "offsets: must be all, or a list such as 7,10-12");
     }
-    pb_append_varint(&body, DEAD_LETTERS__OP, RAILGUN__DEAD_LETTERS__OP__REPLAY);
+    pb_append_varint(&body, DEAD_LETTERS__OP, op);
     pb_append_varint(&body, DEAD_LETTERS__ALL, is_all);
     ask_group(call, BODY(DEAD_LETTERS), &body);
+}
+
+static void post_replay(struct web_call *call)
+{
+    change_dead_letters(call, RAILGUN__DEAD_LETTERS__OP__REPLAY);
+}
+
+static void post_drop(struct web_call *call)
+{
+    change_dead_letters(call, RAILGUN__DEAD_LETTERS__OP__DROP);
 }
 
 /* --- events --- */
@@ -303,18 +343,21 @@ static const struct web_route routes[] = {
     {"GET", "/v1/cluster/plan", get_plan, NULL, 0},
     {"GET", "/v1/daemons", get_daemons, NULL, 0},
     {"GET", "/v1/connections", get_connections, "search", 0},
+    {"DELETE", "/v1/connections/{id}", delete_connection, NULL, 0},
     {"GET", "/v1/topics", get_topics, "exchange", 0},
     {"GET", "/v1/exchanges", get_exchanges, "after limit", 0},
     {"GET", "/v1/namespaces", get_namespaces, "after limit", 0},
     {"GET", "/v1/whoami", get_whoami, NULL, 0},
     {"GET", "/v1/users", get_users, "after", 0},
     {"GET", "/v1/events", get_events, "stream group", 0},
+    {"POST", "/v1/streams/{stream}/purge", post_purge, "before stream_id", 0},
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},
     {"POST", GROUP "/resume", post_resume, NULL, 0},
     {"POST", GROUP "/seek", post_seek, "to", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},
+    {"POST", GROUP "/dead-letters/drop", post_drop, "offsets", 0},
     {0},
 };
 

@@ -17,6 +17,7 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/catalog.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/rgp/describe_connections.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
@@ -274,6 +275,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     struct request *request = NULL;
     uint64_t op = pb_find_varint(view->body, CLUSTER__OP);
     (void) owner;
+    if (op == RAILGUN__CLUSTER__OP__CLOSE_CONNECTION) {
+        return describe_connections_close(self, view);
+    }
     if (!is_for_operators(op) && !auth_allows(self, view, ACCESS_ROOT)) {
         return 0;
     }

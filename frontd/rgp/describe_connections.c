@@ -2,6 +2,8 @@
  * limited number of them. */
 #include "frontd/rgp/describe_connections.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
@@ -13,11 +15,13 @@
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
+#include "frontd/session/audit.h"
 
-enum { ASK_TIMEOUT_MS = 1000, LISTED_MAX = 500, ALL_LISTED_MAX = 2000 };
+enum { ASK_TIMEOUT_MS = 1000, LISTED_MAX = 500, ALL_LISTED_MAX = 2000, ID_SIZE = 96 };
 
 struct search {
     struct span wanted;
+    bool closes; /* `wanted` is the ID of the connection to close */
     uint64_t limit;
     uint64_t count;
     struct buf *out;
@@ -28,6 +32,17 @@ static void search_visit(void *ud, struct conn *conn)
     struct search *self = ud;
     const struct session *session = conn_ud(conn);
     if (session->greeted_ms == 0) {
+        return;
+    }
+    char id[ID_SIZE];
+    (void) snprintf(id, sizeof(id), "%" PRIu64 "-%s-%" PRIx64 "-%" PRIu64, session->frontd->node,
+                    session->frontd->name, bus_epoch(session->frontd->bus), session->publisher);
+    if (self->closes) {
+        if (span_is(self->wanted, id)) {
+            self->count++;
+            audit_refusal(session, "connection ended", NULL, "an operator has closed it");
+            conn_fail(conn, ERR_GOING_AWAY, "an operator has closed the connection");
+        }
         return;
     }
     const char *protocol = session->outlet->protocol;
@@ -53,6 +68,7 @@ static void search_visit(void *ud, struct conn *conn)
             pb_append_bytes(out, i, texts[i]);
         }
     }
+    pb_append_bytes(out, CONNECTION_INFO__ID, span_of(id));
     pb_append_varint(out, CONNECTION_INFO__ENCRYPTED, conn_is_encrypted(conn));
     pb_append_varint(out, CONNECTION_INFO__AGE_MS,
                      loop_now_ms(session->frontd->loop) - session->greeted_ms);
@@ -65,6 +81,7 @@ static void search_visit(void *ud, struct conn *conn)
 static void append_own(struct buf *out, struct frontd *frontd, struct span ask)
 {
     struct search search = {.wanted = pb_find_bytes(ask, CONNECTIONS_ASK__TEXT),
+                            .closes = pb_find_varint(ask, CONNECTIONS_ASK__CLOSE) != 0,
                             .limit = pb_find_varint(ask, CONNECTIONS_ASK__LIMIT),
                             .out = out};
     conn_set_each(frontd->conns, search_visit, &search);
@@ -105,18 +122,14 @@ static void connections_answer(struct request *asker, struct span parts)
                  parts);
 }
 
-int describe_connections(struct session *self, const struct frame_view *view)
+static void ask_all(struct gathering *gathering, struct span text, bool closes)
 {
-    struct frontd *frontd = self->frontd;
-    struct gathering *gathering = NULL;
+    struct frontd *frontd = gathering->asker->frontd;
     int number = 0;
-    int result = gathering_begin(self, view, connections_answer, &gathering);
-    if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
-    }
     unsigned frontds = neighbours_count(frontd->neighbours) + 1;
     struct buf ask = {0};
-    pb_append_bytes(&ask, CONNECTIONS_ASK__TEXT, pb_find_bytes(view->body, DESCRIBE__NAME));
+    pb_append_bytes(&ask, CONNECTIONS_ASK__TEXT, text);
+    pb_append_varint(&ask, CONNECTIONS_ASK__CLOSE, closes);
     pb_append_varint(&ask, CONNECTIONS_ASK__LIMIT, min_u64(LISTED_MAX, ALL_LISTED_MAX / frontds));
     struct buf *out = &gathering->parts;
     size_t whole = pb_begin(out, DESCRIBE_OK__FRONTDS);
@@ -132,5 +145,50 @@ int describe_connections(struct session *self, const struct frame_view *view)
     }
     buf_release(&ask);
     gathering_part_over(gathering);
-    return 0;
+}
+
+int describe_connections(struct session *self, const struct frame_view *view)
+{
+    struct gathering *gathering = NULL;
+    int result = gathering_begin(self, view, connections_answer, &gathering);
+    if (result == 0) {
+        ask_all(gathering, pb_find_bytes(view->body, DESCRIBE__NAME), false);
+    }
+    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+}
+
+static void close_answer(struct request *asker, struct span parts)
+{
+    struct span part;
+    asker->error = ERR_NOT_FOUND;
+    while (asker->error != 0 && pb_next_bytes(&parts, DESCRIBE_OK__FRONTDS, &part)) {
+        uint64_t count = UINT64_MAX; /* that frontd has not answered */
+        (void) PB_READ(part, PB_TO(FRONTD_CONNECTIONS__COUNT, &count)); /* else it stays */
+        asker->error = count == UINT64_MAX ? ERR_TIMEOUT : count != 0 ? 0 : asker->error;
+    }
+    if (asker->error == 0) {
+        session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_CLUSTER_OK,
+                     (struct span){0});
+    } else {
+        session_send_error(asker->session, asker->channel, asker->corr, asker->error,
+                           asker->error == ERR_TIMEOUT
+                               ? "a frontd has not answered"
+                               : "the connection has ended, or its node cannot be reached");
+    }
+}
+
+int describe_connections_close(struct session *self, const struct frame_view *view)
+{
+    struct gathering *gathering = NULL;
+    struct span id = pb_find_bytes(view->body, CLUSTER__CONNECTION);
+    int result = gathering_begin(self, view, close_answer, &gathering);
+    if (result == 0) {
+        struct buf detail = {0};
+        buf_append_text(&detail, "CLOSE_CONNECTION ");
+        buf_append(&detail, span_make(id.data, min_u64(id.size, ID_SIZE)));
+        audit_change(self, gathering->asker, "change of the cluster", NULL, buf_text(&detail));
+        buf_release(&detail);
+        ask_all(gathering, span_make(id.data, min_u64(id.size, ID_SIZE)), true);
+    }
+    return result == ERR_AGAIN ? ERR_AGAIN : 0;
 }

@@ -1,4 +1,4 @@
-/* describe_connections: the clients of all frontds of the cluster. */
+/* describe_connections: lists the clients of all frontds of the cluster, and closes one. */
 #ifndef FRONTD_RGP_DESCRIBE_CONNECTIONS_H
 #define FRONTD_RGP_DESCRIBE_CONNECTIONS_H
 
@@ -7,6 +7,8 @@
 /* Answer a Describe when all frontds have answered, or after a second. Return values: see
  * session_handler_fn. */
 int describe_connections(struct session *self, const struct frame_view *view);
+/* The same for Cluster.CLOSE_CONNECTION. */
+int describe_connections_close(struct session *self, const struct frame_view *view);
 /* Another frontd asks for the clients of this one. */
 void describe_connections_on_ask(struct frontd *frontd, const struct bus_message *message);
 

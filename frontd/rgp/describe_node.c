@@ -29,7 +29,7 @@ enum { STATUS_TIMEOUT_MS = 500, MOVES_MAX = 100 };
 
 /* --- the answer: its parts are NODE_INFO__DAEMONS fields --- */
 
-static void append_self(struct buf *out, struct frontd *frontd)
+void describe_node_own_status(struct buf *out, struct frontd *frontd)
 {
     const char *state = frontd->is_ready ? "ready" : "starting";
     const struct http *http = daemon_http(frontd->context);
@@ -86,7 +86,7 @@ static void node_answer(struct request *asker, struct span parts)
         pb_append_bytes(&body, NODE_INFO__CLUSTER, uuid_span(&frontd->cluster));
         pb_append_varint(&body, NODE_INFO__NODE, frontd->node);
     }
-    append_self(&body, frontd);
+    describe_node_own_status(&body, frontd);
     buf_append(&body, parts);
     pb_append_varint(&body, NODE_INFO__REVISION, catalog_revision(frontd->catalog));
     pb_append_varint(&body, NODE_INFO__STREAMS, catalog_stream_count(frontd->catalog));

@@ -132,6 +132,20 @@ void web_allow_origin(struct web_client *self)
     }
 }
 
+/* The dashboard shows this text, which it knows by "may not call". */
+static void refuse_page(struct web_call *call, struct span origin, const char *host)
+{
+    char texts[2][ADVERTISE_HOST_SIZE];
+    struct buf detail = {0};
+    buf_printf(&detail,
+               "pages of %s may not call %s: add their origin to http.origins, or let the proxy "
+               "pass on the header Host with its port",
+               str_escape(origin, texts[0], sizeof(texts[0])),
+               str_escape(span_of(host), texts[1], sizeof(texts[1])));
+    web_fail(call, ERR_DENIED, buf_text(&detail));
+    buf_release(&detail);
+}
+
 bool web_check_origin(struct web_client *self, bool has_token)
 {
     struct web_call *call = &self->call;
@@ -147,9 +161,11 @@ bool web_check_origin(struct web_client *self, bool has_token)
         is_allowed = (is_allowed && host[0] != 0 && is_same(authority_of(origin), span_of(host))) ||
                      is_listed(self, origin, has_token);
     }
-    const char *problem = !is_allowed ? "pages of this site may not call: see http.origins"
-                          : has_token ? NULL
-                                      : host_problem(self, host);
+    if (!is_allowed) {
+        refuse_page(call, page != NULL ? origin_of(page) : span_of("this site"), host);
+        return false;
+    }
+    const char *problem = has_token ? NULL : host_problem(self, host);
     if (problem != NULL) {
         web_fail(call, ERR_DENIED, problem);
     }

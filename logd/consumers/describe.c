@@ -92,15 +92,37 @@ static uint64_t unused_lag(const struct groups *self)
     return stream_next_offset(self->stream) - stream_first_offset(self->stream);
 }
 
+/* The time of the oldest record that a group with a lag has not acknowledged; 0: unknown. */
+static uint64_t oldest_ts_us(struct stream *stream, struct hosted *hosted, uint64_t floor)
+{
+    if (hosted == NULL || floor < stream_first_offset(stream)) {
+        return stream_first_ts_us(stream);
+    }
+    if (hosted->oldest_of != floor + 1) {
+        hosted->oldest_of = floor + 1;
+        hosted->oldest_ts_us = stream_ts_us(stream, floor + 1);
+    }
+    return hosted->oldest_ts_us;
+}
+
 void groups_append_counts(const struct groups *self, uint64_t group_id, struct buf *item)
 {
-    const struct hosted *hosted = groups_find(self, group_id);
+    struct hosted *hosted = groups_find(self, group_id);
     struct group_numbers numbers = {0};
     if (hosted != NULL) {
         group_numbers(hosted->group, &numbers);
     }
-    pb_append_varint(item, LIST_ITEM__LAG,
-                     hosted != NULL ? group_lag(self, &numbers) : unused_lag(self));
+    uint64_t lag = hosted != NULL ? group_lag(self, &numbers) : unused_lag(self);
+    uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
+    uint64_t gaps = hosted != NULL ? group_replicated(hosted->group)->gap_records : 0;
+    uint64_t done = numbers.floor + numbers.acked_above;
+    pb_append_varint(item, LIST_ITEM__LAG, lag);
+    if (lag == 0 || ts_us != 0) {
+        pb_append_varint(item, LIST_ITEM__LAG_MS,
+                         lag != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0);
+    }
+    pb_append_varint(item, LIST_ITEM__DONE, done > gaps ? done - gaps : 0);
+    pb_append_varint(item, LIST_ITEM__REDELIVERED_TOTAL, numbers.redelivered_total);
     pb_append_varint(item, LIST_ITEM__IN_FLIGHT, numbers.held);
     pb_append_varint(item, LIST_ITEM__MEMBERS,
                      hosted != NULL ? group_member_count(hosted->group) : 0);

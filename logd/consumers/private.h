@@ -62,6 +62,8 @@ struct hosted {
     uint64_t rests_until_ms; /* when the group ends if it gets no member */
     uint64_t floor_told;     /* the floor last told to the frontds of its members */
     uint64_t reattached;     /* consumers that were attached again */
+    uint64_t oldest_ts_us;   /* the time of the record `oldest_of`, kept to save reading it */
+    uint64_t oldest_of;
     struct dead_progress progress;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;

@@ -268,9 +268,6 @@ void stream_follow_config(struct stream *self);
 /* The ID of the newest committed record, even if it is trimmed; empty: it has none, or it cannot be
  * read. */
 void stream_read_last_id(struct stream *stream, struct buf *ret_id);
-/* Returns the time of the first record, or 0 if the stream is empty. If the record is damaged, the
- * result may be too late, but not too early. Reads the journal if the time is unknown. */
-uint64_t stream_first_ts_us(struct stream *self);
 
 /* --- the table --- */
 struct stream *streams_find(const struct logd *logd, uint64_t log_group);

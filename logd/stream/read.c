@@ -401,25 +401,27 @@ int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint
                      ret_corrupt_last);
 }
 
+uint64_t stream_ts_us(struct stream *self, uint64_t offset)
+{
+    const struct stored *stored;
+    uint64_t corrupt_last;
+    if (chunks_is_evicted(self->logd->chunks, &self->id, offset)) {
+        return chunks_ts_us(self->logd->chunks, &self->id, offset);
+    }
+    if (stream_find_stored(self, offset, &stored, &corrupt_last) == 0) {
+        return stored->ts_us;
+    }
+    const struct extent *extent = extents_find_offset(&self->extents, offset);
+    return extent != NULL ? extent->last_ts_us : self->last_ts_us;
+}
+
 uint64_t stream_first_ts_us(struct stream *self)
 {
     if (self->first_offset == self->next_offset) {
         return 0;
     }
     if (self->first_ts_of != self->first_offset) {
-        const struct stored *stored;
-        uint64_t corrupt_last;
-        uint64_t ts_us = self->last_ts_us;
-        const struct chunks *chunks = self->logd->chunks;
-        if (chunks_is_evicted(chunks, &self->id, self->first_offset)) {
-            ts_us = chunks_ts_us(chunks, &self->id, self->first_offset);
-        } else if (stream_find_stored(self, self->first_offset, &stored, &corrupt_last) == 0) {
-            ts_us = stored->ts_us;
-        } else {
-            const struct extent *extent = extents_find_offset(&self->extents, self->first_offset);
-            ts_us = extent != NULL ? extent->last_ts_us : ts_us;
-        }
-        self->first_ts_us = ts_us;
+        self->first_ts_us = stream_ts_us(self, self->first_offset);
         self->first_ts_of = self->first_offset;
     }
     return self->first_ts_us;

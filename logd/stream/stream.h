@@ -74,6 +74,11 @@ int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset);
  * it are older than ts_us. */
 int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offset);
 
+/* The stored time of a record (first <= offset < next), without reading the object store. */
+uint64_t stream_ts_us(struct stream *self, uint64_t offset);
+/* Returns the time of the first record, or 0 if the stream is empty. If the record is damaged, the
+ * result may be too late, but not too early. Reads the journal if the time is unknown. */
+uint64_t stream_first_ts_us(struct stream *self);
 /* Records with a stored time below this are older than `age_us`. */
 uint64_t stream_too_old(const struct stream *self, uint64_t age_us);
 /* How long ago a record with this stored time was written. Does not change when the wall clock is

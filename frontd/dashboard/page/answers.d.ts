@@ -38,7 +38,7 @@ interface Daemons {
 interface Connection {
   user?: string; namespace: string; address: string; protocol: string; client?: string;
   encrypted: boolean; age_ms: number; consumers: number; subscriptions: number;
-  outbound_bytes: number;
+  outbound_bytes: number; id?: string;
 }
 interface Frontd { node: number; daemon: string; count?: number; connections: Connection[] }
 
@@ -50,25 +50,25 @@ interface Replica { node: number; role: string; state: string | null; entries_be
 interface Stream {
   name: string; stream_id: string; description: string; created: string; first_record: string;
   last_record: string; first_offset: number; next_offset: number; records: number; bytes: number;
-  replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
+  version: number; replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
 interface GroupItem {
   stream: string; group: string; description?: string; lag: Maybe; in_flight: Maybe;
-  members: Maybe; push_url?: string; push_state?: string;
+  lag_ms?: number; members: Maybe; push_url?: string; push_state?: string;
 }
 interface Member {
   member: number; consumer: string; address: string; in_flight: number; delivered: number;
-  acked: number; role?: string; draining?: boolean;
+  acked: number; role?: string; draining?: boolean; kafka_partitions?: string;
 }
 interface Group {
   floor: number; acked_above_floor: number; lag: number; in_flight: number; redelivery: number;
   delayed: number; dead: number; redelivered_total: number; is_paused: boolean; paused: string;
   next_due: string; gap_records: number;
   members: Member[]; spec?: Settings; push_state?: string; push_error?: string;
-  waiting?: number; blocked_keys?: BlockedKey[];
+  push_lost?: number; waiting?: number; blocked_keys?: BlockedKey[];
 }
 interface BlockedKey {
   key: string; offset: number; state: string; failed: number; waiting: number; behind: number;
@@ -79,7 +79,9 @@ interface PendingRange {
 }
 interface DeadLetter {
   offset: number; reason?: string; failed?: number; attempts?: number; last_error?: string;
+  dlq_offset?: number; dlq_stream?: string;
 }
+interface Difference { path: string; current: string; wanted: string; class: string }
 interface StreamEvent {
   type: string; ts_us: number; stream?: string; group?: string; detail?: string; count?: number;
   range?: { first: number; last: number };

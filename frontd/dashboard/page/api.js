@@ -4,6 +4,8 @@ import { pathOf } from "./address.js";
 /** @typedef {import("./address.js").Query} Query */
 
 export const LISTED_MAX = 20000; // streams, or groups
+const BASE = new URL("..", import.meta.url).pathname; // a proxy may put a prefix before all paths
+const TOKEN = `token ${BASE}`; // other prefixes may lead to other clusters
 const ANSWER_MS = 40000;
 const RETRY_MS = 500;
 const SILENCE_MS = 45000; // the server sends comments on an idle event stream more often
@@ -14,6 +16,7 @@ export class Refusal extends Error {
     super([detail || title || `status ${status}`, remedy ?? ""].filter(Boolean)
       .map((text) => text[0].toUpperCase() + text.slice(1).replace(/\.$/, "")).join(". "));
     this.status = status;
+    this.detail = detail ?? "";
     if (status === 401) dispatchEvent(new Event("unauthorized"));
   }
 }
@@ -21,13 +24,19 @@ export class Refusal extends Error {
 export const login = {
   /** @type {User | undefined} */
   user: undefined,
-  token: () => sessionStorage.getItem("token"),
+  token: () => sessionStorage.getItem(TOKEN),
   /** @param {string | null} token */
   setToken(token) {
-    if (token === null) sessionStorage.removeItem("token");
-    else sessionStorage.setItem("token", token);
+    if (token === null) sessionStorage.removeItem(TOKEN);
+    else sessionStorage.setItem(TOKEN, token);
   },
   isOperator: () => ["operator", "root"].some((role) => login.user?.roles.includes(role)),
+  /**
+   * Could the user do this with any stream? It only hides buttons: the node decides.
+   * @param {"ensure" | "manage"} verb @returns {boolean}
+   */
+  may: (verb) => login.isOperator() || Boolean(login.user?.roles.includes("admin") ||
+    login.user?.rules.some((rule) => rule.startsWith("allow") && rule.includes(verb))),
 };
 
 /**
@@ -37,8 +46,12 @@ export const login = {
 export async function request(names, query = {}, options = {}) {
   const headers = new Headers(options.headers);
   if (login.token() !== null) headers.set("Authorization", `Bearer ${login.token()}`);
-  const response = await fetch(`/v1${pathOf(names, query)}`, { ...options, headers }).catch(() => {
-    throw new Error(options.method === "POST"
+  if (names.some((name) => /^\.{0,2}$/.test(name))) { // the browser would ask for another path
+    throw new Error("A name cannot be empty, or only dots");
+  }
+  const url = `${BASE}v1${pathOf(names, query)}`;
+  const response = await fetch(url, { ...options, headers }).catch(() => {
+    throw new Error(options.method
       ? "The node did not answer, so it is not known whether this was done"
       : "The node does not answer");
   });
@@ -65,10 +78,16 @@ export async function get(names, query = {}, signal = undefined) {
 }
 
 /**
- * @param {string[]} names @param {Query} query @param {RequestInit} options @returns {Promise<any>}
+ * @param {string} method @param {string[]} names @param {Query} query
+ * @param {RequestInit} options @returns {Promise<any>}
  */
-export async function post(names, query = {}, options = {}) {
-  return (await request(names, query, { method: "POST", ...options })).json();
+export async function send(method, names, query = {}, options = {}) {
+  return (await request(names, query, { method, ...options })).json();
+}
+
+/** @param {string[]} names @param {Query} query @param {RequestInit} options */
+export function post(names, query = {}, options = {}) {
+  return send("POST", names, query, options);
 }
 
 /**

@@ -1,11 +1,12 @@
 // A graph of values over time. A line has a gap where its value is unknown.
+import { get } from "./api.js";
 import { card, h, patch, shown, svg } from "./dom.js";
 import * as format from "./format.js";
 
 /** @typedef {{at: number, values: Record<string, Maybe>}} Sample */
 
-const KEPT_MS = 15 * 60e3;
-const GAP_MS = 15e3; // samples that are further apart are not joined
+const KEPT_MS = 3600e3;
+const GAP_MS = 45e3; // samples that are further apart are not joined
 const HEIGHT = 170;
 const MARGIN = { left: 62, right: 10, top: 8, bottom: 22 };
 
@@ -18,12 +19,33 @@ export function record(history, values) {
   while (history[0].at < Date.now() - KEPT_MS) history.shift();
 }
 
+/**
+ * Fill a history that is new, or has stood still, with the samples of the node. Returns true if
+ * there were any.
+ * @param {Sample[]} history @param {string[]} names @param {AbortSignal} signal
+ * @param {(numbers: any, at: number) => Sample["values"]} measure gets them in order
+ */
+export async function recall(history, names, signal, measure) {
+  const known = history.filter(({ values }) => Object.keys(values).length > 0).at(-1)?.at ?? 0;
+  if (Date.now() - known < GAP_MS) return false;
+  /** @type {{samples: {age_ms: number, numbers: unknown}[]}} */
+  const { samples } = await get([...names, "history"], {}, signal).catch(() => ({ samples: [] }));
+  const now = Date.now(); // the clock of the node may differ
+  const missing = samples
+    .map(({ age_ms, numbers }) => ({ at: now - age_ms, values: measure(numbers, now - age_ms) }))
+    .filter(({ at }) => at > known);
+  if (missing.length === 0) return false;
+  history.splice(history.filter(({ at }) => at <= known).length, Infinity, ...missing);
+  return true;
+}
+
 /** How the values of a graph are written: in its legend, and on its axis. */
 export const UNITS = {
   count: { value: format.count, axis: format.brief, base: 10 },
   rate: { value: format.rate, axis: format.brief, base: 10 },
   bytes: { value: format.bytes, axis: format.bytes, base: 2 },
   ms: { value: format.duration, axis: format.duration, base: 10 },
+  age: { value: format.duration, axis: format.duration, base: 60 },
 };
 
 /**
@@ -31,6 +53,10 @@ export const UNITS = {
  * @param {number} most @param {number} base
  */
 function stepFor(most, base) {
+  if (base === 60) { // a time
+    const steps = [1, 2, 5, 15, 60, 120, 300, 900, 3600, 7200, 21600].map((s) => s * 1000);
+    return steps.find((step) => step * 4 >= most) ?? Math.ceil(most / 4 / 86400e3) * 86400e3;
+  }
   const power = base ** Math.floor(Math.log(most / 4) / Math.log(base));
   return ([1, 2, 5, 10].find((factor) => factor * power * 4 >= most) ?? 10) * power;
 }
@@ -89,7 +115,8 @@ export class Chart {
         svg("text", { x: left - 8, y: height + 4, "text-anchor": "end" },
           this.unit.axis(i * step)));
     }
-    const every = [15e3, 30e3, 60e3, 120e3].find((ms) => x(end) - x(end - ms) >= 75) ?? 300e3;
+    const every = [15e3, 30e3, 60e3, 120e3, 300e3, 600e3, 900e3]
+      .find((ms) => x(end) - x(end - ms) >= 75) ?? 1800e3;
     for (let at = Math.ceil((end - span) / every) * every; x(at) < right - 16; at += every) {
       marks.push(svg("path", { class: "grid", d: `M${x(at) + 0.5} ${bottom}v4` }),
         svg("text", { x: x(at), y: HEIGHT - 4, "text-anchor": "middle" }, format.clock(at)));

@@ -1,13 +1,27 @@
 // Who is connected, and which users and namespaces there are.
 import { link, remember } from "./address.js";
-import { get, list } from "./api.js";
+import { get, list, send } from "./api.js";
 import { status } from "./cluster.js";
-import { badge, card, h, heading, patch } from "./dom.js";
+import { ask, plan } from "./dialog.js";
+import { badge, button, card, h, heading, patch } from "./dom.js";
 import * as format from "./format.js";
 import { searchBox } from "./inputs.js";
 import { live } from "./poll.js";
 import { sum } from "./rates.js";
 import { Table } from "./table.js";
+
+/** @param {Connection & {node: number}} connection */
+function close({ id = "", user, address, protocol, client, node, consumers }) {
+  const effects = plan(
+    `Node ${node} closes the ${protocol} connection of ${user ?? "a client without a token"} ` +
+      `from ${address}${client ? ` (${client})` : ""}.`,
+    consumers > 0 && "Messages that it has not acknowledged count as failed, and come again.",
+    "The client may connect again. To keep it out, revoke its token.");
+  ask("Close this connection?", "Close the connection", [effects], async () => {
+    await send("DELETE", ["connections", id]);
+    return "The connection is closed.";
+  }, "danger");
+}
 
 /** @param {Route} route */
 export function connections({ query, signal }) {
@@ -18,14 +32,14 @@ export function connections({ query, signal }) {
     { title: "From", value: (row) => row.address },
     { title: "Protocol", value: (row) => row.protocol,
       cell: (row) => h("span", {}, `${row.protocol} `, row.encrypted && badge("ok", "TLS")) },
-    { title: "Program", value: (row) => row.client, minor: true },
-    { title: "Namespace", value: (row) => row.namespace, minor: true },
+    { title: "Program", value: (row) => row.client },
+    { title: "Namespace", value: (row) => row.namespace },
     { title: "Node", value: (row) => row.node, format: String },
-    { title: "Age", value: (row) => row.age_ms, format: format.duration, minor: true },
-    { title: "Consumers", value: (row) => row.consumers, format: format.count, minor: true },
-    { title: "Subscriptions", value: (row) => row.subscriptions, format: format.count,
-      minor: true },
-    { title: "Unsent", value: (row) => row.outbound_bytes, format: format.bytes, minor: true },
+    { title: "Age", value: (row) => row.age_ms, format: format.duration },
+    { title: "Consumers", value: (row) => row.consumers, format: format.count },
+    { title: "Subscriptions", value: (row) => row.subscriptions, format: format.count },
+    { title: "Unsent", value: (row) => row.outbound_bytes, format: format.bytes },
+    { title: "Action", cell: (row) => row.id && button("Close…", () => close(row), "small") },
   ], { sort: "Age" });
   const search = searchBox("Search user, address, program", query.get("search"), (search) => {
     remember({ search });
@@ -67,10 +81,10 @@ export function users({ query, signal }) {
       link(name, ["connections"], { search: name }) },
     { title: "Namespace", value: (row) => row.namespace },
     { title: "Roles", value: (row) => row.roles.join(", ") },
-    { title: "Rules", minor: true, cell: (row) =>
+    { title: "Rules", cell: (row) =>
       h("div", {}, ...row.rules.map((rule) => h("div", {}, h("code", {}, rule)))) },
-    { title: "Token IDs", cell: tokens, minor: true },
-    { title: "Created", cell: (row) => format.time(row.created_us), minor: true },
+    { title: "Token IDs", cell: tokens },
+    { title: "Created", cell: (row) => format.time(row.created_us) },
   ], { sort: "User" });
   /** @type {Table<Namespace>} */
   const spaces = new Table("No namespace is in use.", [
@@ -78,7 +92,7 @@ export function users({ query, signal }) {
       cell: ({ name }) => link(name, ["streams"], { namespace: name }) },
     { title: "Streams", value: (row) => row.streams, format: format.count },
     { title: "Groups", value: (row) => row.groups, format: format.count },
-    { title: "Exchanges", value: (row) => row.exchanges, format: format.count, minor: true },
+    { title: "Exchanges", value: (row) => row.exchanges, format: format.count },
     { title: "Users", value: (row) => row.users, format: format.count },
   ], { size: 10 });
   /** @type {User[]} */

@@ -1,7 +1,7 @@
 // The state and the numbers of the whole cluster. They are read in every view, so that the graphs
 // go on while the user looks at something else.
 import { get } from "./api.js";
-import { record } from "./chart.js";
+import { recall, record } from "./chart.js";
 import { frame, poll } from "./poll.js";
 import { counter, Interval, sum } from "./rates.js";
 
@@ -65,15 +65,18 @@ export function total(daemons, kind, name) {
  * The nodes whose logd or frontd has not answered.
  * @param {Daemon[]} daemons
  */
-export function silentNodes(daemons) {
+export function silentNodes(daemons, known = status.value?.nodes ?? []) {
   /** @param {Maybe} node @param {string} kind */
   const answers = (node, kind) => daemons.some((one) =>
-    one.node === node && one.daemon.startsWith(kind) && one.uptime_ms !== undefined);
-  const nodes = new Set([...(status.value?.nodes ?? []), ...daemons].map(({ node }) => node));
+    one.node === node && one.uptime_ms !== undefined && one.daemon.startsWith(kind));
+  const nodes = new Set([...known, ...daemons].map(({ node }) => node));
   return [...nodes].filter((node) => !answers(node, "logd") || !answers(node, "frontd"));
 }
 
-/** @param {Interval} interval @returns {Record<string, Maybe>} */
+/**
+ * history.c lists the same counters and histograms.
+ * @param {Interval} interval @returns {Record<string, Maybe>}
+ */
 function measure(interval) {
   return {
     published: interval.rate("logd", "publish_records_total"),
@@ -93,13 +96,31 @@ function measure(interval) {
   };
 }
 
-/** @param {AbortSignal} signal */
-export function watchCluster(signal) {
+/** Returns a function that measures what the daemons have done since its last call. */
+function meter() {
   /**
    * The last answer of each daemon, also of one that has been silent since.
    * @type {Map<string, Daemon>}
    */
   const last = new Map();
+  let lastAt = Infinity;
+  /** @param {Daemon[]} daemons @param {number} at @param {ClusterNode[]} [known] */
+  return (daemons, at, known) => {
+    const values = measure(new Interval([...last.values()], daemons, at - lastAt));
+    if (silentNodes(daemons, known).length > 0) { // then a sum of 0 says nothing
+      for (const name of Object.keys(values)) values[name] ||= undefined;
+    }
+    for (const daemon of daemons) {
+      if (daemon.epoch !== undefined) last.set(`${daemon.node} ${daemon.daemon}`, daemon);
+    }
+    lastAt = at;
+    return values;
+  };
+}
+
+/** @param {AbortSignal} signal */
+export function watchCluster(signal) {
+  const present = meter();
   samples.length = 0;
   status.start(signal, () => get(["cluster"]));
   numbers.start(signal, async () => {
@@ -110,14 +131,10 @@ export function watchCluster(signal) {
     });
     // The next answer may come from another node, so each daemon gets the number of its own.
     for (const daemon of now.daemons) daemon.node ??= now.node;
-    const ms = numbers.value ? Date.now() - numbers.loadedAt : -1;
-    const values = measure(new Interval([...last.values()], now.daemons, ms));
-    if (silentNodes(now.daemons).length > 0) { // then a sum of 0 says nothing
-      for (const name of Object.keys(values)) values[name] ||= undefined;
-    }
-    record(samples, values);
-    for (const daemon of now.daemons) {
-      if (daemon.epoch !== undefined) last.set(`${daemon.node} ${daemon.daemon}`, daemon);
+    const values = present(now.daemons, Date.now());
+    const past = meter();
+    if (!await recall(samples, ["daemons"], signal, ({ daemons }, at) => past(daemons, at, []))) {
+      record(samples, values);
     }
     return now;
   });

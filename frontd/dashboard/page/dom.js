@@ -163,31 +163,11 @@ export function textOf(error) {
 }
 
 /**
- * Ask before a change. If `act` fails, the dialog stays and says why. Otherwise the text that it
- * returns is shown for a moment.
- * @param {string} title @param {string} verb @param {Child[]} content
- * @param {() => Promise<string>} act
+ * Let the browser save a file.
+ * @param {string} name @param {BlobPart} content
  */
-export function ask(title, verb, content, act) {
-  const problem = h("p", { class: "problem", role: "alert" });
-  const confirm = h("button", { class: "primary" }, verb);
-  const submit = async () => {
-    confirm.disabled = true;
-    try {
-      const done = h("div", { class: "toast" }, await act());
-      document.getElementById("toasts")?.append(done);
-      setTimeout(() => done.remove(), 6000);
-      dialog.close();
-      dispatchEvent(new Event("refresh"));
-    } catch (error) {
-      problem.textContent = textOf(error);
-      confirm.disabled = false;
-    }
-  };
-  /** @type {HTMLDialogElement} */
-  const dialog = h("dialog", { "aria-label": title, onclose: () => dialog.remove() },
-    form(submit, h("h2", {}, title), ...content, problem,
-      h("div", { class: "actions" }, button("Cancel", () => dialog.close()), confirm)));
-  document.querySelector("main")?.append(dialog);
-  dialog.showModal();
+export function save(name, content) {
+  const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60e3);
 }

@@ -79,14 +79,21 @@ export function offsets({ first, last }) {
 }
 
 /**
- * Settings as pairs of a path and a value. The end of a name tells its unit.
+ * Settings as pairs of a path and a value.
+ * @param {Settings} spec @returns {[string, unknown][]}
+ */
+export function paths(spec, prefix = "") {
+  return Object.entries(spec).flatMap(([name, value]) =>
+    typeof value === "object" && value !== null && !Array.isArray(value)
+      ? paths(/** @type {Settings} */ (value), `${prefix}${name}.`) : [[prefix + name, value]]);
+}
+
+/**
+ * The same with values for people. The end of a name tells its unit.
  * @param {Settings} spec @returns {[string, string][]}
  */
-export function settings(spec, prefix = "") {
-  return Object.entries(spec).flatMap(([name, value]) => {
-    if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-      return settings(/** @type {Settings} */ (value), `${prefix}${name}.`);
-    }
+export function settings(spec) {
+  return paths(spec).flatMap(([name, value]) => {
     /** @param {unknown} one */
     const show = (one) => {
       if (typeof one !== "number" || one === 0) return String(one ?? UNKNOWN);
@@ -94,6 +101,6 @@ export function settings(spec, prefix = "") {
     };
     const isList = name.endsWith("_ms") && typeof value === "string" && value !== "";
     const text = (isList ? value.split(",").map(Number) : [value].flat()).map(show).join(", ");
-    return text === "" ? [] : [/** @type {[string, string]} */ ([prefix + name, text])];
+    return text === "" ? [] : [/** @type {[string, string]} */ ([name, text])];
   });
 }

@@ -1,19 +1,35 @@
 // The list of groups, and the view of one group. A push is a group, too.
 import { link, remember } from "./address.js";
-import { get, LISTED_MAX, post } from "./api.js";
-import { Chart, record, UNITS } from "./chart.js";
-import { ask, badge, button, card, columns, facts, h, heading, note, patch, tile } from "./dom.js";
+import { get, LISTED_MAX, login, post } from "./api.js";
+import { Chart, recall, record, UNITS } from "./chart.js";
+import { deadLetters } from "./dead.js";
+import { ask, plan } from "./dialog.js";
+import { badge, button, card, facts, h, heading, note, patch, tile } from "./dom.js";
 import * as format from "./format.js";
-import { positionInput, searchBox } from "./inputs.js";
-import { live } from "./poll.js";
+import { opener, positionInput, searchBox } from "./inputs.js";
+import { live, poll } from "./poll.js";
 import { Rates } from "./rates.js";
+import { deleteGroup } from "./removal.js";
+import { change, create } from "./settings.js";
 import { Table } from "./table.js";
 
-const ROWS_MAX = 500; // pending ranges, and dead letters
+const ROWS_MAX = 500; // pending ranges
 
 /** @param {string} state */
 function pushBadge(state) {
   return badge(state, `push: ${format.words(state)}`);
+}
+
+/** @param {Maybe} ms the age of the oldest record that is not acknowledged */
+function lagTime(ms) {
+  return ms === 0 ? "none" : format.duration(ms);
+}
+
+/** @param {string} [stream] */
+export function newGroupButtons(stream) {
+  return login.may("ensure") && h("div", { class: "actions" },
+    button("New group…", () => create("group", stream)),
+    button("New push…", () => create("push", stream)));
 }
 
 /**
@@ -30,12 +46,13 @@ export function groupList(signal, stream, search) {
     { title: "Stream", value: (row) => row.stream,
       cell: (row) => link(row.stream, ["streams", row.stream]) },
     { title: "Lag", value: (row) => row.lag, format: format.count },
-    { title: "In flight", value: (row) => row.in_flight, format: format.count, minor: true },
-    { title: "Members", value: (row) => row.members, format: format.count, minor: true },
-    { title: "Description", cell: (row) => row.description, minor: true },
+    { title: "Lag in time", value: (row) => row.lag_ms, format: lagTime },
+    { title: "In flight", value: (row) => row.in_flight, format: format.count },
+    { title: "Members", value: (row) => row.members, format: format.count },
+    { title: "Description", cell: (row) => row.description },
   ];
-  const wanted = all.filter(({ title }) =>
-    (title !== "Stream" || !stream) && (title !== "Description" || search));
+  const wanted = all.filter(({ title }) => (title !== "Stream" || !stream) &&
+    (search || !["In flight", "Description"].includes(title)));
   const table = new Table("No groups.", wanted, { sort: "Lag", size: search ? 50 : 6 });
   const cut = h("p", { class: "note" });
   /** @type {GroupItem[]} */
@@ -57,14 +74,14 @@ export function groupList(signal, stream, search) {
 export function groups({ query, signal }) {
   const search = searchBox("Search groups", query.get("search"), (search) => remember({ search }));
   return [
-    heading([], "Groups and pushes", search),
+    heading([], "Groups and pushes", search, newGroupButtons()),
     h("div", { class: "card" }, groupList(signal, undefined, search)),
   ];
 }
 
-/** @param {string[]} names @param {boolean} isPaused */
-function controls(names, isPaused) {
-  const [verb, effect] = isPaused
+/** @param {string[]} names @param {Group} info */
+function controls(names, { is_paused, push_state }) {
+  const [verb, effect] = is_paused
     ? ["Resume", "Its members get messages again."]
     : ["Pause", "Its members get no messages until it is resumed. They can still acknowledge."];
   const toggle = () => ask(`${verb} ${names[3]}?`, verb, [note(effect)], async () => {
@@ -80,7 +97,19 @@ function controls(names, isPaused) {
       return `The group goes on at offset ${floor + 1}.`;
     });
   };
-  return [isPaused && badge("paused"), button(`${verb}…`, toggle), button("Seek…", seek)];
+  const retry = () => ask(`Retry ${names[3]} now?`, "Retry",
+    [plan("The push posts again at once, and does not wait for the end of its back-off.")],
+    async () => {
+      await post([...names, "resume"]);
+      return "The push tries again.";
+    });
+  const mayManage = login.may("manage");
+  return [
+    mayManage && button(`${verb}…`, toggle), mayManage && button("Seek…", seek),
+    login.may("ensure") && opener("Change…", () => change(names)),
+    mayManage && opener("Delete…", () => deleteGroup(names)),
+    mayManage && push_state === "failing" && button("Retry now…", retry, "primary"),
+  ];
 }
 
 /** @param {string[]} names @param {number} offset */
@@ -94,10 +123,10 @@ function pending({ names, signal }) {
   const table = new Table("No message is pending.", [
     { title: "Offsets", cell: (row) => recordLink(names, row.first, format.offsets(row)) },
     { title: "State", cell: (row) => format.words(row.state) },
-    { title: "Consumer", cell: (row) => row.consumer, minor: true },
+    { title: "Consumer", cell: (row) => row.consumer },
     { title: "Attempt", value: (row) => row.attempt, format: format.count },
     { title: "Age", value: (row) => row.age_ms, format: format.duration },
-    { title: "Due", cell: (row) => (row.due_us ? format.time(row.due_us) : ""), minor: true },
+    { title: "Due", cell: (row) => (row.due_us ? format.time(row.due_us) : "") },
   ], { size: 10 });
   const cut = h("p", { class: "note" });
   return card("Pending messages", live(signal, async () => {
@@ -107,39 +136,13 @@ function pending({ names, signal }) {
   }, table.element, cut));
 }
 
-/** @param {Route} route */
-function deadLetters({ names, signal }) {
-  /** @param {string} what @param {string | number} offsets */
-  const replay = (what, offsets) => ask(`Replay ${what}?`, "Replay",
-    [note(`This delivers ${what} to the group ${names[3]} again.`)], async () => {
-      const { changed = 0 } = await post([...names, "dead-letters", "replay"], { offsets });
-      return `${format.plural(changed, "dead letter")} replayed.`;
-    });
-  /** @type {Table<DeadLetter>} */
-  const table = new Table("No dead letters.", [
-    { title: "Offset", cell: (row) => recordLink(names, row.offset) },
-    { title: "Reason", cell: (row) => format.words(row.reason) },
-    { title: "Last error", cell: (row) => row.last_error },
-    { title: "Attempts", value: (row) => row.attempts, format: format.count, minor: true },
-    { title: "Action", cell: ({ offset }) =>
-      button("Replay…", () => replay(`offset ${offset}`, offset), "small") },
-  ], { size: 10 });
-  const footer = h("div", { class: "pager" });
-  return card("Dead letters", live(signal, async () => {
-    const { items, more } = await get([...names, "dead-letters"], { limit: ROWS_MAX }, signal);
-    table.show(items);
-    patch(footer, more && h("span", {}, `These are the first ${ROWS_MAX}.`),
-      items.length > 0 && button("Replay all…", () => replay("all dead letters", "all")));
-  }, table.element, footer));
-}
-
 /**
  * Why a push does not work, and what to do.
  * @param {Group} info
  */
 function pushProblem({ push_state = "", push_error, paused, next_due }) {
   const last = push_error ? `Its last error: ${push_error}` : "";
-  const when = next_due && ` at ${format.date(next_due)}, or at once after adminctl push resume`;
+  const when = next_due && ` at ${format.date(next_due)}`;
   return {
     failing: `The push fails, and tries again${when}. ${last}`,
     paused: paused === "receiver" ? last : "",
@@ -151,13 +154,19 @@ function pushProblem({ push_state = "", push_error, paused, next_due }) {
 
 /** @returns {Table<Member>} */
 function memberTable() {
+  /** @param {string} title @param {"in_flight" | "delivered" | "acked"} name */
+  const number = (title, name) => ({
+    title, format: format.count, // Kafka's consumers only tell their positions
+    value: (/** @type {Member} */ row) => (row.kafka_partitions === undefined ? row[name] : null),
+  });
   return new Table("No consumer is attached.", [
     { title: "Consumer", value: (row) => row.consumer || `member ${row.member}` },
-    { title: "Address", value: (row) => row.address, minor: true },
-    { title: "State", cell: (row) => badge(row.draining ? "draining" : row.role ?? "active") },
-    { title: "In flight", value: (row) => row.in_flight, format: format.count },
-    { title: "Delivered", value: (row) => row.delivered, format: format.count, minor: true },
-    { title: "Acknowledged", value: (row) => row.acked, format: format.count },
+    { title: "Address", value: (row) => row.address },
+    { title: "State", cell: ({ kafka_partitions, draining, role = "active" }) =>
+      (kafka_partitions === undefined ? badge(draining ? "draining" : role)
+        : `Kafka, partitions: ${kafka_partitions || "none"}`) },
+    number("In flight", "in_flight"), number("Delivered", "delivered"),
+    number("Acknowledged", "acked"),
   ], { size: 10 });
 }
 
@@ -167,10 +176,9 @@ function blockedTable(names) {
     { title: "Key", cell: (row) => row.key },
     { title: "Waits for offset", cell: (row) => recordLink(names, row.offset) },
     { title: "State", cell: (row) => format.words(row.state) },
-    { title: "Failures", value: (row) => row.failed, format: format.count, minor: true },
+    { title: "Failures", value: (row) => row.failed, format: format.count },
     { title: "Waiting", value: (row) => row.waiting, format: format.count },
-    { title: "Passed over from", cell: (row) => (row.behind ? String(row.behind) : ""),
-      minor: true },
+    { title: "Passed over from", cell: (row) => (row.behind ? String(row.behind) : "") },
   ], { size: 10 });
 }
 
@@ -182,6 +190,7 @@ export function group(route) {
   const rates = new Rates();
   const charts = [
     new Chart("Lag in records", UNITS.count, history, { lag: "lag", inFlight: "in flight" }),
+    new Chart("Lag in time", UNITS.age, history, { lagMs: "oldest unacknowledged record" }),
     new Chart("Records per second", UNITS.rate, history, { done: "done", again: "redelivered" }),
   ];
   const members = memberTable();
@@ -190,6 +199,15 @@ export function group(route) {
   blockedCard.hidden = true;
   const [tiles, actions] = [h("div", { class: "tiles" }), h("div", { class: "actions" })];
   const [warning, settings] = [h("p", { class: "notice" }), h("div")];
+  const loss = h("p", { class: "notice bad" });
+  const badges = h("div", { class: "actions" });
+  /** @type {Maybe} */
+  let lagMs;
+  poll(signal, async () => { // only the list has it
+    /** @type {GroupItem[]} */
+    const [item] = await get(names.slice(0, 3), { prefix: names[3], limit: 1 }, signal);
+    lagMs = item?.group === names[3] ? item.lag_ms : undefined;
+  }, (problem) => problem && (lagMs = undefined));
   const load = async () => {
     /** @type {Group} */
     const info = await get(names, {}, signal).catch((error) => {
@@ -198,15 +216,24 @@ export function group(route) {
     });
     const done = rates.of("done", info.floor + info.acked_above_floor - info.gap_records);
     const again = rates.of("again", info.redelivered_total);
-    record(history, { lag: info.lag, inFlight: info.in_flight, done, again });
+    const past = new Rates();
+    const isFilled = await recall(history, names, signal, (old, at) => ({
+      lag: old.lag, lagMs: old.lag_ms, inFlight: old.in_flight,
+      done: past.of("done", old.done, at), again: past.of("again", old.redelivered_total, at),
+    }));
+    if (!isFilled) record(history, { lag: info.lag, lagMs, inFlight: info.in_flight, done, again });
     charts.forEach((chart) => chart.draw());
     const { mode, filter } = info.spec ?? {};
-    patch(actions, typeof mode === "string" && badge("mode", format.words(mode)),
+    patch(badges, typeof mode === "string" && badge("mode", format.words(mode)),
       typeof filter === "string" && filter !== "" && badge("filter", `filter: ${filter}`),
-      info.push_state && !info.is_paused && pushBadge(info.push_state),
-      ...controls(names, info.is_paused));
+      info.is_paused ? badge("paused") : info.push_state && pushBadge(info.push_state));
+    patch(actions, ...controls(names, info));
+    patch(loss, Boolean(info.push_lost) && "The stream has removed " +
+      `${format.plural(info.push_lost ?? 0, "record")} that the receiver never got.`);
     patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info));
-    patch(tiles, tile("Lag", format.count(info.lag)), tile("Done", format.rate(done), "/s"),
+    patch(tiles, tile("Lag", format.count(info.lag)),
+      tile("Lag in time", lagTime(info.lag === 0 ? 0 : lagMs || undefined)),
+      tile("Done", format.rate(done), "/s"),
       tile("In flight", format.count(info.in_flight)),
       tile("To be retried", format.count(info.redelivery + info.delayed)),
       info.waiting !== undefined && tile("Waiting for their key", format.count(info.waiting)),
@@ -218,10 +245,12 @@ export function group(route) {
     patch(settings, facts(format.settings(info.spec ?? {})));
   };
   return [
-    heading([link("Streams", ["streams"]), link(names[1], names.slice(0, 2))], names[3], actions),
-    live(signal, load, warning, tiles, columns(...charts.map((chart) => chart.element)),
+    heading([link("Streams", ["streams"]), link(names[1], names.slice(0, 2))], names[3],
+      badges, actions),
+    live(signal, load, warning, loss, tiles,
+      h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
       blockedCard, card("Members", members.element),
-      columns(pending(route), deadLetters(route)),
+      pending(route), deadLetters(route),
       card("Settings", settings)),
   ];
 }

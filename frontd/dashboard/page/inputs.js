@@ -1,5 +1,6 @@
 // Inputs that several views share.
-import { ask, field, h, select } from "./dom.js";
+import { ask, toast } from "./dialog.js";
+import { button, field, h, select, textOf } from "./dom.js";
 
 /** @param {string} label @param {string | null} value @param {(text: string) => void} changed */
 export function searchBox(label, value, changed) {
@@ -37,6 +38,23 @@ export function positionInput(label, newest, from) {
   return { fields, value };
 }
 
+/** @param {string} text lines of the form name=value */
+export function pairsOf(text) {
+  return text.split("\n").filter((line) => line.trim() !== "").map((line) => {
+    const equals = line.indexOf("=");
+    if (equals < 1) throw new Error(`The line "${line}" is not name=value`);
+    return { name: line.slice(0, equals).trim(), value: line.slice(equals + 1) };
+  });
+}
+
+/**
+ * A button whose dialog needs answers of the node first.
+ * @param {string} label @param {() => Promise<void>} open
+ */
+export function opener(label, open) {
+  return button(label, () => open().catch((error) => toast(textOf(error))));
+}
+
 /** @param {Message} message @returns {RequestInit} */
 export function asLine(message) {
   return { headers: { "Content-Type": "application/x-ndjson" }, body: JSON.stringify(message) };
@@ -53,11 +71,7 @@ export function compose(title, fields, send) {
   const payload = h("textarea", { rows: 6, spellcheck: "false", autofocus: true });
   const inputs = [field("Key (optional)", key), field("Headers, one a line (optional)", headers)];
   ask(title, "Publish", [...fields, field("Payload", payload), ...inputs], async () => {
-    const pairs = headers.value.split("\n").filter((line) => line.trim() !== "").map((line) => {
-      const equals = line.indexOf("=");
-      if (equals < 1) throw new Error(`The header "${line}" is not name=value`);
-      return { name: line.slice(0, equals).trim(), value: line.slice(equals + 1) };
-    });
+    const pairs = pairsOf(headers.value);
     return send({ key: key.value || undefined, headers: pairs, payload: payload.value });
   });
 }

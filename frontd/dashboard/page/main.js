@@ -34,7 +34,7 @@ function restart() {
 }
 
 function logo() {
-  return h("div", { class: "logo" }, h("img", { src: "/dashboard/icon.svg", alt: "" }), "Railgun");
+  return h("div", { class: "logo" }, h("img", { src: "dashboard/icon.svg", alt: "" }), "Railgun");
 }
 
 /** @param {string} problem */
@@ -159,13 +159,17 @@ async function start() {
     login.user = user;
     showDashboard(user, signal);
   } catch (error) {
-    if (error instanceof Refusal && [401, 403].includes(error.status)) {
+    const isOrigin = error instanceof Refusal && error.detail.includes("may not call");
+    if (error instanceof Refusal && [401, 403].includes(error.status) && !isOrigin) {
       login.user = undefined;
       return showLogin(login.token() === null ? "" : "The node has refused this token.");
     }
     document.body.replaceChildren(h("main", { class: "login" }, h("div", { class: "card" }, logo(),
-      h("p", { class: "notice", role: "alert" }, `${textOf(error)}. Trying again…`))));
-    setTimeout(start, 2000);
+      isOrigin && h("h1", {}, `The node refuses the origin ${location.origin}`),
+      h("p", { class: "notice", role: "alert" },
+        isOrigin ? `It says: ${error.detail}.` : `${textOf(error)}. Trying again…`),
+      isOrigin && button("Try again", start))));
+    if (!isOrigin) setTimeout(start, 2000);
   }
 }
 

@@ -1,7 +1,8 @@
 // Shows records and messages: one line each, which opens to headers and the formatted payload.
 import { follow } from "./api.js";
-import { badge, facts, h, note, patch } from "./dom.js";
+import { badge, button, facts, h, note, patch, save } from "./dom.js";
 import * as format from "./format.js";
+import { bytesOf } from "./search.js";
 
 const SHOWN_MAX = 100_000; // characters of a payload
 const HEX_MAX = 2048;
@@ -83,7 +84,9 @@ export function messageRow(message) {
     const headers = (message.headers ?? []).map((one) =>
       [`Header ${textOr(one.name, one.name_base64)}`, textOr(one.value, one.value_base64)]);
     row.append(h("div", { class: "opened" },
-      facts([...own.filter(([, value]) => value !== ""), ...headers]), ...payloadBlock(message)));
+      facts([...own.filter(([, value]) => value !== ""), ...headers]), ...payloadBlock(message),
+      h("div", {}, button("Download the payload",
+        () => save(`payload-${offset ?? topic}`, payload ?? bytesOf(payload_base64)), "small"))));
   };
   const row = h("details", { class: "message", "data-offset": offset, ontoggle: open },
     h("summary", {},

@@ -39,15 +39,15 @@ function nodeTable(loads) {
     { title: "State", value: (row) => row.state,
       cell: (row) => h("span", {}, badge(row.state),
         row.drained && badge(row.removing ? "removing" : "drained")) },
-    { title: "Zone", value: (row) => row.zone ?? "", minor: true },
-    { title: "Address", cell: (row) => row.client ?? row.host ?? format.UNKNOWN, minor: true },
-    { title: "Version", cell: (row) => row.version ?? format.UNKNOWN, minor: true },
-    { title: "Catalogue", minor: true, cell: ({ votes, leads_catalog }) =>
+    { title: "Zone", value: (row) => row.zone ?? "" },
+    { title: "Address", cell: (row) => row.client ?? row.host ?? format.UNKNOWN },
+    { title: "Version", cell: (row) => row.version ?? format.UNKNOWN },
+    { title: "Catalogue", cell: ({ votes, leads_catalog }) =>
       leads_catalog ? "leader" : votes === undefined ? format.UNKNOWN : votes ? "voter" : "copy" },
     number("Replicas", "logd", "replicas"),
     number("Leads", "logd", "leaders"),
-    { ...number("Connections", "frontd", "connections"), minor: true },
-    { title: "Load", minor: true,
+    number("Connections", "frontd", "connections"),
+    { title: "Load",
       cell: ({ node }) => loads.get(node) === undefined ? "" : `${loads.get(node)} %` },
     { title: "Disk", cell: disk },
   ]);
@@ -88,10 +88,10 @@ export function nodes({ signal }) {
     { title: "Node", value: (row) => row.node },
     { title: "Daemon", value: (row) => row.daemon },
     { title: "State", value: (row) => row.state, cell: (row) => badge(row.state) },
-    { title: "Version", cell: (row) => row.version ?? format.UNKNOWN, minor: true },
+    { title: "Version", cell: (row) => row.version ?? format.UNKNOWN },
     { title: "Uptime", value: (row) => row.uptime_ms, format: format.duration },
     { title: "Memory", value: (row) => row.rss_bytes, format: format.bytes },
-    { title: "Detail", cell: (row) => row.detail, minor: true },
+    { title: "Detail", cell: (row) => row.detail },
   ], { sort: "Node" });
   status.watch(signal, () => {
     all.show(status.value?.nodes);

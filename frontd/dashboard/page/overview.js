@@ -98,8 +98,8 @@ function events(signal) {
     { title: "Event", cell: (row) => format.words(row.type) },
     { title: "Stream", cell: ({ stream }) => stream && link(stream, ["streams", stream]) },
     { title: "Group", cell: (row) => row.group },
-    { title: "Offsets", cell: (row) => row.range && format.offsets(row.range), minor: true },
-    { title: "Detail", cell: (row) => row.detail, minor: true },
+    { title: "Offsets", cell: (row) => row.range && format.offsets(row.range) },
+    { title: "Detail", cell: (row) => row.detail },
   ], { size: 8 });
   table.show();
   // Hidden tabs give up their connection: all tabs together have only six.

@@ -1,13 +1,15 @@
 // The list of streams, and the view of one stream.
 import { link, remember } from "./address.js";
-import { get, LISTED_MAX, post } from "./api.js";
-import { Chart, record, UNITS } from "./chart.js";
+import { get, LISTED_MAX, login, post } from "./api.js";
+import { Chart, recall, record, UNITS } from "./chart.js";
 import { badge, button, card, columns, facts, field, h, heading, patch, tile } from "./dom.js";
 import * as format from "./format.js";
-import { groupList } from "./groups.js";
-import { asLine, compose, searchBox } from "./inputs.js";
+import { groupList, newGroupButtons } from "./groups.js";
+import { asLine, compose, opener, searchBox } from "./inputs.js";
 import { live } from "./poll.js";
 import { Rates } from "./rates.js";
+import { deleteStream, purge } from "./removal.js";
+import { change, create } from "./settings.js";
 import { Table } from "./table.js";
 
 /**
@@ -21,12 +23,12 @@ export function streamList(signal, search) {
     { title: "Stream", value: (row) => row.name,
       cell: ({ name }) => link(name, ["streams", name]) },
     { title: "Records/s", value: (row) => row.rate, format: format.rate },
-    { title: "Records", value: (row) => row.records, format: format.count, minor: true },
+    { title: "Records", value: (row) => row.records, format: format.count },
     { title: "Size", value: (row) => row.bytes, format: format.bytes },
-    { title: "Description", cell: (row) => row.description, minor: true },
+    { title: "Description", cell: (row) => row.description },
   ];
   const table = search
-    ? new Table("No streams. Create one: adminctl stream ensure NAME", all, { sort: "Stream" })
+    ? new Table("No streams.", all, { sort: "Stream" })
     : new Table("No streams.", all.slice(0, -1), { sort: "Records/s", size: 6 });
   const rates = new Rates();
   const cut = h("p", { class: "note" });
@@ -51,7 +53,11 @@ export function streamList(signal, search) {
 /** @param {Route} route */
 export function streams({ query, signal }) {
   const search = searchBox("Search streams", query.get("search"), (search) => remember({ search }));
-  return [heading([], "Streams", search), h("div", { class: "card" }, streamList(signal, search))];
+  const add = login.may("ensure") && button("New stream…", () => create("stream"), "primary");
+  return [
+    heading([], "Streams", search, add),
+    h("div", { class: "card" }, streamList(signal, search)),
+  ];
 }
 
 /** @param {string} name */
@@ -72,8 +78,13 @@ function publish(name) {
 export function streamHeading(name, tab) {
   const tabs = [link("Summary", ["streams", name]), link("Records", ["streams", name, "records"])];
   tabs.find((one) => one.textContent === tab)?.setAttribute("aria-current", "page");
+  const names = ["streams", name];
   return [
-    heading([link("Streams", ["streams"])], name, button("Publish…", () => publish(name))),
+    heading([link("Streams", ["streams"])], name, h("div", { class: "actions" },
+      button("Publish…", () => publish(name)),
+      login.may("ensure") && opener("Change…", () => change(names)),
+      login.may("manage") && button("Purge…", () => purge(names)),
+      login.may("manage") && opener("Delete…", () => deleteStream(names)))),
     h("nav", { class: "tabs", "aria-label": "Views of the stream" }, ...tabs),
   ];
 }
@@ -90,7 +101,8 @@ function details(info) {
 }
 
 /** @param {Route} route */
-export function stream({ names: [, name], signal }) {
+export function stream({ names, signal }) {
+  const name = names[1];
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const rates = new Rates();
@@ -110,7 +122,7 @@ export function stream({ names: [, name], signal }) {
   const outbox = new Table("", [
     { title: "Target", cell: ({ target }) => (target ? link(target, ["streams", target]) : "?") },
     { title: "Records", value: (row) => row.records, format: format.count },
-    { title: "Size", value: (row) => row.bytes, format: format.bytes, minor: true },
+    { title: "Size", value: (row) => row.bytes, format: format.bytes },
     { title: "Why", cell: (row) => row.reason || "They are on their way." },
   ]);
   const outboxCard = card("Outputs that wait", outbox.element);
@@ -119,12 +131,15 @@ export function stream({ names: [, name], signal }) {
   const warning = h("p", { class: "notice" });
   const load = async () => {
     /** @type {Stream} */
-    const info = await get(["streams", name], {}, signal).catch((error) => {
+    const info = await get(names, {}, signal).catch((error) => {
       record(history, {});
       throw error;
     });
     const rate = rates.of(info.stream_id, info.next_offset);
-    record(history, { rate, bytes: info.bytes });
+    const past = new Rates();
+    const isFilled = await recall(history, names, signal, ({ next_offset, bytes }, at) =>
+      ({ rate: past.of("", next_offset, at), bytes }));
+    if (!isFilled) record(history, { rate, bytes: info.bytes });
     charts.forEach((chart) => chart.draw());
     patch(tiles, tile("Published", format.rate(rate), "/s"),
       tile("Records", format.count(info.records)), tile("Size", format.bytes(info.bytes)),
@@ -147,7 +162,8 @@ export function stream({ names: [, name], signal }) {
     ...streamHeading(name, "Summary"),
     live(signal, load, warning, tiles, columns(...charts.map((chart) => chart.element)),
       outboxCard,
-      columns(card("Replicas", replicas.element), card("Groups", groupList(signal, name))),
+      columns(card("Replicas", replicas.element),
+        card("Groups", groupList(signal, name), newGroupButtons(name))),
       card("Details", about), card("Settings", settings)),
   ];
 }

@@ -1,6 +1,9 @@
-// A table that can be sorted, and shows many rows in pages.
+// A table that can be sorted, and shows many rows in pages. Where its columns do not fit side by
+// side, each row becomes a block of labelled values.
 import { button, h, patch, shown } from "./dom.js";
 import { count } from "./format.js";
+
+const SHORT_MAX = 11; // characters of a value that shares its line in a block
 
 /**
  * `value` is what the column is sorted by. With `format`, it is a number.
@@ -10,7 +13,6 @@ import { count } from "./format.js";
  * @property {(row: T) => string | Maybe} [value]
  * @property {(value: Maybe) => string} [format]
  * @property {(row: T) => import("./dom.js").Child} [cell] shown instead of the value
- * @property {boolean} [minor] left out on a narrow screen
  */
 
 /** @template T */
@@ -19,6 +21,7 @@ export class Table {
   /** @type {T[]} */
   #rows = [];
   #page = 0;
+  #width = 0;
 
   /**
    * @param {string} empty the text for a table without rows
@@ -31,6 +34,15 @@ export class Table {
     this.size = size;
     this.sorted = columns.find((column) => column.title === sort);
     this.descending = this.sorted?.format !== undefined;
+    new ResizeObserver(() => requestAnimationFrame(() => this.#fit())).observe(this.element);
+  }
+
+  /** Only another width ends the stacking, so that the page does not jump with each refresh. */
+  #fit() {
+    const { classList, clientWidth } = this.element;
+    if (clientWidth !== this.#width) classList.remove("stacked");
+    this.#width = clientWidth;
+    if (this.element.scrollWidth > clientWidth) classList.add("stacked");
   }
 
   /** @param {T[]} rows */
@@ -41,15 +53,16 @@ export class Table {
     const page = this.#inOrder().slice(first, first + this.size);
     if (rows.length === 0) return patch(this.element, h("p", { class: "empty" }, this.empty));
     patch(this.element,
-      h("div", { class: "scroll" }, h("table", {},
+      h("table", {},
         h("thead", {}, h("tr", {}, ...this.columns.map((column) => this.#head(column)))),
         h("tbody", {}, ...page.map((row) =>
-          h("tr", {}, ...this.columns.map((column) => this.#cell(column, row))))))),
+          h("tr", {}, ...this.columns.map((column) => this.#cell(column, row)))))),
       rows.length > this.size && h("div", { class: "pager" },
         h("span", {},
           `${count(first + 1)}–${count(first + page.length)} of ${count(rows.length)}`),
         this.#turn("Previous", -1, first === 0),
         this.#turn("Next", 1, first + page.length === rows.length)));
+    this.#fit();
   }
 
   /** Unknown values come last. */
@@ -66,7 +79,7 @@ export class Table {
 
   /** @param {Column<T>} column */
   #style(column) {
-    return `${column.format ? "number" : ""} ${column.minor ? "minor" : ""}`;
+    return column.format ? "number" : undefined;
   }
 
   /** @param {Column<T>} column */
@@ -86,8 +99,10 @@ export class Table {
   #cell(column, row) {
     const value = column.value?.(row);
     const text = column.format?.(typeof value === "string" ? undefined : value) ?? value ?? "";
-    return h("td", { class: this.#style(column) },
+    const cell = h("td", { class: this.#style(column), "data-title": column.title },
       shown(column.cell ? column.cell(row) : String(text)));
+    if ((cell.textContent ?? "").length > SHORT_MAX) cell.classList.add("long");
+    return cell;
   }
 
   /** @param {string} label @param {number} step @param {boolean} isEnd */

@@ -113,7 +113,12 @@ def request_and_reply() -> dict[str, Response]:
 
 def succeed(method: str, path: str) -> Response:
     """Operations that need more than names that exist have their case here."""
-    url = path.format_map(NAMES | {"address": ""})
+    url = path.format_map(NAMES | {"address": "", "id": ""})
+    if path == "/v1/connections/{id}":
+        other = Wire().follow("/v1/topics/t")
+        other.until("retry")
+        found = ask("GET", f"/v1/connections?search=:{other.socket.getsockname()[1]}").json()
+        return call(method, url + found["frontds"][0]["connections"][0]["id"])
     if path in ("/v1/requests/{topic}", "/v1/replies/{address}"):
         return request_and_reply()[path]
     if path == "/v1/users":
@@ -131,7 +136,9 @@ def succeed(method: str, path: str) -> Response:
         return call(method, url, body=json.dumps({"receipts": receipts}).encode())
     if path.endswith("/keys/{key}"):
         call("POST", "/v1/streams/orders/records?key=k")
-    queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all"}
+    queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all",
+               f"{GROUP}/dead-letters/drop": "?offsets=all",
+               "/v1/streams/{stream}/purge": "?before=1"}
     return call(method, url + queries.get(path, ""))
 
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { OK = 200, BAD_REQUEST = 400, FORBIDDEN = 403, NOT_FOUND = 404 };
+enum { OK = 200, BAD_REQUEST = 400, FORBIDDEN = 403, NOT_FOUND = 404, CONFLICT = 409 };
 
 static struct node *node_with_orders(void)
 {
@@ -93,6 +93,7 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
         {"GET", "cluster"},
         {"GET", "cluster/plan"},
         {"GET", "daemons"},
+        {"GET", "daemons/history"},
         {"GET", "connections"},
         {"GET", "users"},
         {"GET", SHOP "pending"},
@@ -101,6 +102,8 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
         {"POST", SHOP "resume"},
         {"POST", SHOP "seek?to=1"},
         {"POST", SHOP "dead-letters/replay?offsets=all"},
+        {"POST", SHOP "dead-letters/drop?offsets=all"},
+        {"POST", "streams/orders/purge?before=2"},
     };
     struct cluster c CLOSED_BY(cluster_close);
     cluster_open_healthy(&c, 1);
@@ -109,12 +112,23 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
                       "$A stream ensure orders && $A -N blue stream ensure paint && "
                       "seq 5 | $A pub orders && $A group ensure orders shop --dlq dead "
                       "&& $A user add guest --role read > $D/guest.token && "
+                      "$A user add till --rule 'allow pub stream:pay' > $D/till.token && "
                       "$A user add boss --role root > $D/boss.token"),
         0);
     for (size_t i = 0; i < sizeof(denied) / sizeof(denied[0]); i++) {
         expect(&c, "guest", denied[i][0], denied[i][1], FORBIDDEN, "DENIED");
         expect(&c, "boss", denied[i][0], denied[i][1], OK, "{");
     }
+    expect(&c, "guest", "GET", SHOP "history", OK, "samples");
+    expect(&c, "till", "GET", SHOP "history", FORBIDDEN, "DENIED");
+    expect(&c, "till", "GET", "streams/none/history", FORBIDDEN, "DENIED");
+    expect(&c, "guest", "GET", "streams/paint/history", NOT_FOUND, "no such stream");
+    expect(&c, "guest", "DELETE", "connections/1", FORBIDDEN, "operator");
+    expect(&c, "boss", "DELETE", "connections/1", NOT_FOUND, "has ended");
+    expect(&c, "", "POST", "streams/orders/purge", BAD_REQUEST, "before: must be");
+    expect(&c, "", "POST",
+           "streams/orders/purge?before=9&stream_id=ff12108b-86f5-416a-9151-6f22711ac72c", CONFLICT,
+           "STREAM_CHANGED");
     expect(&c, "", "GET", "users", FORBIDDEN, "root");
     expect(&c, "boss", "GET", "users?after=boss", OK, "{\"name\": \"guest\"");
     ck_assert(!cluster_said(&c, "\"hash\"") && !cluster_said(&c, "\"boss\""));

@@ -10,102 +10,15 @@ import json
 import os
 import re
 import signal
-import subprocess
 import sys
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 from urllib.request import urlopen
 
+import page_actions
 from browser import Browser
+from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site
 
-MARKUP = '<img src=x onerror="window.hit=1"><i>"\'&amp;</script>'
 VIEWS = ["nodes", "", "streams", "streams/orders", "streams/orders/records", "groups"]
 VIEWS += ["streams/orders/groups/shop", "topics?watch=%23", "connections", "users"]
-
-
-class Cluster:
-    """The nodes, by their index. The page is that of the first."""
-
-    def __init__(self, adminctl: str, folders: list[str]) -> None:
-        self.adminctl = adminctl
-        self.folders = [Path(folder) for folder in folders]
-        self.url = f"http://127.0.0.1:{self.read(0, 'frontd-0.port')}"
-
-    def read(self, index: int, name: str) -> str:
-        """Return the first word of a file in the run directory."""
-        return (self.folders[index] / "run" / name).read_text().split()[0]
-
-    def command(self, index: int, *words: str) -> list[str]:
-        """Return a command line of adminctl."""
-        return [self.adminctl, "--dir", str(self.folders[index]), *words]
-
-    def ctl(self, *words: str, index: int = 1, lines: str = "") -> str:
-        """Run adminctl, and return its output."""
-        return subprocess.check_output(self.command(index, *words), input=lines, text=True)
-
-    def token(self, *words: str) -> str:
-        """Add a user, and return its connection string."""
-        return self.ctl("user", "add", *words).strip()
-
-    def pid(self, index: int, daemon: str) -> int:
-        """Return the process of a daemon."""
-        return int(self.read(index, f"{daemon}.lock"))
-
-    @contextmanager
-    def consumer(self, group: str, *words: str) -> Iterator[None]:
-        """Consume the stream `orders` for a while, on the third node."""
-        command = self.command(2, "consume", "orders", "-g", group, *words)
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
-            try:
-                yield
-            finally:
-                process.terminate()
-
-    @contextmanager
-    def hung(self, index: int, daemon: str) -> Iterator[None]:
-        """Let a daemon hang for a while."""
-        pid = self.pid(index, daemon)
-        os.kill(pid, signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            os.kill(pid, signal.SIGCONT)
-
-
-class OtherSite(BaseHTTPRequestHandler):
-    """Serves a small page, and answers POST with 501."""
-
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Type", "text/html")
-        self.end_headers()
-        self.wfile.write(b"<main>another site</main>")
-
-    def log_message(self, *_: object, **__: object) -> None:
-        pass
-
-
-@contextmanager
-def other_site() -> Iterator[str]:
-    """Run an OtherSite, and give its URL."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), OtherSite) as site:
-        threading.Thread(target=site.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{site.server_port}/"
-        site.shutdown()
-
-
-def log_in(page: Browser, token: str) -> None:
-    """Fill in the login form with the keyboard."""
-    page.type("input[type=password]", token)
-    page.press("Enter")
-
-
-def offsets_shown(page: Browser, wanted: list[int]) -> None:
-    """Wait until exactly these records are listed."""
-    page.wait(f"String(all('.message').map((row) => row.dataset.offset)) == String({wanted})")
 
 
 def the_old_address_leads_to_the_page(page: Browser, cluster: Cluster) -> None:
@@ -301,6 +214,7 @@ def every_view_fits_a_phone_and_keeps_the_focus(page: Browser, cluster: Cluster)
         page.open(f"{cluster.url}/#/{view}")
         page.wait("$('.view') && !$('.loading') && !text().includes('Reading…')")
         assert page.run("document.documentElement.scrollWidth") == 360, view
+        fits(page)
         assert page.run("!window.hit && !$('main img, main i, main b')"), view
     page.open(f"{cluster.url}/#/streams/{MARKUP.replace('/', '%2F')}%")
     page.wait("$('.failed') && !$('main img')")
@@ -407,6 +321,7 @@ CHECKS = [
     the_rate_matches_the_load_of_all_nodes,
     rates_survive_restarts_and_tables_many_rows,
     every_view_fits_a_phone_and_keeps_the_focus,
+    *page_actions.CHECKS,
     a_page_of_another_origin_gets_nothing,
     a_token_logs_in_until_it_is_revoked,
     a_page_follows_a_stream_through_the_death_of_frontd,

@@ -1,0 +1,322 @@
+/* history: see the header. Each frontd keeps its own samples in memory, so they outlast a new
+ * leader or the death of another node. Must never open a session with a daemon for a sample. */
+#include "frontd/dashboard/history.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/bus/nodes.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/message_json.h"
+#include "common/wire/pb.h"
+#include "common/wire/scan.h"
+
+#include "frontd/neighbours/neighbours.h"
+#include "frontd/rgp/describe_node.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/auth.h"
+#include "frontd/stream/to_logd.h"
+
+enum {
+    PERIOD_MS = 5000,
+    ASK_MS = 2000,
+    FINE = 60, /* the newest samples are all kept */
+    THIN = 6,  /* of the older ones, one in so many */
+    SAMPLES = 3600 * 1000 / PERIOD_MS + THIN,
+    ITEMS_MAX = 2000, /* streams and groups */
+    NODES_MAX = 17,   /* with more, no daemons are sampled */
+};
+
+/* What the graphs of page/cluster.js use, each between spaces. */
+static const char graphed[] =
+    " railgun_publish_records_total railgun_group_delivered_records_total"
+    " railgun_group_acked_records_total railgun_bytes_in_total railgun_bytes_out_total"
+    " railgun_es_published_total railgun_es_delivered_total railgun_es_dropped_total"
+    " railgun_publish_latency_seconds railgun_journal_sync_seconds railgun_delivery_age_seconds ";
+
+struct sample {
+    uint64_t at_ms;     /* 0: there is no such sample */
+    unsigned open;      /* answers that are still to come */
+    struct buf daemons; /* a NodeInfo */
+    struct buf items;   /* pairs of fields 1: a LogCount, and the ListItem that answers it */
+};
+
+struct history {
+    struct frontd *frontd;
+    struct wheel_timer timer;
+    uint64_t count;
+    struct sample ring[SAMPLES];
+};
+
+/* --- sampling --- */
+
+static void sample_clear(struct sample *self)
+{
+    self->at_ms = 0;
+    buf_release(&self->daemons);
+    buf_release(&self->items);
+}
+
+static bool is_graphed(const struct pb_field *field)
+{
+    if (field->number != DAEMON_INFO__COUNTERS && field->number != DAEMON_INFO__HISTOGRAMS) {
+        return field->number == DAEMON_INFO__DAEMON;
+    }
+    struct span name = pb_find_bytes(field->bytes, COUNTER__NAME);
+    const char *at = memmem(graphed, sizeof(graphed), name.data, name.size);
+    return at != NULL && at != graphed && at[-1] == ' ' && at[name.size] == ' ';
+}
+
+/* `status` is a DaemonInfo; empty: the daemon has not answered. */
+static void add_daemon(struct buf *out, uint64_t node, struct span status)
+{
+    struct pb_field field;
+    size_t info = pb_begin(out, NODE_INFO__DAEMONS);
+    pb_append_varint(out, DAEMON_INFO__NODE, node);
+    while (pb_next(&status, &field) == 1) {
+        if (field.number == DAEMON_INFO__UPTIME_MS || field.number == DAEMON_INFO__EPOCH) {
+            pb_append_varint(out, field.number, field.value);
+        } else if (is_graphed(&field)) {
+            pb_append_bytes(out, field.number, field.bytes);
+        }
+    }
+    pb_end(out, info);
+}
+
+/* `keep` has the question, if it was for counts. `number` is the node. */
+static void part_done(struct request *part, enum bus_outcome outcome,
+                      const struct bus_message *reply)
+{
+    struct sample *sample = part->ud;
+    struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct span questions = buf_span(&part->keep);
+    struct span question;
+    struct span item;
+    sample->open--;
+    if (questions.size == 0) {
+        add_daemon(&sample->daemons, part->number, answer);
+    }
+    while (pb_next_bytes(&questions, LOG_COUNTS__ITEMS, &question) &&
+           pb_next_bytes(&answer, LIST_OK__ITEMS, &item)) {
+        if (item.size != 0) { /* else another logd leads the stream */
+            pb_append_bytes(&sample->items, 1, question);
+            pb_append_bytes(&sample->items, 1, item);
+        }
+    }
+}
+
+static struct request *part_new(struct frontd *frontd, struct sample *sample, uint32_t node)
+{
+    struct request *part = request_take(frontd->requests);
+    part->frontd = frontd;
+    part->done = part_done;
+    part->ud = sample;
+    part->number = node != 0 ? node : frontd->node;
+    part->is_session_bound = true;
+    sample->open++;
+    return part;
+}
+
+static void put_question(struct buf *out, uint64_t log_group, uint64_t group_id)
+{
+    size_t item = pb_begin(out, LOG_COUNTS__ITEMS);
+    pb_append_varint(out, LOG_COUNT__LOG_GROUP, log_group);
+    pb_append_varint(out, LOG_COUNT__GROUP_ID, group_id);
+    pb_end(out, item);
+}
+
+/* Streams leave at least half of the room to groups. */
+static void put_questions(struct buf *out, const struct catalog *catalog)
+{
+    const struct catalog_stream *stream = NULL;
+    const struct catalog_group *group = NULL;
+    size_t count = 0;
+    for (size_t at = 0;
+         (count < ITEMS_MAX / 2 || count + catalog_group_count(catalog) < ITEMS_MAX) &&
+         (stream = catalog_walk_streams(catalog, &at)) != NULL;
+         count++) {
+        put_question(out, stream->log_group, 0);
+    }
+    for (size_t at = 0;
+         count < ITEMS_MAX && (group = catalog_walk_groups(catalog, &at, &stream)) != NULL;
+         count++) {
+        put_question(out, group->log_group, group->group_id);
+    }
+}
+
+static void ask_frontds(struct frontd *frontd, struct sample *sample)
+{
+    struct buf own = {0};
+    describe_node_own_status(&own, frontd);
+    add_daemon(&sample->daemons, frontd->node, pb_find_bytes(buf_span(&own), NODE_INFO__DAEMONS));
+    buf_release(&own);
+    int number = 0;
+    for (unsigned at = 0; (number = neighbours_next(frontd->neighbours, &at)) >= 0;) {
+        uint32_t node = name_node(numbers_name(&frontd->frontds, (unsigned) number));
+        neighbours_ask(frontd->neighbours, (unsigned) number, part_new(frontd, sample, node),
+                       RAILGUN__BUS_TYPE__BUS_STATUS, (struct span){0}, NULL, ASK_MS);
+    }
+}
+
+static void sample_take(struct sample *self, struct frontd *frontd)
+{
+    struct upstream *logd = NULL;
+    struct buf questions = {0};
+    size_t nodes = 0;
+    for (size_t at = 0; to_logd_next(frontd->logd, &at) != NULL;) {
+        nodes++;
+    }
+    put_questions(&questions, frontd->catalog);
+    struct bus_outgoing status = {.type = RAILGUN__BUS_TYPE__BUS_STATUS};
+    struct bus_outgoing counts = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS,
+                                  .meta = buf_span(&questions)};
+    self->at_ms = loop_now_ms(frontd->loop);
+    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
+        uint32_t node = upstream_node(logd);
+        if (nodes <= NODES_MAX && upstream_link(logd) != NULL) {
+            upstream_ask(logd, part_new(frontd, self, node), &status, ASK_MS);
+        } else if (nodes <= NODES_MAX && !bus_node_is_removed(frontd->bus, node)) {
+            add_daemon(&self->daemons, node != 0 ? node : frontd->node, (struct span){0});
+        }
+        if (questions.size != 0 && upstream_link(logd) != NULL) {
+            struct request *part = part_new(frontd, self, node);
+            buf_append(&part->keep, counts.meta);
+            upstream_ask(logd, part, &counts, ASK_MS);
+        }
+    }
+    if (nodes <= NODES_MAX) {
+        ask_frontds(frontd, self);
+    }
+    buf_release(&questions);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct history *self = ud;
+    struct frontd *frontd = self->frontd;
+    if (frontd->listener == NULL) {
+        return; /* a gateway has no dashboard */
+    }
+    if (self->count >= FINE && (self->count - FINE) % THIN != 0) {
+        sample_clear(&self->ring[(self->count - FINE) % SAMPLES]);
+    }
+    struct sample *sample = &self->ring[self->count++ % SAMPLES];
+    sample_clear(sample);
+    if (frontd->is_ready) {
+        sample_take(sample, frontd);
+    }
+    loop_timer_start(frontd->loop, timer, PERIOD_MS);
+}
+
+/* --- the routes --- */
+
+/* The ListItem that answers `wanted`; empty: there is none. */
+static struct span item_of(const struct sample *sample, struct span wanted)
+{
+    struct span rest = buf_span(&sample->items);
+    struct span question;
+    struct span item;
+    while (pb_next_bytes(&rest, 1, &question) && pb_next_bytes(&rest, 1, &item)) {
+        if (span_equal(question, wanted)) {
+            return item;
+        }
+    }
+    return (struct span){0};
+}
+
+/* `wanted` is a LogCount; empty: the daemons. */
+static void respond(struct web_call *call, struct span wanted)
+{
+    const struct history *self = call->part;
+    const ProtobufCMessageDescriptor *type =
+        wanted.size != 0 ? &railgun__list_item__descriptor : &railgun__node_info__descriptor;
+    const char *before = "";
+    struct buf out = {0};
+    buf_append_text(&out, "{\"samples\": [");
+    for (uint64_t i = 0; i < SAMPLES; i++) {
+        const struct sample *sample = &self->ring[(self->count + i) % SAMPLES];
+        struct span body = wanted.size != 0 ? item_of(sample, wanted) : buf_span(&sample->daemons);
+        ProtobufCMessage *numbers = NULL;
+        if (sample->at_ms != 0 && sample->open == 0 &&
+            scan_unpack(body, type, NULL, &numbers) == 0) {
+            buf_printf(&out, "%s\n{\"age_ms\": %" PRIu64 ", \"numbers\": ", before,
+                       loop_now_ms(call->frontd->loop) - sample->at_ms);
+            message_json(&out, numbers);
+            buf_append_byte(&out, '}');
+            scan_free(&numbers);
+            before = ",";
+        }
+    }
+    buf_append_text(&out, "]}\n");
+    web_respond(call, 200, WEB_JSON, buf_span(&out));
+    buf_release(&out);
+}
+
+static void deny(struct web_call *call, const char *reason)
+{
+    audit_denial(call->session, NULL, reason);
+    web_fail(call, ERR_DENIED, reason);
+}
+
+static void get_of_daemons(struct web_call *call)
+{
+    if ((call->session->who.verbs & ACCESS_OPERATE) == 0) {
+        deny(call, "the history of the daemons needs the role operator");
+    } else {
+        respond(call, (struct span){0});
+    }
+}
+
+static void get_of_stream_or_group(struct web_call *call)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    struct span name = span_of(web_param(call, "stream"));
+    const char *group_name = web_param(call, "group");
+    const struct catalog_stream *stream =
+        catalog_find_stream(catalog, call->session->namespace_, name);
+    const struct catalog_group *group =
+        stream != NULL && group_name != NULL
+            ? catalog_find_group(catalog, stream, span_of(group_name))
+            : NULL;
+    if (!auth_sees(call->session, name)) {
+        deny(call, "the history of a stream needs a right to use that stream");
+    } else if (stream == NULL || (group_name != NULL && group == NULL)) {
+        web_fail(call, ERR_NOT_FOUND, stream == NULL ? "no such stream" : "no such group");
+    } else {
+        struct buf question = {0};
+        put_question(&question, stream->log_group, group != NULL ? group->group_id : 0);
+        respond(call, pb_find_bytes(buf_span(&question), LOG_COUNTS__ITEMS));
+        buf_release(&question);
+    }
+}
+
+static void *history_open(struct frontd *frontd)
+{
+    struct history *self = MEM_NEW(struct history);
+    self->frontd = frontd;
+    wheel_timer_init(&self->timer, on_timer, self);
+    loop_timer_start(frontd->loop, &self->timer, PERIOD_MS);
+    return self;
+}
+
+static void history_close(void *part)
+{
+    struct history *self = part;
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
+    for (size_t i = 0; i < SAMPLES; i++) {
+        sample_clear(&self->ring[i]);
+    }
+    mem_free(self);
+}
+
+static const struct web_route routes[] = {
+    {"GET", "/v1/daemons/history", get_of_daemons, NULL, 0},
+    {"GET", "/v1/streams/{stream}/history", get_of_stream_or_group, NULL, 0},
+    {"GET", "/v1/streams/{stream}/groups/{group}/history", get_of_stream_or_group, NULL, 0},
+    {0},
+};
+
+const struct web_part history_part = {
+    .routes = routes, .open = history_open, .close = history_close};

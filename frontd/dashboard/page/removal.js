@@ -1,0 +1,100 @@
+// Purges streams, and deletes streams, groups and pushes. The user first sees what would be lost.
+import { go } from "./address.js";
+import { get, LISTED_MAX, post, send } from "./api.js";
+import { ask, askByName, plan } from "./dialog.js";
+import { field, h, select } from "./dom.js";
+import * as format from "./format.js";
+
+const NAMED_MAX = 10; // groups in a plan
+
+/** @param {string[]} sentences one for each group */
+function firstOf(sentences) {
+  const others = sentences.length - NAMED_MAX;
+  return [...sentences.slice(0, NAMED_MAX), others > 0 && `And ${format.count(others)} more.`];
+}
+
+/** @param {string[]} names @returns {Promise<[Stream, GroupItem[]]>} */
+function streamWithGroups(names) {
+  return Promise.all([get(names), get([...names, "groups"], { limit: LISTED_MAX })]);
+}
+
+/** @param {string[]} names @param {(info: Stream) => number} firstKept */
+async function planPurge(names, firstKept) {
+  const [info, groups] = await streamWithGroups(names);
+  const before = Math.min(firstKept(info), info.next_offset);
+  const count = before - info.first_offset;
+  const kept = info.next_offset - before;
+  if (count <= 0) throw new Error("No record would be removed");
+  const losses = groups.flatMap(({ group, lag }) => {
+    const lost = Math.min(count, (lag ?? Infinity) - kept);
+    return lost > 0 ? [`The group ${group} misses up to ${format.plural(lost, "record")}.`] : [];
+  });
+  const effects = plan(
+    `This removes ${format.plural(count, "record")} for good: offset ` +
+      `${format.offsets({ first: info.first_offset, last: before - 1 })}.`,
+    `It keeps ${format.plural(kept, "record")}, and all that arrive from now on.`,
+    ...firstOf(losses));
+  return askByName(`Purge ${info.name}?`, "Purge", info.name, [effects], async () => {
+    const { purged = 0 } = await post([...names, "purge"], { before, stream_id: info.stream_id });
+    return `${format.plural(purged, "record")} removed.`;
+  });
+}
+
+/** @param {string[]} names of a stream */
+export function purge(names) {
+  const which = select([["all", "All records"], ["keep", "All but the newest"],
+    ["before", "Those before an offset"]], "all");
+  const number = h("input", { type: "number", min: 1, required: true });
+  const numberField = field("", number);
+  const choose = () => {
+    numberField.hidden = number.disabled = which.value === "all";
+    numberField.children[0].textContent = which.value === "keep" ? "Records to keep" : "Offset";
+  };
+  which.onchange = choose;
+  choose();
+  ask(`Purge ${names[1]}`, "Show the plan", [field("Remove", which), numberField], () =>
+    planPurge(names, ({ next_offset }) => which.value === "before" ? number.valueAsNumber
+      : next_offset - (which.value === "keep" ? number.valueAsNumber : 0)));
+}
+
+/** @param {string[]} names */
+export async function deleteStream(names) {
+  const [info, groups] = await streamWithGroups(names);
+  const grace = Number(info.spec.delete_grace_ms);
+  const effects = plan(
+    `This deletes ${format.plural(info.records, "record")} (${format.bytes(info.bytes)}).`,
+    "Publishers and consumers of the stream get errors.",
+    ...firstOf(groups.map(({ group, lag, members, push_url }) =>
+      `The ${push_url ? "push" : "group"} ${group} is deleted. Its lag: ${format.count(lag)}; ` +
+      `members: ${format.count(members)}.`)),
+    grace > 0 ? `For ${format.duration(grace)}, adminctl stream undelete brings it back.`
+      : "This cannot be undone.");
+  askByName(`Delete the stream ${info.name}?`, "Delete", info.name, [effects], async () => {
+    if ((await get(names)).stream_id !== info.stream_id) {
+      throw new Error("Another stream has this name now. Begin again");
+    }
+    await send("DELETE", names);
+    go(["streams"]);
+    return "The stream is deleted.";
+  });
+}
+
+/** @param {string[]} names of a group or push */
+export async function deleteGroup(names) {
+  /** @type {Group} */
+  const info = await get(names);
+  const kind = info.push_state ? "push" : "group";
+  const effects = plan(
+    `Its position is lost: it is done up to offset ${info.floor}, and has not acknowledged ` +
+      `${format.plural(info.lag, "record")}.`,
+    info.push_state ? "Nothing more is posted, and its secret is lost."
+      : `It has ${format.plural(info.members.length, "member")}.`,
+    info.dead > 0 && `${format.plural(info.dead, "dead letter")} can no longer be replayed.`,
+    "If the stream keeps records until they are acknowledged, it no longer waits for this one.",
+    "This cannot be undone.");
+  askByName(`Delete the ${kind} ${names[3]}?`, "Delete", names[3], [effects], async () => {
+    await send("DELETE", names);
+    go(names.slice(0, 2));
+    return `The ${kind} is deleted.`;
+  });
+}

@@ -1,0 +1,197 @@
+// Creates and changes streams, groups and pushes. The node checks the settings, and the user sees
+// the plan, before anything is changed.
+import { go } from "./address.js";
+import { get, Refusal, send } from "./api.js";
+import { ask, askByName, plan, tell, textInput } from "./dialog.js";
+import { badge, field, h, note, select } from "./dom.js";
+import * as format from "./format.js";
+import { pairsOf } from "./inputs.js";
+
+/**
+ * The path of a setting, its label, and its choices or an example.
+ * @typedef {[string, string, string | string[]]} Setting
+ */
+
+/** @type {Setting[]} */
+const OF_GROUPS = [
+  ["filter", "Only keys that match", "eu.*.paid"],
+  ["backoff_ms", "Waits between attempts", "1s,5s,30s"],
+  ["dlq.stream", "Stream for dead letters", "none"],
+  ["dlq.max_failed", "Failures before a dead letter", "20"],
+  ["description", "Description", ""],
+];
+/** @type {Record<string, Setting[]>} */
+const SETTINGS = {
+  stream: [
+    ["retention", "Retention", ["limits", "acked", "interest"]],
+    ["replicas", "Replicas", "chosen by the cluster"],
+    ["max_age_ms", "Remove records older than", "no limit, or 7d"],
+    ["max_bytes", "Keep at most this size", "no limit, or 10G"],
+    ["max_records", "Keep at most so many records", "no limit"],
+    ["description", "Description", ""],
+  ],
+  group: [
+    ["mode", "Mode", ["shared", "exclusive", "keyed"]],
+    ["ack_wait_ms", "Time to acknowledge", "no limit, or 30s"],
+    ["max_in_flight", "Messages in flight at most", "10000"],
+    ...OF_GROUPS,
+  ],
+  push: [
+    ["push.url", "URL", "https://shop.example/orders"],
+    ["push.format", "Format", ["batch", "single"]],
+    ...OF_GROUPS,
+  ],
+};
+/** @type {Setting} */
+const START = ["start.at", "Start at", ["first", "latest"]];
+/** @type {Record<string, [string, string]>} */
+const EFFECTS = {
+  shrinks_data: ["down", "may remove data"], locked: ["paused", "locked: it stays"],
+  migrates: ["paused", "moves data"],
+};
+
+/**
+ * A stored value as it would be typed. Nothing is rounded.
+ * @param {string} path @param {unknown} value
+ */
+function typed(path, value) {
+  /** @type {[number, string][]} */
+  const units = path.endsWith("_ms")
+    ? [[86400e3, "d"], [3600e3, "h"], [60e3, "m"], [1e3, "s"], [1, "ms"]]
+    : path.endsWith("bytes") ? [[2 ** 30, "GiB"], [2 ** 20, "MiB"], [1, "B"]] : [];
+  if (!value || units.length === 0) return String(value || "");
+  return String(value).split(",").map(Number).map((number) => {
+    const [size, name] = units.find(([size]) => number % size === 0) ?? [1, ""];
+    return `${number / size}${name}`;
+  }).join(",");
+}
+
+/**
+ * The inputs for settings. `wanted` gives those that the user has changed.
+ * @param {Setting[]} settings @param {Settings} spec
+ */
+function inputsFor(settings, spec) {
+  const stored = Object.fromEntries(format.paths(spec));
+  const inputs = settings.map(([name, label, hint]) => {
+    const value = typed(name, stored[name]);
+    const input = Array.isArray(hint) ? select(hint.map((one) => [one, one]), value)
+      : textInput({ value, placeholder: hint, required: name === "push.url" });
+    input.name = name;
+    return { name, input, before: input.value, element: field(label, input) };
+  });
+  const url = inputs.find(({ name }) => name === "push.url")?.input;
+  const headers = h("textarea", { name: "headers", rows: 2, spellcheck: "false",
+    placeholder: "Authorization=Bearer …" });
+  const others = h("textarea", { name: "others", rows: 2, spellcheck: "false",
+    placeholder: "name=value" });
+  const wanted = () => {
+    /** @type {Settings} */
+    const body = Object.fromEntries(pairsOf(others.value).map(({ name, value }) => [name, value]));
+    for (const { name, input, before } of inputs) {
+      if (input.value === before) continue;
+      // Without "_ms", the node refuses a limit that lacks its unit.
+      body[name.replace(/_ms$/, "")] =
+        input.value.trim() || (typeof stored[name] === "number" ? "0" : "");
+    }
+    const secret = pairsOf(headers.value).map(({ name, value }) => [name, value.trim()]);
+    if (secret.length > 0) body.push = { headers: Object.fromEntries(secret) };
+    if (url && Object.keys(body).some((name) => name.startsWith("push"))) {
+      body["push.url"] = url.value.trim();
+    }
+    return body;
+  };
+  const elements = [h("div", { class: "fields" }, ...inputs.map(({ element }) => element)),
+    url && field("New secret headers, one a line", headers),
+    field("Other settings, one a line", others)];
+  return { elements, wanted };
+}
+
+/** @param {string[]} names @param {import("./address.js").Query} query @param {Settings} body */
+function ensure(names, query, body) {
+  return send("PUT", names, query, { body: JSON.stringify(body) });
+}
+
+/** @param {string} kind @param {string[]} names @param {Settings} body */
+async function planCreation(kind, names, body) {
+  const name = names.at(-1);
+  const taken = new Error(`${name} exists already. Choose another name, or open it to change it`);
+  if (kind !== "stream") await get(names.slice(0, 2));
+  // NOT_FOUND says that the name is free, and that the settings are valid.
+  await ensure(names, { mode: "check" }, body).then(() => Promise.reject(taken), (error) => {
+    const status = error instanceof Refusal ? error.status : 0;
+    if (status !== 404 && status !== 410) throw status === 409 ? taken : error;
+  });
+  const effects = plan(
+    `The ${kind} ${name} is created${kind === "stream" ? "" : ` on the stream ${names[1]}`}.`,
+    ...format.paths(body).map(([path, value]) =>
+      `${path}: ${/^push\.(headers|secret)/.test(path) ? "(secret)" : value}`),
+    "All other settings have their defaults.",
+    Boolean(body["dlq.stream"]) && `The stream ${body["dlq.stream"]} is created if it is missing.`,
+    kind === "push" && "Records are posted to the URL at once.");
+  return ask(`Create the ${kind} ${name}?`, "Create", [effects], async () => {
+    const { result, secret } = await ensure(names, { mode: "create-only" }, body);
+    if (result !== "created") throw taken;
+    if (secret) {
+      await tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
+        note("The receiver verifies requests with it. Copy it now: it is not shown again."));
+    }
+    go(names);
+    return `The ${kind} is created.`;
+  });
+}
+
+/** @param {"stream" | "group" | "push"} kind @param {string} [stream] of a group or push */
+export function create(kind, stream) {
+  const name = textInput({ name: "name", required: true });
+  const on = textInput({ name: "stream", required: true, value: stream });
+  const isStream = kind === "stream";
+  const { elements, wanted } = inputsFor([...SETTINGS[kind], ...(isStream ? [] : [START])], {});
+  const head = h("div", { class: "fields" }, field("Name", name), !isStream && field("Stream", on));
+  ask(`New ${kind}`, "Show the plan", [head, ...elements], async () => {
+    const path = isStream ? [name.value.trim()] : [on.value.trim(), "groups", name.value.trim()];
+    return planCreation(kind, ["streams", ...path], wanted());
+  });
+}
+
+/** @param {Difference} difference */
+function differenceItem({ path, current, wanted, class: effect }) {
+  /** @param {string} value */
+  const show = (value) => (/^[0-9,]+$/.test(value) && typed(path, value)) || value || "none";
+  return h("span", {}, `${path}: ${show(current)} → ${show(wanted)} `,
+    effect in EFFECTS && badge(...EFFECTS[effect]));
+}
+
+/** @param {string[]} names @param {number} version the next one @param {Settings} body */
+async function planChange(names, version, body) {
+  const name = names[names.length - 1];
+  /** @param {import("./address.js").Query} query @returns {Promise<Difference[]>} */
+  const apply = async (query) => {
+    const { result, differences = [] } = await ensure(names, { version, ...query }, body);
+    if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
+    return differences;
+  };
+  const differences = await apply({ mode: "check", allow_data_loss: "true" });
+  if (differences.every((one) => one.class === "locked")) {
+    throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
+  }
+  const loses = differences.some((one) => one.class === "shrinks_data");
+  const effects = [plan(...differences.map(differenceItem),
+    `The version becomes ${version}. To change the settings, a program needs a higher one.`)];
+  const act = async () => {
+    await get(names); // if it was deleted since, the change would create it
+    await apply({ allow_data_loss: String(loses) });
+    return "The settings are changed.";
+  };
+  return loses ? askByName(`Change ${name}?`, "Change", name, effects, act)
+    : ask(`Change ${name}?`, "Change", effects, act);
+}
+
+/** @param {string[]} names of a stream, group or push */
+export async function change(names) {
+  /** @type {Stream & Group} */
+  const { version, spec = {}, push_state } = await get(names);
+  const kind = names.length === 2 ? "stream" : push_state ? "push" : "group";
+  const { elements, wanted } = inputsFor(SETTINGS[kind], spec);
+  ask(`Settings of ${names.at(-1)}`, "Show the plan", elements,
+    async () => planChange(names, version + 1, wanted()));
+}
