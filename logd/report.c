@@ -11,6 +11,7 @@
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
+#include "logd/consumers/groups.h"
 #include "logd/consumers/outputs.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
@@ -170,6 +171,28 @@ static void put_stuck(const struct logd *logd, struct buf *out)
     daemon_report_problem(out, kind, count > STUCK_STREAMS_MAX ? count - STUCK_STREAMS_MAX : 0);
 }
 
+/* One problem for each of the first streams that this logd leads. */
+static void put_pushes(const struct logd *logd, struct buf *out)
+{
+    const struct stream *stream;
+    unsigned named = 0;
+    for (size_t at = 0;
+         named < MISSING_STREAMS_MAX && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        const char *name = NULL;
+        bool is_own = has_replica(stream) && stream->groups != NULL && stream_leads(stream);
+        uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
+        if (lost != 0) {
+            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
+            pb_append_varint(out, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST);
+            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, lost);
+            pb_append_bytes(out, DAEMON_PROBLEM__CAUSE, span_of(name));
+            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
+            pb_end(out, problem);
+            named++;
+        }
+    }
+}
+
 static uint64_t read_outboxes(void *ud)
 {
     const struct logd *logd = ud;
@@ -194,6 +217,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     put_stuck(logd, out);
+    put_pushes(logd, out);
     uint64_t stopped = 0;
     uint64_t leaving = 0;
     put_missing(logd, out);

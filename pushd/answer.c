@@ -10,7 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 
-enum { WAIT_MS_MIN = 100, WAIT_S_MAX = 7 * 24 * 3600 };
+enum { WAIT_MS_MIN = 100, WAIT_S_MAX = 7 * 24 * 3600, SECRET_PART = 6 };
 
 /* Take a whole number, also in quotes: languages without 64-bit numbers write it so. */
 static bool take_offset(struct parser *parser, uint64_t *ret_offset)
@@ -72,12 +72,35 @@ void answer_put_text(char text[ANSWER_TEXT_SIZE], const char *from)
     }
 }
 
+/* A receiver may repeat a secret, also cut or with escapes. So hide each part of one. */
+static void hide(char *quote, size_t size, struct span body, struct span word)
+{
+    size_t part = min_u64(word.size, SECRET_PART);
+    for (size_t at = 0; at < size && at + part <= body.size; at++) {
+        if (part != 0 && memmem(word.data, word.size, body.data + at, part) != NULL) {
+            memset(quote + at, '*', min_u64(part, size - at));
+        }
+    }
+}
+
+static void put_quote(char quote[ANSWER_QUOTE_SIZE], const struct answer_source *source)
+{
+    struct span body = text_trim(source->body);
+    size_t size = min_u64(body.size, ANSWER_QUOTE_SIZE - 1);
+    for (size_t i = 0; i < size; i++) {
+        quote[i] = (char) (body.data[i] < ' ' ? ' ' : body.data[i] > '~' ? '?' : body.data[i]);
+    }
+    for (struct span rest = source->secrets; rest.size != 0;) {
+        hide(quote, size, body, str_take(&rest, ' '));
+    }
+}
+
 void answer_read(const struct answer_source *source, struct answer *ret_answer)
 {
     long status = source->status;
     struct span body = source->is_to_batch ? source->body : (struct span){0};
     const char *more = "";
-    *ret_answer = (struct answer){.kind = ANSWER_FAILED};
+    *ret_answer = (struct answer){.kind = ANSWER_FAILED, .status = status};
     if (status / 100 == 2) {
         bool has_offset = find_offset(body, "accepted", &ret_answer->value);
         ret_answer->kind = has_offset ? ANSWER_ACCEPTED : ANSWER_TAKEN;
@@ -88,6 +111,8 @@ void answer_read(const struct answer_source *source, struct answer *ret_answer)
     } else if ((status == 429 || status == 503) && read_wait(source, &ret_answer->value)) {
         ret_answer->kind = ANSWER_WAIT;
         more = " with Retry-After";
+    } else if (status == 429) {
+        ret_answer->kind = ANSWER_WAIT;
     } else if (status >= 502 && status <= 504) { /* a proxy, while the application is away */
         ret_answer->kind = ANSWER_UNSENT;
     } else if (status == 410) {
@@ -97,6 +122,9 @@ void answer_read(const struct answer_source *source, struct answer *ret_answer)
         more = ": does it have the secret?";
     } else if (status / 100 == 3) {
         more = ", but pushd follows no redirect";
+    }
+    if (status / 100 != 2) {
+        put_quote(ret_answer->quote, source);
     }
     (void) snprintf(ret_answer->text, sizeof(ret_answer->text), "the receiver answered %ld%s",
                     status, more);

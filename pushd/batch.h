@@ -15,9 +15,12 @@ struct batch { /* zeroed: empty */
     uint64_t restarts; /* of the consumer, before the first record was taken */
     uint64_t epoch;
     bool is_single;
+    bool is_sent;     /* the records have left pushd, which counts as an attempt */
+    bool is_question; /* the request has none of the records: it only checks the position `from` */
     struct buf offsets; /* array of uint64_t */
     struct buf body;
     struct buf headers; /* texts, each with its NUL */
+    struct buf secrets; /* for answer_source */
 };
 
 static inline uint64_t batch_count(const struct batch *self)

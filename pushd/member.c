@@ -9,6 +9,7 @@
 #include "client/consume/wakeup.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum { SCAN_LOOK_MS = 10, SCAN_IDLE_MAX = 1000 };
@@ -206,7 +207,7 @@ int member_end_delay(struct member *self)
     return noted(self, rg_group_release(self->client, self->stream, self->group, 0, 0, 0, NULL));
 }
 
-int member_report(struct member *self, Railgun__PushReport *report)
+static int ask_report(struct member *self, Railgun__PushReport *report, Railgun__PushReport *stored)
 {
     Railgun__GroupControl control = RAILGUN__GROUP_CONTROL__INIT;
     struct buf request = {0};
@@ -221,7 +222,26 @@ int member_report(struct member *self, Railgun__PushReport *report)
     scan_pack(&request, &control.base);
     int error = rg_raw_request(self->client, FRAME__GROUP_CONTROL, request.data, request.size,
                                &field, &answer, &size);
+    struct span fields = pb_find_bytes(span_make(answer, size), GROUP_CONTROL_OK__REPORT);
+    stored->failing = pb_find_varint(fields, PUSH_REPORT__FAILING) != 0;
+    stored->agreed = (uint32_t) pb_find_varint(fields, PUSH_REPORT__AGREED);
+    stored->foreign = pb_find_varint(fields, PUSH_REPORT__FOREIGN) != 0;
     rg_free(answer);
     buf_release(&request);
     return noted(self, error);
+}
+
+int member_report(struct member *self, Railgun__PushReport *report)
+{
+    return ask_report(self, report, report);
+}
+
+int member_recall(struct member *self, const struct uuid *stream_id, Railgun__PushReport *report)
+{
+    struct rg_stream_info info;
+    int error = noted(self, rg_stream_describe(self->client, self->stream, &info));
+    if (error == 0 && memcmp(info.stream_id, stream_id->bytes, sizeof(stream_id->bytes)) != 0) {
+        return RG_ERR_STREAM_CHANGED;
+    }
+    return error != 0 ? error : ask_report(self, NULL, report);
 }

@@ -51,6 +51,10 @@ int member_find_end(struct member *self, uint64_t *ret_next);
 int member_seek(struct member *self, uint64_t offset);
 /* Deliver at once what waits for a delay. */
 int member_end_delay(struct member *self);
+/* Store a report. */
 int member_report(struct member *self, Railgun__PushReport *report);
+/* Read `failing`, `agreed` and `foreign` of the stored report. RG_ERR_STREAM_CHANGED: the stream
+ * has another ID by now. */
+int member_recall(struct member *self, const struct uuid *stream_id, Railgun__PushReport *report);
 
 #endif

@@ -14,6 +14,8 @@ enum {
     ANSWER_BYTES_MAX = 64 << 10, /* of the headers, and of the body */
     IDLE_CONNECTIONS_MAX = 1024,
     CA_KEPT_S = 60,
+    CONNECTION_KEPT_S = 20, /* a name's new address counts after the sum of these two */
+    ADDRESS_KEPT_S = 5,
 };
 
 struct posts {
@@ -32,7 +34,7 @@ struct post {
     struct curl_slist *headers;
     post_done_fn *done;
     void *ud;
-    bool is_batch;
+    const struct batch *batch;
     bool is_sent;
     bool is_cut; /* the rest of a long body was not read */
     size_t header_bytes;
@@ -65,13 +67,16 @@ static bool may_connect(struct post *self, const union address *address)
 static curl_socket_t on_open(void *ud, curlsocktype purpose, struct curl_sockaddr *to)
 {
     union address address = {0};
+    struct post *self = ud;
     (void) purpose;
+    self->is_sent = false; /* libcurl connects again by itself if an old connection was closed */
     if (to->addrlen > sizeof(address)) {
         return CURL_SOCKET_BAD;
     }
     memcpy(&address, (const char *) to + offsetof(struct curl_sockaddr, addr), to->addrlen);
-    return may_connect(ud, &address) ? socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol)
-                                     : CURL_SOCKET_BAD;
+    return may_connect(self, &address)
+               ? socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol)
+               : CURL_SOCKET_BAD;
 }
 
 /* The connection may be an old one, from when other addresses were allowed. */
@@ -130,6 +135,9 @@ static void post_prepare(struct post *self, const char *url, const struct batch 
     SET(CURLOPT_POSTFIELDS, batch->body.size != 0 ? (const char *) batch->body.data : "");
     SET(CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t) batch->body.size);
     SET(CURLOPT_TIMEOUT_MS, (long) settings->timeout_ms);
+    SET(CURLOPT_CONNECTTIMEOUT_MS, (long) settings->connect_timeout_ms);
+    SET(CURLOPT_MAXLIFETIME_CONN, (long) CONNECTION_KEPT_S);
+    SET(CURLOPT_DNS_CACHE_TIMEOUT, (long) ADDRESS_KEPT_S);
     SET(CURLOPT_NOSIGNAL, 1L);
     SET(CURLOPT_QUICK_EXIT, 1L); /* never wait for a name server that hangs */
     SET(CURLOPT_ERRORBUFFER, self->problem);
@@ -163,7 +171,7 @@ struct post *post_start(struct posts *self, const char *url, const struct batch 
     post->curl = curl_easy_init();
     post->done = done;
     post->ud = ud;
-    post->is_batch = !batch->is_single;
+    post->batch = batch;
     INVARIANT(post->curl != NULL);
     post_prepare(post, url, batch);
     CURLMcode code = curl_multi_add_handle(self->multi, post->curl);
@@ -189,9 +197,10 @@ void post_cancel(struct post **self)
 static void post_explain(const struct post *self, CURLcode code, struct answer *ret_answer)
 {
     char *text = ret_answer->text;
-    /* libcurl connects again by itself if an old connection was closed */
-    bool is_sent = self->is_sent && code != CURLE_COULDNT_CONNECT;
-    *ret_answer = (struct answer){.kind = is_sent ? ANSWER_FAILED : ANSWER_UNSENT};
+    bool is_sent = self->is_sent && code != CURLE_COULDNT_RESOLVE_HOST;
+    *ret_answer = (struct answer){.kind = is_sent ? ANSWER_FAILED : ANSWER_UNSENT,
+                                  .is_unsent = !is_sent,
+                                  .is_ignored = !is_sent && code == CURLE_OPERATION_TIMEDOUT};
     if (self->refused[0] != '\0' && !self->has_allowed) {
         (void) snprintf(text, ANSWER_TEXT_SIZE,
                         "%s is not a public address, and push.allow in pushd.conf does not list it",
@@ -213,7 +222,8 @@ static void post_end(struct post *self, CURLcode code)
         struct answer_source source = {
             .body = buf_span(&self->body),
             .now_s = timesource_real_us(timesource_system()) / 1000000,
-            .is_to_batch = self->is_batch,
+            .is_to_batch = !self->batch->is_single,
+            .secrets = buf_span(&self->batch->secrets),
         };
         (void) curl_easy_getinfo(self->curl, CURLINFO_RESPONSE_CODE, &source.status); /* known */
         if (curl_easy_header(self->curl, "Retry-After", 0, CURLH_HEADER, -1, &header) ==

@@ -23,6 +23,8 @@ static const struct conf_key keys[] = {
      "PEM file with the certificate authorities for https. Empty: those of the system."},
     {"push.timeout", CONF_DURATION, AT(timeout_ms), "30s", 100, 600000, true,
      "How long a request to a receiver may take."},
+    {"push.connect_timeout", CONF_DURATION, AT(connect_timeout_ms), "10s", 100, 600000, true,
+     "How much of that time DNS, connecting and the TLS handshake may take."},
     {"push.idle_interval", CONF_DURATION, AT(idle_interval_ms), "10s", 100, 86400000, true,
      "A push without new records posts an empty batch this often, to find a receiver that was set "
      "back."},

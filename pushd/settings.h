@@ -10,6 +10,7 @@ struct settings {
     char *allow;
     char *ca_file;
     uint64_t timeout_ms;
+    uint64_t connect_timeout_ms;
     uint64_t idle_interval_ms;
 };
 

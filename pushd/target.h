@@ -11,6 +11,7 @@ struct target {
     Railgun__PushEntry *entry; /* owned; has its names, a specification with a URL, and a secret */
     char stream_id[UUID_TEXT_SIZE];
     bool is_single;
+    bool has_predecessor; /* its URL was last served from another stream of the same name */
 };
 
 /* Read a PushEntry. Returns 0, or ERR_PROTOCOL if something is missing. */

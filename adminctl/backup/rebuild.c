@@ -100,6 +100,8 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
     request.stream = &spec;
     request.stream->has_epochs_above = true;
     request.stream->epochs_above = epochs_above(backup);
+    request.stream->has_restored_end = true;
+    request.stream->restored_end = backup->next_offset;
     request.stream->has_restoring = true;
     request.stream->restoring = true;
     /* Five were chosen. Fewer may only be what the lost cluster gave to new streams. */
@@ -195,7 +197,8 @@ int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_
     }
     if (group->spec != NULL && group->spec->push != NULL) {
         ctl_note("push '%s' of stream '%s' has no secret, so it posts nothing. To start it: "
-                 "adminctl push rotate",
+                 "adminctl push rotate. If its receiver keeps a position, that must not be "
+                 "beyond the restored records",
                  group->name, stream);
     }
     int error = group->has_position

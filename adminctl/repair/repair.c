@@ -422,7 +422,8 @@ static void choose(struct repair *self, struct census *census,
     survivor.incarnation = choice->incarnation;
     survivor.disk = disk;
     repair.has_sender_id = repair.has_term = repair.has_count = 1;
-    repair.has_fresh = repair.has_with_store = 1;
+    repair.has_fresh = repair.has_with_store = repair.has_lost_from = 1;
+    repair.lost_from = self->lost_from;
     repair.sender_id = (ProtobufCBinaryData){sizeof(sender_id.bytes), sender_id.bytes};
     repair.term = choice->term;
     repair.count = choice->count;

@@ -160,7 +160,7 @@ static int read_stream(struct span state, struct lost_stream *stream)
 static void read_note(struct span note, struct backup_group *group)
 {
     struct pb_field field;
-    group->has_note = note.size != 0;
+    group->has_note = note.size != 0 && pb_find_bytes(note, GROUP_NOTE__PUSH).data == NULL;
     buf_append(&group->note, pb_find_bytes(note, GROUP_NOTE__TEXT));
     while (pb_next(&note, &field) == 1) {
         if (field.number == GROUP_NOTE__FLOOR) {

@@ -2,6 +2,7 @@
  * letters work for it, too. Must never show a secret that the server has not stored. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -9,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/run/conf_text.h"
 #include "common/show/info.h"
+#include "common/wire/fields.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
@@ -17,7 +19,7 @@
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
 
-enum { SECRET_FILE_MAX = 4096, WHAT_SIZE = 600, OWN_OPTIONS = 5, FORMAT_NOT_GIVEN = 99 };
+enum { SECRET_FILE_MAX = 32768, WHAT_SIZE = 600, OWN_OPTIONS = 6, FORMAT_NOT_GIVEN = 99 };
 
 #define SECRET_FILE_OPTION(target)                                                                 \
     {                                                                                              \
@@ -96,15 +98,11 @@ static int show_result(const struct ctl *ctl, const struct named *push, const ch
 
 /* --- ensure, and secrets --- */
 
-/* Read a secret from a file, or make one if `path` is NULL. Returns 0 or an exit code. */
-static int secret_get(const char *path, struct buf *out)
+/* Returns 0 or an exit code. */
+static int file_read(const char *option, const char *path, struct buf *out)
 {
     struct buf file = {0};
     struct buf text = {0};
-    if (path == NULL) {
-        push_secret_make(out);
-        return 0;
-    }
     int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     int problem = fd < 0 ? errno : conf_text_load(fd, SECRET_FILE_MAX, &file);
     if (fd >= 0) {
@@ -112,14 +110,44 @@ static int secret_get(const char *path, struct buf *out)
     }
     text_decode(buf_span(&file), &text);
     buf_append(out, text_trim(buf_span(&text)));
-    bool is_valid = push_secret_read(buf_span(out), &file) == 0;
     buf_erase(&file);
     buf_erase(&text);
     /* the path is not shown: it may be the secret itself */
-    if (problem != 0) {
-        return ctl_refuse(ERR_IO, "cannot read the file of --secret-file: %s", strerror(problem));
+    return problem == 0
+               ? 0
+               : ctl_refuse(ERR_IO, "cannot read the file of %s: %s", option, strerror(problem));
+}
+
+/* Read a secret from a file, or make one if `path` is NULL. Returns 0 or an exit code. */
+static int secret_get(const char *path, struct buf *out)
+{
+    struct buf key = {0};
+    if (path == NULL) {
+        push_secret_make(out);
+        return 0;
     }
-    return is_valid ? 0 : ctl_usage("--secret-file: the file must have " PUSH_SECRET_FORM);
+    int result = file_read("--secret-file", path, out);
+    if (result == 0 && push_secret_read(buf_span(out), &key) != 0) {
+        result = ctl_usage("--secret-file: the file must have " PUSH_SECRET_FORM);
+    }
+    buf_erase(&key);
+    return result;
+}
+
+/* Put the headers of a file into a GroupSpec. Returns 0 or an exit code. */
+static int headers_put(const char *path, ProtobufCMessage *spec)
+{
+    struct buf text = {0};
+    struct buf problem = {0};
+    int result = file_read("--headers-file", path, &text);
+    const char *reason = push_headers_problem(buf_span(&text));
+    if (result == 0 &&
+        (reason != NULL || setting_put(spec, "push.headers", buf_text(&text), &problem) != 0)) {
+        result = ctl_usage("--headers-file: %s", reason != NULL ? reason : "not valid");
+    }
+    buf_erase(&text);
+    buf_erase(&problem);
+    return result;
 }
 
 /* `version` UINT64_MAX: not given. */
@@ -187,6 +215,7 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
     const char *url = NULL;
     const char *from = NULL;
     const char *secret_file = NULL;
+    const char *headers_file = NULL;
     unsigned format = FORMAT_NOT_GIVEN;
     uint64_t version = UINT64_MAX;
     const char *values[CONFIGURE_FIELDS_MAX] = {NULL};
@@ -197,6 +226,9 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
         {"from", 0, OPTION_TEXT, &from, "WHERE",
          "where a new push starts (default: first): " CTL_START_FORMS},
         SECRET_FILE_OPTION(&secret_file),
+        {"headers-file", 0, OPTION_TEXT, &headers_file, "FILE",
+         "send the secret headers in FILE (-: standard input) with each request: lines such as "
+         "`Authorization: Bearer TOKEN`"},
         {"version", 'V', OPTION_NUMBER, &version, "N",
          "version of this configuration; changes need a higher one (default: the stored one, at "
          "first 1)"},
@@ -224,6 +256,7 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
     int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem))
                             : configure_start(from, request.group_spec);
     result = result != 0 ? result : secret_get(secret_file, &secret);
+    result = result != 0 || headers_file == NULL ? result : headers_put(headers_file, spec);
     result = result != 0 ? result : check_server(ctl, push.what);
     if (result == 0) {
         request.group_spec->push->has_format = format != FORMAT_NOT_GIVEN;
@@ -385,7 +418,16 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     output_text(out, "next_try",
                 span_of(info->next_due_us != 0 ? output_time_us(info->next_due_us, time) : ""));
     output_text(out, "remedy", buf_span(&remedy));
+    if (info->push_lost != 0) {
+        buf_reset(&remedy);
+        buf_printf(&remedy,
+                   "%" PRIu64 " records were removed before the receiver had taken them. To accept "
+                   "that: adminctl push resume %s %s --accept-loss",
+                   info->push_lost, info->stream, info->name);
+        output_text(out, "lost", buf_span(&remedy));
+    }
     output_text(out, "url", text_of(spec->url));
+    output_text(out, "headers", text_of(info->push_headers));
     output_text(out, "format", span_of(is_single ? "single" : "batch"));
     output_number(out, "floor", info->floor);
     output_number(out, "lag", info->lag);
@@ -437,17 +479,35 @@ static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
     return result;
 }
 
+static int accept_loss(struct ctl *ctl, const struct named *push)
+{
+    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
+    Railgun__GroupControlOk *answer = NULL;
+    request.stream = (char *) (uintptr_t) push->stream; /* protobuf-c has no const */
+    request.group = (char *) (uintptr_t) push->name;
+    request.has_op = request.has_accept_loss = request.accept_loss = true;
+    request.op = RAILGUN__GROUP_CONTROL__OP__RESUME;
+    int result =
+        ASK(ctl, FRAME__GROUP_CONTROL, &request, railgun__group_control_ok, push->what, &answer);
+    SCAN_FREE(&answer);
+    return result != 0 ? result : show_result(ctl, push, "resumed", NULL);
+}
+
 static int switch_run(struct ctl *ctl, const struct command_help *help, int argc, char **argv,
                       bool is_pause)
 {
+    bool accepts_loss = false;
+    const struct option_spec specs[] = {
+        {"accept-loss", 0, OPTION_FLAG, &accepts_loss, NULL,
+         "stop reporting the records that were removed before the receiver had taken them"}};
     struct options_result args;
-    if (!options_read(help, NULL, 0, argc, argv, 2, 2, &args)) {
+    if (!options_read(help, specs, is_pause ? 0 : 1, argc, argv, 2, 2, &args)) {
         return args.exit_code;
     }
     const struct named push = named_of(&args, is_pause ? "pause" : "resume");
-    int result = check_push(ctl, &push, !is_pause);
-    if (result != 0) {
-        return result;
+    int result = check_push(ctl, &push, !is_pause && !accepts_loss);
+    if (result != 0 || accepts_loss) {
+        return result != 0 ? result : accept_loss(ctl, &push);
     }
     struct rg_group_info info = {0};
     int error = is_pause ? rg_group_pause(ctl->client, push.stream, push.name, NULL)
@@ -474,7 +534,7 @@ static int push_pause(struct ctl *ctl, int argc, char **argv)
 static int push_resume(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {
-        "adminctl push resume STREAM PUSH",
+        "adminctl push resume STREAM PUSH [--accept-loss]",
         "Go on after a pause. A push that waits after a failure tries again at once."};
     return switch_run(ctl, &help, argc, argv, false);
 }

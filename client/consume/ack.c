@@ -502,6 +502,15 @@ int rg_nack(struct rg_consumer *consumer, uint64_t first, uint64_t last, uint64_
     return rg_nack_with(consumer, first, last, &nack);
 }
 
+int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                         uint64_t delay_ms)
+{
+    struct nack_item item = {
+        .first = first, .last = last, .delay_ms = delay_ms, .has_delay = true, .is_unseen = true};
+    int result = ack_check(consumer, first, last, "rg_nack");
+    return result < 0 ? result : consumer_nack(consumer, &item);
+}
+
 /* --- waiting for the answer --- */
 
 /* Were all of these offsets taken on this connection, acknowledged or not? Book's lock held. */

@@ -16,6 +16,11 @@ void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), v
  * NULL. */
 void consumer_count_close_as_loss(struct rg_consumer *consumer);
 
+/* Like rg_nack without a failure, for messages that the program has not worked on. Their delivery
+ * is no attempt. With a delay, that holds only for a push. */
+int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                         uint64_t delay_ms);
+
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 

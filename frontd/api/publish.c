@@ -164,9 +164,41 @@ static void publish_end(struct web_call *call)
 
 /* --- one record --- */
 
+/* curl and other clients call every body a form, unless they are told otherwise. */
+static bool is_false_form(const char *type, struct span body)
+{
+    bool has_field = false;
+    if (strcasecmp(type, "application/x-www-form-urlencoded") != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < body.size; i++) {
+        if (body.data[i] <= ' ' || body.data[i] > '~' || strchr("\"<{", body.data[i]) != NULL) {
+            return true;
+        }
+        has_field = has_field || body.data[i] == '=';
+    }
+    return !has_field;
+}
+
+/* These headers of the request are about the record, unless Railgun-Header-NAME replaces them. */
+static void keep_headers(struct publish *self, struct span body)
+{
+    static const char *const names[] = {"Railgun-Header-content-type", "Railgun-Header-traceparent",
+                                        "Railgun-Header-tracestate"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *name = names[i] + strlen("Railgun-Header-");
+        const char *value = web_header(self->call, name);
+        if (value != NULL && !is_false_form(value, body) &&
+            web_header(self->call, names[i]) == NULL) {
+            batch_header_append(&self->headers, span_of(name), span_of(value));
+        }
+    }
+}
+
 static void one_body(struct web_call *call, struct span body)
 {
     struct publish *self = call->ud;
+    keep_headers(self, body);
     batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
     send_batch(self);
 }

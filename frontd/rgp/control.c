@@ -41,6 +41,10 @@ static int control_ask(struct session *self, const struct frame_view *view,
     if (result == 0) {
         group = catalog_find_group(self->frontd->catalog, stream, name);
     }
+    if (control->report != NULL && control->report->answer != NULL &&
+        catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_JOBS) {
+        control->report->answer[0] = '\0'; /* an older frontd would show it to everybody */
+    }
     message.has_group_id = group != NULL;
     message.group_id = group != NULL ? group->group_id : 0;
     message.control = control;

@@ -43,11 +43,11 @@ static void describe_send(struct request *request, uint32_t field, struct span n
     size_t start = body.size;
     buf_append(&body, buf_span(&request->keep));
     uint64_t from_both = field == DESCRIBE_OK__GROUP ? UINT64_C(1) << GROUP_INFO__MEMBERS : 0;
-    answer_append_without(&body, numbers, fields_known(buf_span(&request->keep)) & ~from_both);
-    struct span whole = span_make(body.data + start, body.size - start);
-    if (field == DESCRIBE_OK__GROUP && pushes_is_in_spec(pb_find_bytes(whole, GROUP_INFO__SPEC)) &&
-        pb_find_bytes(whole, GROUP_INFO__PUSH_STATE).size == 0) {
-        pb_append_bytes(&body, GROUP_INFO__PUSH_STATE, span_of(PUSHES_UNSERVED));
+    uint64_t hidden = field == DESCRIBE_OK__GROUP ? UINT64_C(1) << GROUP_INFO__PUSH_ANSWER : 0;
+    answer_append_without(&body, numbers,
+                          (fields_known(buf_span(&request->keep)) & ~from_both) | hidden);
+    if (field == DESCRIBE_OK__GROUP) {
+        pushes_finish_info(request->session, numbers, start, &body);
     }
     pb_end(&body, info);
     session_send(request->session, request->channel, request->corr,

@@ -12,12 +12,15 @@
 #include "common/run/address.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
 
-enum { PAGE_ENTRIES_MAX = 250 };
+#define PUSHES_UNSERVED "unserved" /* the state of a push that no pushd has ever joined */
+
+enum { PAGE_ENTRIES_MAX = 250, PAGE_BYTES = 1 << 20 };
 
 static struct span text_of(const char *text)
 {
@@ -86,7 +89,7 @@ static bool is_redirection(const struct catalog_group *group, const Railgun__Ens
     const Railgun__PushSpec *push = ensure->group_spec->push;
     return group != NULL && ensure->version > group->version &&
            ensure->mode != RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY &&
-           (push->secret != NULL || push->old_secret != NULL ||
+           (push->secret != NULL || push->old_secret != NULL || push->headers != NULL ||
             !span_equal(text_of(push->url), pb_find_bytes(push_of(group), PUSH_SPEC__URL)) ||
             (push->has_format &&
              (uint64_t) push->format != pb_find_varint(push_of(group), PUSH_SPEC__FORMAT)));
@@ -124,7 +127,8 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
     }
     wish.verb = ACCESS_MANAGE;
     return !is_redirection(group, ensure) || auth_may(session, &wish) ||
-           auth_deny(session, view, &wish, "another URL, format or secret of a push needs manage");
+           auth_deny(session, view, &wish,
+                     "another URL, format, secret or header of a push needs manage");
 }
 
 void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *ensure,
@@ -175,6 +179,35 @@ void pushes_append_info(const struct frontd *frontd, const struct catalog_stream
     uint64_t secrets = pb_find_bytes(group->message, CATALOG_GROUP__PUSH_SECRET).size != 0;
     secrets += pb_find_bytes(group->message, CATALOG_GROUP__PUSH_OLD_SECRET).size != 0;
     pb_append_varint(out, GROUP_INFO__PUSH_SECRETS, secrets);
+    struct span headers = pb_find_bytes(group->message, CATALOG_GROUP__PUSH_HEADERS);
+    const char *comma = "";
+    size_t names = pb_begin(out, GROUP_INFO__PUSH_HEADERS);
+    for (struct span name, value; push_headers_next(&headers, &name, &value); comma = ", ") {
+        buf_append_text(out, comma);
+        buf_append(out, name);
+    }
+    pb_end(out, names);
+}
+
+void pushes_finish_info(const struct session *session, struct span numbers, size_t start,
+                        struct buf *out)
+{
+    struct span whole = span_make(out->data + start, out->size - start);
+    struct span answer = pb_find_bytes(numbers, GROUP_INFO__PUSH_ANSWER);
+    bool is_unserved = pushes_is_in_spec(pb_find_bytes(whole, GROUP_INFO__SPEC)) &&
+                       pb_find_bytes(whole, GROUP_INFO__PUSH_STATE).size == 0;
+    if (answer.size != 0 &&
+        may_read(session->who.rules, session->who.verbs, pb_find_bytes(whole, GROUP_INFO__STREAM),
+                 pb_find_bytes(whole, GROUP_INFO__NAME))) {
+        size_t error = pb_begin(out, GROUP_INFO__PUSH_ERROR); /* the last value of a field counts */
+        buf_append(out, pb_find_bytes(numbers, GROUP_INFO__PUSH_ERROR));
+        buf_append_text(out, "; it said: ");
+        buf_append(out, answer);
+        pb_end(out, error);
+    }
+    if (is_unserved) {
+        pb_append_bytes(out, GROUP_INFO__PUSH_STATE, span_of(PUSHES_UNSERVED));
+    }
 }
 
 void pushes_append_item(const struct frontd *frontd, struct span namespace_,
@@ -220,6 +253,7 @@ static int found_compare(const void *a, const void *b)
 static void entry_append(struct buf *out, struct found push)
 {
     struct span message = push.group->message;
+    struct span repair = pb_find_bytes(push.stream->message, CATALOG_STREAM__REPAIR);
     size_t entry = pb_begin(out, PUSH_PAGE__ENTRIES);
     pb_append_varint(out, PUSH_ENTRY__GROUP_ID, push.group->group_id);
     pb_append_bytes(out, PUSH_ENTRY__NAMESPACE, push.stream->namespace_);
@@ -230,6 +264,11 @@ static void entry_append(struct buf *out, struct found push)
     pb_append_bytes(out, PUSH_ENTRY__SECRET, pb_find_bytes(message, CATALOG_GROUP__PUSH_SECRET));
     pb_append_bytes(out, PUSH_ENTRY__OLD_SECRET,
                     pb_find_bytes(message, CATALOG_GROUP__PUSH_OLD_SECRET));
+    pb_append_bytes(out, PUSH_ENTRY__HEADERS, pb_find_bytes(message, CATALOG_GROUP__PUSH_HEADERS));
+    pb_append_varint(out, PUSH_ENTRY__REPAIRS, pb_find_varint(repair, CATALOG_REPAIR__COUNT));
+    pb_append_varint(out, PUSH_ENTRY__LOST_FROM, pb_find_varint(repair, CATALOG_REPAIR__LOST_FROM));
+    pb_append_varint(out, PUSH_ENTRY__RESTORED_END,
+                     pb_find_varint(push.stream->spec, STREAM_SPEC__RESTORED_END));
     pb_end(out, entry);
 }
 
@@ -251,7 +290,7 @@ static void entries_append(const struct frontd *frontd, uint64_t after, struct b
         qsort(all, count, sizeof(*all), found_compare);
     }
     for (size_t i = 0; i < count; i++) {
-        if (listed == PAGE_ENTRIES_MAX) {
+        if (listed == PAGE_ENTRIES_MAX || out->size >= PAGE_BYTES) {
             pb_append_varint(out, PUSH_PAGE__MORE, 1);
             break;
         }

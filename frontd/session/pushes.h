@@ -10,9 +10,6 @@
 #include "frontd/catalog/catalog.h"
 #include "frontd/session/session.h"
 
-/* The state of a push that logd does not know: no pushd has ever joined it. */
-#define PUSHES_UNSERVED "unserved"
-
 bool pushes_is_in_spec(struct span group_spec);
 bool pushes_posts_batches(const struct catalog_group *group);
 
@@ -33,6 +30,10 @@ void pushes_append_info(const struct frontd *frontd, const struct catalog_stream
                         const struct catalog_group *group, struct buf *out);
 void pushes_append_item(const struct frontd *frontd, struct span namespace_,
                         const struct catalog_group *group, struct buf *out);
+/* From `start` on, `out` has a GroupInfo with logd's `numbers`, but without push_answer. That may
+ * quote records: append it to the error if the client may read them. */
+void pushes_finish_info(const struct session *session, struct span numbers, size_t start,
+                        struct buf *out);
 /* From `start` on, `out` has a ListItem: the fields `own` from the catalogue, then those of logd.
  * Append the state that counts. */
 void pushes_finish_item(struct span own, size_t start, struct buf *out);

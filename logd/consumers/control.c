@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/consumers/private.h"
+#include "logd/consumers/push_report.h"
 #include "logd/consumers/start.h"
 
 struct control {
@@ -19,6 +20,7 @@ struct control {
     struct span spec;
     bool has_spec;
     bool has_range;
+    bool accepts_loss;
     uint64_t op;
     struct start to;
     enum start_gap on_gap;
@@ -62,6 +64,7 @@ static int control_read(struct span meta, struct control *ret_control)
             PB_TO(GROUP_CONTROL__ON_GAP, &on_gap), PB_TO(GROUP_CONTROL__REPORT, &control.report));
     }
     control.note = pb_find_bytes(inner, GROUP_CONTROL__NOTE);
+    control.accepts_loss = pb_find_varint(inner, GROUP_CONTROL__ACCEPT_LOSS) != 0;
     control.has_spec = control.spec.data != NULL;
     control.has_range = range.data != NULL;
     control.on_gap = (enum start_gap) on_gap;
@@ -115,7 +118,8 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
 static void control_empty_note(struct hosted *hosted)
 {
     struct buf note = {0};
-    if (group_replicated(hosted->group)->note.size != 0) {
+    const struct group_state *state = group_replicated(hosted->group);
+    if (state->note.size != 0 && !state->limits.is_push) {
         pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
         group_set_note(hosted->group, buf_span(&note));
     }
@@ -152,6 +156,21 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
     return 0;
 }
 
+static bool control_resume(struct groups *self, struct hosted *hosted,
+                           const struct control *control)
+{
+    struct group_numbers numbers;
+    group_numbers(hosted->group, &numbers);
+    /* A push ends its back-off. Without a delay, this would repeat an open request. */
+    if (group_replicated(hosted->group)->limits.is_push && numbers.delayed != 0) {
+        (void) group_release_range(hosted->group, 0, 1, GROUP_OFFSET_MAX);
+    }
+    if (control->accepts_loss) {
+        push_report_accept_loss(hosted->group);
+    }
+    return groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__NOT_PAUSED);
+}
+
 /* Check the parts of the request that do not depend on the group. Returns NULL if they are
  * valid. */
 static const char *control_problem(const struct control *control)
@@ -182,7 +201,7 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         *ret_changed = groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__PAUSED_BY_OPERATOR);
         break;
     case RAILGUN__GROUP_CONTROL__OP__RESUME:
-        *ret_changed = groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__NOT_PAUSED);
+        *ret_changed = control_resume(self, hosted, control);
         break;
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
         error = control_seek(self, hosted, control);
@@ -203,7 +222,10 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         *ret_changed = *ret_released > 0;
         break;
     case RAILGUN__GROUP_CONTROL__OP__REPORT:
-        *ret_changed = push_report_take(&hosted->push, control->report) &&
+        if (control->report.size != 0) {
+            push_report_take(hosted->group, control->report);
+        }
+        *ret_changed = pb_find_varint(control->report, PUSH_REPORT__PAUSE) != 0 &&
                        groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__PAUSED_BY_RECEIVER);
         break;
     default:
@@ -232,6 +254,9 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     pb_append_varint(&reply, GROUP_CONTROL_OK__FLOOR, numbers.floor);
     pb_append_varint(&reply, GROUP_CONTROL_OK__RELEASED, released);
     pb_append_varint(&reply, GROUP_CONTROL_OK__CHANGED, changed);
+    if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
+        pb_append_bytes(&reply, GROUP_CONTROL_OK__REPORT, push_report_of(hosted->group));
+    }
     groups_sync_wait(self, ticket, type, &reply);
     buf_release(&reply);
 }

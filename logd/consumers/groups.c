@@ -75,7 +75,6 @@ static void hosted_destroy(struct hosted *hosted)
     list_remove(&hosted->resting);
     list_remove(&hosted->progress.node);
     group_destroy(&hosted->group);
-    push_report_release(&hosted->push);
     mem_free(hosted);
 }
 

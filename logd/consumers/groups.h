@@ -81,6 +81,8 @@ int groups_load(struct groups *self, struct span state);
 /* The catalogue refused to delete this unused group: the id is unknown, or belongs to another
  * group. */
 void groups_expiry_refused(struct groups *self, uint64_t group_id);
+/* How many records its pushes have lost (push_report.h). *ret_name: one of these pushes. */
+uint64_t groups_lost_by_pushes(const struct groups *self, const char **ret_name);
 /* Visit the encoded state of every group, without counting it as saved. */
 int groups_visit(struct groups *self, groups_save_fn *visit, void *ud);
 /* The same for the groups of the catalogue that nobody has used yet: they have no position. */

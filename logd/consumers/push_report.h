@@ -1,5 +1,5 @@
 /* push_report: what pushd has last reported about a push, and the state that clients are shown. It
- * is only in the leader's memory: pushd reports again whenever it becomes active. */
+ * is in the group's note, so it outlives restarts and leaders. */
 #ifndef LOGD_CONSUMERS_PUSH_REPORT_H
 #define LOGD_CONSUMERS_PUSH_REPORT_H
 
@@ -8,16 +8,19 @@
 #include "common/base/buf.h"
 
 struct group;
-
-struct push_report { /* zeroed: nothing was reported */
-    bool is_failing;
-    struct buf error;
-    uint64_t error_us;
+struct push_report {
+    char unused;
 };
 
-void push_report_release(struct push_report *self);
-/* Take a PushReport. Returns true if it asks for a pause. */
-bool push_report_take(struct push_report *self, struct span message);
+/* Store a PushReport. */
+void push_report_take(struct group *group, struct span message);
+/* The stored PushReport; valid until the next entry is applied. */
+struct span push_report_of(struct group *group);
+
+/* The records that were removed before the push had posted them, since their loss was last
+ * accepted. 0 for other groups. */
+uint64_t push_report_lost(struct group *group);
+void push_report_accept_loss(struct group *group);
 
 /* Append the fields of a GroupInfo or a ListItem, if the group is a push. */
 void push_report_append_info(const struct push_report *self, struct group *group, struct buf *out);

@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/consumers/private.h"
+#include "logd/consumers/push_report.h"
 #include "logd/base/logd.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/retention.h"
@@ -248,6 +249,20 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
 }
 
 /* --- all groups of a stream --- */
+
+uint64_t groups_lost_by_pushes(const struct groups *self, const char **ret_name)
+{
+    uint64_t sum = 0;
+    struct hosted *hosted;
+    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+        uint64_t lost = push_report_lost(hosted->group);
+        if (lost != 0 && is_durable(self, hosted)) {
+            sum += lost;
+            *ret_name = group_replicated(hosted->group)->name;
+        }
+    }
+    return sum;
+}
 
 int groups_visit(struct groups *self, groups_save_fn *visit, void *ud)
 {

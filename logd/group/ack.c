@@ -121,6 +121,15 @@ void group_give_back(struct group *self, struct group_member *member, uint64_t f
     }
 }
 
+void group_take_back(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
+                     uint64_t avoid)
+{
+    if (self->state.limits.is_push) {
+        group_count_try(self, first, last, -1, 0);
+    }
+    group_give_back(self, member, first, last, false, avoid);
+}
+
 /* Does the map contain `at`? Lowers *until if the answer is the same only up to a lower offset. */
 static bool covers(const struct ranges *map, uint64_t at, uint64_t *until)
 {

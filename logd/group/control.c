@@ -99,7 +99,7 @@ uint64_t group_release_range(struct group *self, uint64_t number, uint64_t first
         while (ranges_find_from(member->held, first, &range) && range.first <= last) {
             uint64_t from = max_u64(first, range.first);
             uint64_t until = min_u64(last, range.last);
-            group_give_back(self, member, from, until, false, member->number);
+            group_take_back(self, member, from, until, member->number);
             released += range_length(from, until);
         }
         if (released > before) { /* report the release only to members that lost messages */

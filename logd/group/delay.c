@@ -45,6 +45,9 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
                    uint64_t first, uint64_t last)
 {
     uint64_t at = first;
+    if (nack->is_unseen && self->state.limits.is_push) {
+        group_count_try(self, first, last, -1, 0);
+    }
     while (at <= last) {
         uint64_t until = last;
         uint64_t delay_ms = nack->delay_ms;

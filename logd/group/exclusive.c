@@ -202,7 +202,7 @@ static void give_back_from(struct group *self, struct group_member *member, uint
 {
     struct range held;
     while (ranges_find_from(member->held, first, &held)) {
-        group_give_back(self, member, max_u64(first, held.first), held.last, false, 0);
+        group_take_back(self, member, max_u64(first, held.first), held.last, 0);
     }
 }
 

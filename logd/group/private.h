@@ -72,6 +72,10 @@ void group_head_moved(struct group *self);
  * failed too often become dead letters instead. */
 void group_give_back(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
                      bool count_failed, uint64_t avoid);
+/* The same without a failure, for messages that the member has not given back itself. For a push,
+ * their delivery is no attempt: pushd reads far ahead of what it sends. */
+void group_take_back(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
+                     uint64_t avoid);
 /* Acknowledge [first, last] in the leader's memory. It must not be in any state yet. */
 void group_settle(struct group *self, uint64_t first, uint64_t last);
 /* The same, also for the next log entry, although nobody has processed them. */

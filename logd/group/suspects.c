@@ -217,7 +217,7 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
         if (is_lost) {
             lose(self, member, held.first, held.last, 0);
         } else {
-            group_give_back(self, member, held.first, held.last, false, 0);
+            group_take_back(self, member, held.first, held.last, 0);
         }
     }
 }

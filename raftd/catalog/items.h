@@ -33,6 +33,7 @@ struct catalog_repair {
     uint32_t incarnation; /* 0: there was none */
     struct uuid sender_id;
     uint64_t term;
+    uint64_t lost_from;
     uint32_t count;
     uint32_t replicas;
     bool is_pending;

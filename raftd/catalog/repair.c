@@ -31,6 +31,9 @@ void catalog_repair_pack(const struct catalog_repair *self, struct buf *out)
     pb_append_varint(out, CATALOG_REPAIR__PENDING, self->is_pending);
     pb_append_varint(out, CATALOG_REPAIR__FRESH, self->is_fresh);
     pb_append_varint(out, CATALOG_REPAIR__WITH_STORE, self->with_store);
+    if (self->lost_from != 0) {
+        pb_append_varint(out, CATALOG_REPAIR__LOST_FROM, self->lost_from);
+    }
     pb_end(out, repair);
 }
 
@@ -42,6 +45,7 @@ int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_re
     }
     *ret_repair = (struct catalog_repair){.incarnation = message->incarnation,
                                           .term = message->term,
+                                          .lost_from = message->lost_from,
                                           .count = message->count,
                                           .replicas = message->replicas,
                                           .is_pending = message->pending,
@@ -230,6 +234,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     if (outcome->error != 0) {
         return;
     }
+    next.repair.lost_from = catalog_level(self) >= CLUSTER_LEVEL_JOBS ? next.repair.lost_from : 0;
     next.members[0] = next.wanted.items[0];
     next.incarnation = next.members[0].incarnation;
     next.report = next.repair.term << 32; /* reports of lost leaders are old now */

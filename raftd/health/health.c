@@ -226,6 +226,19 @@ static void add_store_lost(struct decision *self, struct span problem)
     }
 }
 
+/* That is no reason while an upgrade is under way, whose steps wait until the cluster is healthy. */
+static void add_push_lost(struct decision *self, struct span problem)
+{
+    const struct catalog_stream *stream = stream_of(self, problem);
+    struct span name = pb_find_bytes(problem, DAEMON_PROBLEM__CAUSE);
+    if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_JOBS) {
+        reasons_add(self->reasons, about(REASON_PUSH_LOST, 0),
+                    "pushes of stream %s, such as '%.*s', have lost %" PRIu64
+                    " records: retention or a purge has removed them first",
+                    stream->key, TEXT(name), pb_find_varint(problem, DAEMON_PROBLEM__NUMBER));
+    }
+}
+
 static void check_named_streams(struct decision *self, uint32_t node,
                                 const struct daemon_report *daemon)
 {
@@ -237,6 +250,8 @@ static void check_named_streams(struct decision *self, uint32_t node,
         uint64_t kind = pb_find_varint(problem, DAEMON_PROBLEM__KIND);
         if (kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
             add_store_lost(self, problem);
+        } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
+            add_push_lost(self, problem);
         } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {
             const struct catalog_stream *stream = stream_of(self, problem);
             if (stream != NULL) {

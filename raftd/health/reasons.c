@@ -66,6 +66,9 @@ static const struct {
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
                              "adminctl stream info says which targets, and why; see "
                              "docs/use/transactions.md"},
+    [REASON_PUSH_LOST] = {"push_lost", false,
+                          "keep records longer, and give the receiver the lost ones if you can; "
+                          "then: adminctl push resume STREAM PUSH --accept-loss"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},

@@ -241,6 +241,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         error = spec_is_push(&request->wanted)
                     ? level_need(self, CLUSTER_LEVEL_GROUPS, "a push", problem)
                     : 0;
+        if (error == 0 && spec_push_has_headers(&request->wanted)) {
+            error = level_need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
+        }
         if (error == 0 && spec_uses_keys(&request->wanted)) {
             error = level_need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
         }
@@ -271,7 +274,11 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
 /* Replicas of the catalogue with the previous release would not know these fields. */
 static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensure *ensure)
 {
-    if (ensure != NULL && catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST) {
+    uint32_t level = catalog_level(raftd_catalog(self));
+    if (ensure != NULL && ensure->stream != NULL && level < CLUSTER_LEVEL_JOBS) {
+        ensure->stream->has_restored_end = 0;
+    }
+    if (ensure != NULL && level == CLUSTER_LEVEL_OLDEST) {
         ensure->has_origin = 0;
         ensure->origin.len = 0;
         if (ensure->stream != NULL) {

@@ -250,6 +250,12 @@ static void ensure_decide_higher(const struct ensure_request *request, const str
         }
         return;
     }
+    if (spec_push_leaks_headers(current, &request->wanted, locked)) {
+        decision->error = ERR_BAD_CONFIG;
+        decision->detail = "push.url: secret headers do not follow another URL. Give push.headers "
+                           "again, or empty; they must not be locked";
+        return;
+    }
     decision->result = ENSURE_UPDATED;
     if (request->mode == ENSURE_MODE_CHECK) {
         return;

@@ -112,6 +112,8 @@ static const struct spec_field spec_stream_fields[] = {
     [SPEC_STREAM_LABELS] = TEXT("labels", SPEC_TEXT, 2, SPEC_LABELS_MAX, TOP, STREAM_M, labels),
     [SPEC_STREAM_SUBJECTS] =
         TEXT("subjects", SPEC_TEXT, 3, SUBJECTS_SIZE_MAX, TOP, STREAM_M, subjects),
+    [SPEC_STREAM_RESTORED_END] =
+        NUMBER("restored_end", SPEC_ENDING, 0, 0, INT64_MAX, TOP, STREAM_M, restored_end),
 };
 
 static const struct spec_field spec_group_fields[] = {
@@ -177,6 +179,8 @@ static const struct spec_field spec_group_fields[] = {
                                       TOP, GROUP_M, max_waiting),
     [SPEC_GROUP_FILTER] = TEXT("filter", SPEC_TEXT, 6, KEY_FILTER_SIZE_MAX, TOP, GROUP_M, filter),
     [SPEC_GROUP_LABELS] = TEXT("labels", SPEC_TEXT, 7, SPEC_LABELS_MAX, TOP, GROUP_M, labels),
+    [SPEC_GROUP_PUSH_HEADERS] =
+        TEXT("push.headers", SPEC_TEXT, 8, PUSH_HEADERS_TEXT_MAX, PUSH, PUSH_M, headers),
 };
 
 /* The fields of exchanges. 0 means the server's own limit. */

@@ -8,7 +8,8 @@
 
 #define BIT(field) (UINT64_C(1) << (field))
 static const uint64_t MAKER = BIT(SPEC_GROUP_PUSH_MAKER) | BIT(SPEC_GROUP_PUSH_MAKER_CREATED);
-static const uint64_t SECRETS = BIT(SPEC_GROUP_PUSH_SECRET) | BIT(SPEC_GROUP_PUSH_OLD_SECRET);
+static const uint64_t SECRETS =
+    BIT(SPEC_GROUP_PUSH_SECRET) | BIT(SPEC_GROUP_PUSH_OLD_SECRET) | BIT(SPEC_GROUP_PUSH_HEADERS);
 static const uint64_t TARGET = BIT(SPEC_GROUP_PUSH_URL) | BIT(SPEC_GROUP_PUSH_FORMAT);
 
 bool spec_is_push(const struct spec *self)
@@ -84,8 +85,24 @@ int spec_push_check(const struct spec *wanted, struct buf *problem)
                            !secret_is_valid(wanted, SPEC_GROUP_PUSH_OLD_SECRET))) {
         reason = "push.secret: must be " PUSH_SECRET_FORM;
     }
+    if (reason == NULL) {
+        reason = push_headers_problem(span_of(spec_text(wanted, SPEC_GROUP_PUSH_HEADERS)));
+    }
     buf_append_text(problem, reason != NULL ? reason : "");
     return reason != NULL ? ERR_BAD_CONFIG : 0;
+}
+
+bool spec_push_has_headers(const struct spec *self)
+{
+    return self->kind == SPEC_GROUP && self->numbers[SPEC_GROUP_PUSH_HEADERS] != 0;
+}
+
+bool spec_push_leaks_headers(const struct spec *current, const struct spec *wanted, uint64_t locked)
+{
+    uint64_t changed = wanted->given & ~locked;
+    return spec_push_has_headers(current) && (changed & BIT(SPEC_GROUP_PUSH_HEADERS)) == 0 &&
+           (changed & BIT(SPEC_GROUP_PUSH_URL)) != 0 &&
+           spec_field_differs(current, wanted, SPEC_GROUP_PUSH_URL);
 }
 
 void spec_push_merged(struct spec *self, const struct spec *before, const struct spec *wanted)
@@ -109,6 +126,9 @@ void spec_push_move_secrets(Railgun__CatalogGroup *message)
     if (push != NULL) {
         message->push_secret = push->secret;
         message->push_old_secret = push->old_secret;
+        message->push_headers =
+            push->headers != NULL && push->headers[0] != '\0' ? push->headers : NULL;
+        push->headers = NULL;
         push->secret = NULL;
         push->old_secret = NULL;
     }
@@ -118,4 +138,5 @@ void spec_push_take_secrets(struct spec *self, const Railgun__CatalogGroup *mess
 {
     spec_set_text(self, SPEC_GROUP_PUSH_SECRET, message->push_secret);
     spec_set_text(self, SPEC_GROUP_PUSH_OLD_SECRET, message->push_old_secret);
+    spec_set_text(self, SPEC_GROUP_PUSH_HEADERS, message->push_headers);
 }

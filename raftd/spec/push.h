@@ -16,6 +16,10 @@ bool spec_push_is_maker(const struct spec *self, unsigned field);
 void spec_push_imply(struct spec *wanted);
 /* Returns 0, or ERR_BAD_CONFIG with path and reason in `problem`. */
 int spec_push_check(const struct spec *wanted, struct buf *problem);
+bool spec_push_has_headers(const struct spec *self);
+/* Would the stored secret headers go to another URL? Who sets a URL must know them. */
+bool spec_push_leaks_headers(const struct spec *current, const struct spec *wanted,
+                             uint64_t locked);
 /* `self` is `before` with the changes of `wanted`. Keep a replaced secret as the old one, and take
  * the maker even if it is locked. */
 void spec_push_merged(struct spec *self, const struct spec *before, const struct spec *wanted);

@@ -38,6 +38,7 @@ enum spec_stream_field {
     SPEC_STREAM_EPOCHS_ABOVE,
     SPEC_STREAM_LABELS,
     SPEC_STREAM_SUBJECTS,
+    SPEC_STREAM_RESTORED_END,
     SPEC_STREAM_FIELD_COUNT
 };
 
@@ -75,6 +76,7 @@ enum spec_group_field {
     SPEC_GROUP_MAX_WAITING,
     SPEC_GROUP_FILTER,
     SPEC_GROUP_LABELS,
+    SPEC_GROUP_PUSH_HEADERS,
     SPEC_GROUP_FIELD_COUNT
 };
 
@@ -88,7 +90,7 @@ enum spec_exchange_field {
 
 enum {
     SPEC_FIELDS_MAX = 36, /* each has a bit in a uint64_t */
-    SPEC_TEXTS_MAX = 8,
+    SPEC_TEXTS_MAX = 9,
     SPEC_LIST_MAX = 16, /* values in a list */
     SPEC_DESCRIPTION_MAX = 1024,
     SPEC_FENCE_MAX = 128,

@@ -1,5 +1,5 @@
-/* push_fuzz: what a receiver answers, and what an operator gives as a secret or as push.allow. The
- * whole input is tried as each of them. */
+/* push_fuzz: what a receiver answers, and what an operator gives as a secret, as headers or as
+ * push.allow. The whole input is tried as each of them. */
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/pb.h"
@@ -16,13 +16,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct answer answer;
     struct buf key = {0};
     for (size_t i = 0; i < sizeof(statuses) / sizeof(statuses[0]); i++) {
-        answer_read(&(struct answer_source){statuses[i], span_make(data, size), text, 1, true},
+        answer_read(&(struct answer_source){statuses[i], span_make(data, size), text, 1, true,
+                                            span_of("a secret")},
                     &answer);
+        INVARIANT(pb_is_text(span_of(answer.quote)));
         INVARIANT(answer.kind != ANSWER_WAIT || answer.value <= UINT64_C(7) * 24 * 3600 * 1000);
     }
     answer_put_text(answer.text, text);
     INVARIANT(pb_is_text(span_of(answer.text)));
     INVARIANT((push_secret_read(span_make(data, size), &key) == 0) == (key.size >= 24));
+    (void) push_headers_problem(span_make(data, size));
     if (allow_list_is_valid(text)) {
         (void) allow_address(text, false, &(union address){.in.sin_family = AF_INET});
     }

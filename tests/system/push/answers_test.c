@@ -109,6 +109,8 @@ TEST_WITH(site, a_push_waits_for_retry_after_and_pauses_for_410)
     WAIT_INFO("\"paused\"");
     ck_assert(process_said(&site->said, "answered 410") && !site_has_request(site));
     RUN("$A push resume orders shop");
+    TAKE(1, 1, 0); /* the receiver may belong to another stream */
+    site_answer(site, "200", "");
     TAKE(1, 2, 1);
 }
 

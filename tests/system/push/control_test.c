@@ -99,9 +99,10 @@ TEST_WITH(site, a_restored_push_posts_nothing_until_it_gets_a_secret)
     site_answer(site, "410", "");
     RUN("$A -N drill push rotate orders shop");
     do {
-        site_answer(site, "410", "");
-        TAKE(3, 4, 1);
+        site_answer(site, site->count == 0 ? "200" : "410", "");
+        site_take(site);
     } while (!site_got(site, "\"drill\""));
+    ck_assert(site->from == 3 && site->next == 4);
 }
 
 TEST_WITH(site, a_push_that_nobody_serves_says_so)

@@ -1,4 +1,5 @@
 /* The pure parts of pushd: allowed addresses, and the meaning of answers. Connects nowhere. */
+#include "common/wire/push_secret.h"
 #include "pushd/allow.h"
 #include "pushd/answer.h"
 #include "tests/lib/test.h"
@@ -69,16 +70,50 @@ TEST(each_answer_has_its_meaning)
         {503, "", "Thu, 01 Jan 1970 00:01:45 GMT", ANSWER_WAIT, 5000},
         {503, "", "18446744073709551615", ANSWER_WAIT, 604800000},
         {503, "", "soon", ANSWER_UNSENT, 0},
-        {429, "", NULL, ANSWER_FAILED, 0},
+        {429, "", NULL, ANSWER_WAIT, 0},
         {500, "", "2", ANSWER_FAILED, 0},
         {410, "", NULL, ANSWER_GONE, 0},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct answer answer;
-        answer_read(&(struct answer_source){rows[i].status, span_of(rows[i].body),
-                                            rows[i].retry_after, 100, true},
-                    &answer);
+        answer_read(
+            &(struct answer_source){
+                rows[i].status, span_of(rows[i].body), rows[i].retry_after, 100, true, {0}},
+            &answer);
         ck_assert_msg(answer.kind == rows[i].kind, "row %zu: %d", i, answer.kind);
         ck_assert_msg(rows[i].value == 0 || answer.value == rows[i].value, "row %zu", i);
     }
+}
+
+TEST(the_quote_of_an_answer_is_short_printable_and_without_secrets)
+{
+    char body[400];
+    struct answer answer;
+    struct answer_source source = {.status = 401, .secrets = span_of("pin 0123456789")};
+    source.body = span_of(" no\r\n\x1b\xff pin, 234567\n");
+    answer_read(&source, &answer);
+    ck_assert_str_eq(answer.quote, "no   ? ***, ******");
+    memset(body, '.', sizeof(body));
+    memcpy(body + ANSWER_QUOTE_SIZE - 4, "0123456789", sizeof("0123456789"));
+    source.body = span_make(body, sizeof(body));
+    answer_read(&source, &answer);
+    ck_assert_str_eq(answer.quote + ANSWER_QUOTE_SIZE - 5, ".***");
+}
+
+TEST(secret_headers_cannot_replace_those_of_pushd)
+{
+    static const char *const wrong[] = {"A",
+                                        "A:",
+                                        ": b",
+                                        "A b: c",
+                                        "A: b\rC: d",
+                                        "A: b\nhOST: c",
+                                        "Content-Length: 0",
+                                        "Webhook-Signature: v1",
+                                        "railgun-offset: 1",
+                                        "Transfer-Encoding: x"};
+    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+        ck_assert_msg(push_headers_problem(span_of(wrong[i])) != NULL, "%s", wrong[i]);
+    }
+    ck_assert_ptr_null(push_headers_problem(span_of("Tenant: a:b\r\n\nUser-Agent:c d\n")));
 }

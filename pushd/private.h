@@ -1,0 +1,84 @@
+/* private: one push, as push.c and outcome.c share it. */
+#ifndef PUSHD_PRIVATE_H
+#define PUSHD_PRIVATE_H
+
+#include "pushd/member.h"
+#include "pushd/position.h"
+#include "pushd/push.h"
+
+enum { AGAIN_MS = 500 }; /* after a call to the server has failed */
+
+typedef void push_step_fn(struct push *self);
+
+struct push {
+    struct list node;
+    struct push_context *context;
+    struct target target;
+    struct member member;
+    struct task task;
+    struct wheel_timer timer;
+    bool is_closing;
+    bool has_changed;   /* the target has a new URL, secret or headers */
+    push_step_fn *then; /* takes the result of the call */
+    int error;          /* of the call */
+    struct post *post;  /* NULL: no request is open */
+    struct batch batch;
+
+    uint64_t epoch;       /* in which the following was learned; 0: standing by */
+    uint64_t last_epoch;  /* the last one in which it was active */
+    uint64_t next;        /* the receiver's position; 0: unknown */
+    uint64_t restarts;    /* of the consumer, before the batch that led to `next` */
+    uint64_t wanted;      /* where the receiver wants to go on */
+    uint64_t records_max; /* of the next batch */
+    uint64_t bytes_max;   /* the same, after a 413; 0: there was none */
+    uint64_t failures;    /* in a row */
+    uint64_t successes;   /* in a row */
+    uint64_t moves;       /* of the position, since the receiver has last come past `refused` */
+    uint64_t refused;     /* `from` of the last batch that led to a move */
+    uint64_t join_ms;     /* the pause after the last attempt to join */
+    uint64_t join_at_ms;
+    uint64_t probe_at_ms;   /* when an empty batch is due */
+    uint64_t wait_until_ms; /* the next records are given back until then, not sent */
+
+    struct position_trust trust;
+    struct uuid stream_id;      /* for the call that fills `stored` */
+    Railgun__PushReport stored; /* what a call sends or gets */
+    bool has_recalled;          /* the stored report, in this epoch */
+    bool refuses_questions;     /* the receiver has failed on an empty batch */
+    bool is_failing;
+    bool must_yield;
+    bool must_pause;
+    bool must_report;
+    bool has_lost_report; /* the last one was not stored */
+    char problem[ANSWER_TEXT_SIZE];
+    char quote[ANSWER_QUOTE_SIZE]; /* of the answer to the last request; never logged */
+    uint64_t problem_us;
+};
+
+#define NAMES          "namespace=%s stream=%s push=%s"
+#define NAMES_OF(self) (self)->member.namespace_, (self)->member.stream, (self)->member.group
+
+static inline uint64_t now_ms(const struct push *self)
+{
+    return loop_now_ms(self->context->loop);
+}
+
+static inline void call(struct push *self, loop_call_fn *work, push_step_fn *then)
+{
+    self->then = then;
+    task_work(&self->task, work);
+}
+
+/* --- outcome.c --- */
+
+/* Do what the answer to the batch says. It may start a call. */
+void push_take_answer(struct push *self, const struct answer *answer);
+/* Give the batch back, without a failure. */
+void push_try_again(struct push *self, uint64_t delay_ms);
+/* Start a call that stores the push's state, or one that reads what an earlier pushd has stored. */
+void push_report(struct push *self);
+void push_recall(struct push *self);
+/* The highest position of the receiver that may be taken. */
+uint64_t push_limit(const struct push *self);
+
+#endif
