@@ -62,6 +62,7 @@
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/nats/nats.h"
 #include "frontd/web/server.h"
+#include "frontd/api/health.h"
 #include "frontd/api/messaging.h"
 #include "frontd/api/records.h"
 #include "frontd/api/streams.h"
@@ -74,8 +75,8 @@ enum {
 
 /* The routes of HTTP on the client port. */
 static const struct web_part *const web_parts[] = {
-    &api_streams, &api_publish,  &api_read,  &api_queue,    &api_topics, &api_socket,
-    &api_tickets, &operate_part, &page_part, &history_part, NULL,
+    &api_streams, &api_publish, &api_read,     &api_queue, &api_topics,   &api_socket,
+    &api_tickets, &api_health,  &operate_part, &page_part, &history_part, NULL,
 };
 
 static void *kafka_start(struct frontd *frontd)
@@ -423,6 +424,7 @@ static void frontd_build(struct frontd *self)
     self->certificates = certificates_new(self);
     self->limits = limits_new(settings->connections_max, settings->address_connections_max,
                               settings->loopback_connections_max);
+    limits_trust(self->limits, settings->listen_trusted_proxies);
     /* Create these after the connections. At the end of a turn, the connections must write their
      * output first: this may make room for more deliveries. */
     self->channels = channels_new(self);
@@ -589,6 +591,8 @@ static void frontd_on_message(void *ud, struct bus_link *link, struct bus_messag
     }
     if (message->is_request && message->type == RAILGUN__BUS_TYPE__BUS_LOG_SEEN) {
         freshness_answer(self->freshness, message);
+    } else if (message->is_request && message->type == RAILGUN__BUS_TYPE__BUS_TICKET) {
+        api_tickets_on_ask(self, message);
     } else if (message->is_request) {
         (void) bus_reply_error(self->bus, message->ticket, ERR_UNSUPPORTED,
                                "frontd does not know that"); /* the asking daemon may be gone */

@@ -15,7 +15,7 @@
 
 #include "common/show/suggest.h"
 
-enum { SETTING_WORD_MAX = 64, SETTING_LIST_MAX = 64 };
+enum { SETTING_LIST_MAX = 64 };
 
 ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type)
 {
@@ -135,9 +135,8 @@ static int number_parse(const ProtobufCFieldDescriptor *field, struct span text,
     return str_to_u64(text, ret);
 }
 
-/* The short name of a value: DEDUP_OFF is "off", AT_LAST_N "last_n", LIMITS "limits". */
-static const char *enum_name(const ProtobufCEnumDescriptor *type, unsigned index,
-                             char out[SETTING_WORD_MAX])
+const char *setting_enum_name(const ProtobufCEnumDescriptor *type, unsigned index,
+                              char out[SETTING_WORD_MAX])
 {
     const char *name = type->values[index].name;
     const char *first = type->values[0].name;
@@ -160,14 +159,14 @@ static int enum_parse(const ProtobufCEnumDescriptor *type, const char *text, uin
 {
     char name[SETTING_WORD_MAX];
     for (unsigned i = 0; i < type->n_values; i++) {
-        if (strcasecmp(enum_name(type, i, name), text) == 0) {
+        if (strcasecmp(setting_enum_name(type, i, name), text) == 0) {
             *ret_value = (uint32_t) type->values[i].value;
             return 0;
         }
     }
     buf_printf(problem, "'%s' is not one of", text);
     for (unsigned i = 0; i < type->n_values; i++) {
-        buf_printf(problem, "%s %s", i == 0 ? "" : ",", enum_name(type, i, name));
+        buf_printf(problem, "%s %s", i == 0 ? "" : ",", setting_enum_name(type, i, name));
     }
     return ERR_USAGE;
 }
@@ -369,7 +368,7 @@ static void enum_show(struct output *out, const char *path, const ProtobufCEnumD
     char name[SETTING_WORD_MAX];
     for (unsigned i = 0; i < type->n_values; i++) {
         if (type->values[i].value == (int) value) {
-            output_text(out, path, span_of(enum_name(type, i, name)));
+            output_text(out, path, span_of(setting_enum_name(type, i, name)));
         }
     }
 }

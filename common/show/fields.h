@@ -26,6 +26,11 @@ int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf
  * they are. */
 void setting_path(const ProtobufCMessageDescriptor *type, const char *path, struct buf *out);
 
+enum { SETTING_WORD_MAX = 64 };
+/* The short name of a value: DEDUP_OFF is "off", AT_LAST_N "last_n", LIMITS "limits". */
+const char *setting_enum_name(const ProtobufCEnumDescriptor *type, unsigned index,
+                              char out[SETTING_WORD_MAX]);
+
 /* An empty message of this type; free it with scan_free. */
 ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type);
 

@@ -1,15 +1,19 @@
 /* position: see the header. */
 #include "common/show/position.h"
 
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 
+#include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 
 #define AT(name)  RAILGUN__START__AT__AT_##name
 #define SECOND_US UINT64_C(1000000)
+#define DAY_S     86400
 /* far after any date, but too small to cause an overflow */
 #define TIME_S_MAX UINT64_C(1000000000000)
 
@@ -18,7 +22,7 @@ static int fraction_us(const char **text, uint64_t *ret_us)
 {
     uint64_t unit = SECOND_US;
     *ret_us = 0;
-    if (**text != '.') {
+    if (**text != '.' && **text != ',') {
         return 0;
     }
     const char *at = *text + 1;
@@ -31,21 +35,43 @@ static int fraction_us(const char **text, uint64_t *ret_us)
     return is_empty ? ERR_BAD_FORMAT : 0;
 }
 
-/* Parse a date in UTC. */
+/* Parse what follows a time of day: nothing, Z, UTC, +02:00, -0530 or +02. In a URL, a plus that
+ * is not encoded becomes a space. */
+static bool zone_s(const char *text, long *ret_s)
+{
+    const char *at = text + strspn(text, " ");
+    struct tm parts = {0};
+    struct buf zone = {0};
+    *ret_s = 0;
+    if (*text == '\0' || strcasecmp(at, "Z") == 0 || strcmp(at, "UTC") == 0) {
+        return true;
+    }
+    buf_printf(&zone, "%s%s", at != text && *at != '+' && *at != '-' ? "+" : "", at);
+    const char *rest = strptime(buf_text(&zone), "%z", &parts);
+    bool is_good = rest != NULL && *rest == '\0' && labs(parts.tm_gmtoff) < DAY_S;
+    *ret_s = parts.tm_gmtoff;
+    buf_release(&zone);
+    return is_good;
+}
+
+/* Parse a date. Without a zone, it is in UTC. */
 static int date_us(const char *text, uint64_t *ret_us)
 {
-    static const char *const forms[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
-                                        "%Y-%m-%d %H:%M", "%Y-%m-%d"};
+    static const char *const forms[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%dt%H:%M:%S",
+                                        "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
+                                        "%Y-%m-%d %H:%M",    "%Y-%m-%d"};
+    enum { WITH_SECONDS = 3, DAY_ONLY = 5 };
     for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+        long east_s = 0;
         struct tm parts = {0};
         uint64_t us = 0;
         const char *rest = strptime(text, forms[i], &parts);
-        if (rest == NULL || (i < 2 && fraction_us(&rest, &us) != 0)) {
+        if (rest == NULL || (i < WITH_SECONDS && fraction_us(&rest, &us) != 0) ||
+            (i == DAY_ONLY && *rest != '\0' && *rest != 'Z') || !zone_s(rest, &east_s)) {
             continue;
         }
-        rest += *rest == 'Z';
-        time_t seconds = timegm(&parts);
-        if (*rest == '\0' && seconds > 0) {
+        time_t seconds = timegm(&parts) - east_s;
+        if (seconds > 0) {
             *ret_us = (uint64_t) seconds * SECOND_US + us;
             return 0;
         }

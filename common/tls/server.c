@@ -63,11 +63,14 @@ struct tls_context *tls_server_new(void)
     struct tls_context *self = context_new(TLS_server_method());
     (void) SSL_CTX_set_num_tickets(self->ssl, 0); /* no session resumption */
     (void) SSL_CTX_set_options(self->ssl, SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE |
-                                              SSL_OP_PRIORITIZE_CHACHA);
+                                              SSL_OP_PRIORITIZE_CHACHA | SSL_OP_NO_RENEGOTIATION);
     int result =
         SSL_CTX_set_ciphersuites(self->ssl, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:"
                                             "TLS_CHACHA20_POLY1305_SHA256");
     INVARIANT(result == 1);
+    /* Proxies and older clients offer only TLS 1.2: allow its ciphers that resemble those above. */
+    result = SSL_CTX_set_cipher_list(self->ssl, "ECDHE+AESGCM:ECDHE+CHACHA20");
+    INVARIANT(result == 1 && SSL_CTX_set_min_proto_version(self->ssl, TLS1_2_VERSION) == 1);
     SSL_CTX_set_cert_cb(self->ssl, on_certificate, self);
     SSL_CTX_set_alpn_select_cb(self->ssl, on_protocol, NULL);
     return self;

@@ -10,4 +10,7 @@ extern const struct web_part api_socket;
 extern const struct web_part api_tickets;
 extern const struct web_part api_topics;
 
+/* Answer BUS_TICKET. */
+void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message);
+
 #endif

@@ -439,16 +439,18 @@ static bool read_from(struct reader *self, struct position *ret_from)
 {
     const char *last = web_header(self->call, "Last-Event-ID");
     const char *from = web_param(self->call, "from");
+    if (last == NULL || last[0] == 0) { /* as libraries that imitate EventSource send it */
+        last = web_param(self->call, "lastEventId");
+    }
     bool resumes = last != NULL && last[0] != 0;
     from = resumes ? last : from != NULL ? from : "first";
     if (parse_event_id(from, &self->at)) {
         *ret_from = position_of(&self->at);
     } else if (resumes || position_parse(from, ret_from) != 0) {
         web_fail(self->call, ERR_BAD_REQUEST,
-                 resumes
-                     ? "Last-Event-ID is not the ID of an event: STREAM_ID:OFFSET"
-                     : "from: must be first, latest, an offset, -N for the last N, @TIME in UTC "
-                       "(@2026-11-20T21:40:22Z), or the ID of an event");
+                 resumes ? "Last-Event-ID is not the ID of an event: STREAM_ID:OFFSET"
+                         : "from: must be first, latest, an offset, -N for the last N, @TIME "
+                           "(@2026-11-20T21:40:22Z), or the ID of an event");
         return false;
     }
     return true;
@@ -539,8 +541,8 @@ static void readers_close(void *part)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/streams/{stream}/records", read_records, "from limit wait filter key last_per_key",
-     0},
+    {"GET", "/v1/streams/{stream}/records", read_records,
+     "from limit wait filter key last_per_key lastEventId", 0},
     {"GET", "/v1/streams/{stream}/keys/{key}", read_last, NULL, 0},
     {0},
 };

@@ -281,7 +281,7 @@ static void upgrade(struct web_call *call)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/socket", upgrade, NULL, WEB_NO_LOGIN},
+    {"GET", "/v1/socket", upgrade, NULL, WEB_NO_LOGIN | WEB_VIEWER},
     {0},
 };
 

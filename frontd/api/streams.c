@@ -114,6 +114,11 @@ static void refuse_differing(struct web_call *call, const Railgun__EnsureOk *ok)
     buf_release(&message);
 }
 
+static bool only_creates(const struct web_call *call)
+{
+    return web_header_has(call, "If-None-Match", "*");
+}
+
 static void ensured(struct web_call *call, const struct web_answer *answer)
 {
     static const char *const results[] = {"unknown", "created",       "unchanged",
@@ -128,8 +133,10 @@ static void ensured(struct web_call *call, const struct web_answer *answer)
         ensure_without_version(ok);
     }
     size_t result = (size_t) ok->result < sizeof(results) / sizeof(results[0]) ? ok->result : 0;
-    if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS &&
-        (mode == NULL || strcmp(mode, "warn") != 0)) {
+    if (only_creates(call) && result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
+        web_fail_as(call, 412, ERR_DIFFERS, "If-None-Match: it exists already");
+    } else if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS &&
+               (mode == NULL || strcmp(mode, "warn") != 0)) {
         refuse_differing(call, ok);
     } else {
         struct output *out = output_new(OUTPUT_JSON);
@@ -159,6 +166,9 @@ static bool read_ensure(struct web_call *call, struct buf *out)
             web_fail(call, ERR_BAD_REQUEST, "mode: must be update, check, warn or create-only");
             return false;
         }
+    }
+    if (only_creates(call) && number != RAILGUN__ENSURE__MODE__MODE_CHECK) {
+        number = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     }
     pb_append_varint(out, ENSURE__MODE, number);
     if (!web_param_number(call, "version", INT64_MAX, &version)) {
@@ -331,12 +341,13 @@ static void list_groups(struct web_call *call)
 static const struct web_route routes[] = {
     {"GET", "/v1/streams", list_streams, "prefix after limit", 0},
     {"GET", "/v1/streams/{stream}", describe, NULL, 0},
-    {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss", 0},
+    {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss", WEB_CREATES},
     {"DELETE", "/v1/streams/{stream}", delete_one, "now", 0},
     {"GET", "/v1/groups", list_groups, "prefix after limit", 0},
     {"GET", "/v1/streams/{stream}/groups", list_groups, "prefix after limit", 0},
     {"GET", "/v1/streams/{stream}/groups/{group}", describe, NULL, 0},
-    {"PUT", "/v1/streams/{stream}/groups/{group}", ensure, "version mode allow_data_loss", 0},
+    {"PUT", "/v1/streams/{stream}/groups/{group}", ensure, "version mode allow_data_loss",
+     WEB_CREATES},
     {"DELETE", "/v1/streams/{stream}/groups/{group}", delete_one, NULL, 0},
     {0},
 };

@@ -1,7 +1,7 @@
 /* tickets: a ticket stands for a token where a browser cannot send one. It is valid once, for 30 s,
- * at every frontd of this node, because they may share a port.
+ * at every frontd of the cluster. Those of other nodes ask the node that gave it.
  *
- * A ticket is random bytes, the encrypted token, and the namespace. The key is in RUN_DIR/tickets,
+ * A ticket is NODE-RANDOM.TOKEN.NAMESPACE, with the token encrypted. The key is in RUN_DIR/tickets,
  * as the text "EXPIRY KEY" of a symbolic link: that is written in one call, and needs no room on
  * the disk. The link's name is the ticket's hash. Whoever removes the link has used the ticket,
  * which from then on tells nothing about the token. Must never store a token. */
@@ -22,10 +22,16 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/neighbours/neighbours.h"
 
 WEB_FILE(tickets_openapi, "frontd/api/tickets.json");
 
 enum { VALID_MS = 30000, UNUSED_MAX = 1000, RANDOM_SIZE = 16, LINK_SIZE_MAX = 59 };
+enum { ASKS_MAX = 1000, ASK_MS = 3000, TICKET_SIZE_MAX = 512 };
 static_assert((int) TOKEN_SIZE <= SHA512_DIGEST_LENGTH, "one hash covers a token");
 
 struct tickets {
@@ -34,6 +40,7 @@ struct tickets {
     struct wheel_timer timer; /* runs while there may be tickets */
     /* by the ID of a token: its tickets that were issued and not used here since the last sweep */
     struct hash64 *unused;
+    unsigned asks; /* open requests to other nodes */
 };
 
 static uint64_t now_ms(void)
@@ -151,6 +158,7 @@ static void issue(struct web_call *call)
     entropy_fill(random, sizeof(random));
     buf_append(&token, call->token);
     token_flip(token.data, token.size, random[0]);
+    buf_printf(&ticket, "%" PRIu64 "-", call->frontd->node);
     hex_append(&ticket, span_make(random[1], RANDOM_SIZE));
     buf_append_byte(&ticket, '.');
     hex_append(&ticket, buf_span(&token));
@@ -172,9 +180,9 @@ static void issue(struct web_call *call)
     buf_release(&out);
 }
 
-static bool redeem(void *part, struct span ticket, struct buf *token, struct buf *namespace_)
+/* Use up a ticket of this node, and append its token. Returns false if it is not valid. */
+static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
 {
-    struct tickets *self = part;
     uint8_t key[RANDOM_SIZE];
     struct buf name = {0};
     int dir_fd = fs_open_dir(buf_text(&self->dir));
@@ -191,15 +199,103 @@ static bool redeem(void *part, struct span ticket, struct buf *token, struct buf
     (void) hex_read(digits, buf_reserve(token, TOKEN_SIZE), digits.size / 2);
     buf_advance(token, digits.size / 2);
     token_flip(token->data, token->size, key);
-    buf_append(namespace_, ticket);
     uint32_t *unused = unused_of(self, buf_span(token));
     *unused -= *unused != 0;
     return true;
 }
 
+void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message)
+{
+    struct buf token = {0};
+    struct buf meta = {0};
+    /* Replies fail only if the other frontd is gone. */
+    if (use_up(frontd->tickets, pb_find_bytes(message->meta, TICKET_USE__TICKET), &token)) {
+        pb_append_bytes(&meta, TICKET_USE__TOKEN, buf_span(&token));
+        struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
+        (void) bus_reply(frontd->bus, message->ticket, &out);
+    } else {
+        (void) bus_reply_error(frontd->bus, message->ticket, ERR_AUTH_FAILED, NULL);
+    }
+    buf_erase(&token);
+    buf_erase(&meta);
+}
+
+static void conclude(struct web_call *call, bool is_valid, struct span token)
+{
+    struct span rest = span_of(web_param(call, "ticket"));
+    (void) str_take(&rest, '.');
+    (void) str_take(&rest, '.');
+    if (is_valid) {
+        web_redeemed(call, token, rest);
+    } else {
+        web_fail(call, ERR_AUTH_FAILED, "the ticket is wrong, used or expired");
+    }
+}
+
+static void ask_done(struct request *request, enum bus_outcome outcome,
+                     const struct bus_message *reply)
+{
+    struct web_call *call = request->ud;
+    request->frontd->tickets->asks--;
+    if (call == NULL) {
+        return;
+    }
+    call->events = NULL;
+    call->ud = NULL;
+    if (outcome == BUS_OK) {
+        conclude(call, reply->status == 0, pb_find_bytes(reply->meta, TICKET_USE__TOKEN));
+    } else {
+        web_fail(call, ERR_NO_QUORUM, "the node that gave the ticket does not answer: get another");
+    }
+}
+
+static void ask_abandoned(struct web_call *call)
+{
+    struct request *request = call->ud;
+    request->ud = NULL;
+}
+
+/* The number of the first frontd of the other node that gave the ticket; -1: there is none. */
+static int giver_of(struct frontd *frontd, struct span ticket)
+{
+    uint64_t node = 0;
+    bool is_foreign = ticket.size <= TICKET_SIZE_MAX &&
+                      str_to_u64(str_take(&ticket, '-'), &node) == 0 && node != frontd->node &&
+                      node != 0 && node <= name_node(UINT32_MAX);
+    return is_foreign ? numbers_find(&frontd->frontds, name_make((uint32_t) node, 0)) : -1;
+}
+
+static void redeem(void *part, struct web_call *call, struct span ticket)
+{
+    static const struct web_events events = {.on_end = ask_abandoned};
+    struct tickets *self = part;
+    struct frontd *frontd = call->frontd;
+    struct buf bytes = {0};
+    int giver = giver_of(frontd, ticket);
+    if (giver < 0) {
+        bool is_valid = use_up(self, ticket, &bytes);
+        conclude(call, is_valid, buf_span(&bytes));
+    } else if (self->asks == ASKS_MAX) {
+        web_fail(call, ERR_THROTTLED, "too many tickets wait for other nodes");
+    } else {
+        struct request *request = request_take(frontd->requests);
+        request->frontd = frontd;
+        request->done = ask_done;
+        request->ud = call;
+        call->ud = request;
+        call->events = &events;
+        self->asks++;
+        pb_append_bytes(&bytes, TICKET_USE__TICKET, ticket);
+        neighbours_ask(frontd->neighbours, (unsigned) giver, request, RAILGUN__BUS_TYPE__BUS_TICKET,
+                       buf_span(&bytes), NULL, ASK_MS);
+    }
+    buf_erase(&bytes);
+}
+
 static void *tickets_open(struct frontd *frontd)
 {
     struct tickets *self = MEM_NEW(struct tickets);
+    frontd->tickets = self;
     self->loop = frontd->loop;
     buf_printf(&self->dir, "%s/tickets", frontd->settings->daemon.run_dir);
     wheel_timer_init(&self->timer, sweep, self);

@@ -332,7 +332,8 @@ static void reply(struct web_call *call)
 
 static const struct web_route routes[] = {
     {"POST", "/v1/topics/{topic}", publish, "exchange key", WEB_BODY_IN_PIECES},
-    {"GET", "/v1/topics/{topic}", subscribe, "exchange group sticky policy max_messages", 0},
+    {"GET", "/v1/topics/{topic}", subscribe, "exchange group sticky policy max_messages",
+     WEB_VIEWER},
     {"POST", "/v1/requests/{topic}", request, "exchange key timeout replies", 0},
     {"POST", "/v1/replies/{address}", reply, "key", 0},
     {0},

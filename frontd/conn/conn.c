@@ -17,6 +17,7 @@
 #include "frontd/base/answer.h"
 
 enum {
+    SILENT_SURPLUS_MS = 1000,
     WRITE_BYTES_MAX = 1 << 20, /* most bytes written per connection and turn */
     FRAME_RATE_MIN = 1024,     /* lowest rate of an incomplete frame, in bytes per second */
     CLOSING_MS = 1000,
@@ -392,6 +393,28 @@ void conn_finish(struct conn *self)
     conn_touch(self);
 }
 
+static void conn_set_resets(struct conn *self, bool resets)
+{
+    struct linger linger = {.l_onoff = resets};
+    if (resets != self->resets && conn_is_open(self)) {
+        self->resets = resets;
+        /* fails only for what is no socket */
+        (void) setsockopt(self->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
+    }
+}
+
+void conn_end_means_whole(struct conn *self, bool is_whole)
+{
+    self->is_cut = !is_whole;
+    conn_set_resets(self, true);
+}
+
+void conn_refuse_if_silent(struct conn *self, int error)
+{
+    self->refusal = error;
+    loop_timer_start(self->set->loop, &self->timer, SILENT_SURPLUS_MS);
+}
+
 void conn_hold_end(struct conn *self, bool is_held)
 {
     self->is_end_held = is_held;
@@ -542,7 +565,8 @@ static void conn_write(struct conn *self)
     }
     bool is_done = outq_is_empty(&self->out) && result == 0;
     if (self->sm.state == CONN_CLOSING && is_done) {
-        if (self->is_ended) {
+        conn_set_resets(self, self->is_cut);
+        if (self->is_ended || self->is_cut) {
             conn_close(self);
             return;
         }
@@ -607,6 +631,11 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
         return;
     }
     if (self->protocol != NULL && self->protocol->on_quiet == NULL) {
+        return;
+    }
+    if (self->sm.state == CONN_CONNECTED && self->refusal != 0 && self->protocol == NULL &&
+        self->tls == NULL) {
+        conn_fail(self, self->refusal, "too many connections");
         return;
     }
     if (self->sm.state == CONN_CONNECTED &&

@@ -8,12 +8,18 @@
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/run/descriptors.h"
+#include "common/run/networks.h"
+
+enum { SURPLUS_MAX = 256 };
 
 static const uint8_t mapped_prefix[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
 
 struct entry {
     struct limits_address address; /* the key */
     uint64_t count;
+    uint64_t viewers; /* among them */
 };
 
 struct limits {
@@ -21,6 +27,9 @@ struct limits {
     uint64_t address_max;
     uint64_t loopback_max;
     uint64_t count;
+    uint64_t viewers;
+    uint64_t surplus;        /* not in `count` */
+    const char *proxies;     /* NULL: none */
     struct hash *by_address; /* table of struct entry; owns them */
 };
 
@@ -92,45 +101,119 @@ void limits_change(struct limits *self, uint64_t total_max, uint64_t address_max
     self->loopback_max = loopback_max;
 }
 
-int limits_enter(struct limits *self, const struct limits_address *address)
+void limits_trust(struct limits *self, const char *proxies)
+{
+    self->proxies = proxies;
+}
+
+bool limits_is_proxy(const struct limits *self, const struct limits_address *address)
+{
+    struct ip ip;
+    memcpy(ip.bytes, address->bytes, sizeof(ip.bytes));
+    return self->proxies != NULL && !is_unix_socket(address) && networks_have(self->proxies, ip);
+}
+
+/* --- connections --- */
+
+static bool address_is_full(const struct limits *self, const struct limits_address *address,
+                            bool of_viewers)
 {
     uint64_t max = limits_address_is_loopback(address) ? self->loopback_max : self->address_max;
-    struct entry *entry = (struct entry *) hash_get(self->by_address, address_key(address));
+    const struct entry *entry = hash_get(self->by_address, address_key(address));
+    return entry != NULL && (of_viewers ? entry->viewers : entry->count - entry->viewers) >= max &&
+           !limits_is_proxy(self, address);
+}
 
+static void address_add(struct limits *self, const struct limits_address *address, int count,
+                        int viewers)
+{
+    struct entry *entry = hash_get(self->by_address, address_key(address));
+    if (entry == NULL) {
+        INVARIANT(count > 0);
+        entry = MEM_NEW(struct entry);
+        entry->address = *address;
+        /* the key was not in the table */
+        (void) hash_put(self->by_address, address_key(&entry->address), entry);
+    }
+    entry->count += (uint64_t) count;
+    entry->viewers += (uint64_t) viewers;
+    self->viewers += (uint64_t) viewers;
+    if (entry->count == 0) {
+        (void) hash_remove(self->by_address, address_key(&entry->address));
+        mem_free(entry);
+    }
+}
+
+int limits_enter(struct limits *self, const struct limits_address *address)
+{
     if (is_unix_socket(address)) {
         return 0;
     }
     if (self->count >= self->total_max) {
         return ERR_OVERLOADED;
     }
-    if (entry != NULL && entry->count >= max) {
+    if (address_is_full(self, address, false)) {
         return ERR_QUOTA;
     }
-    if (entry == NULL) {
-        entry = MEM_NEW(struct entry);
-        entry->address = *address;
-        /* the key was not in the table */
-        (void) hash_put(self->by_address, address_key(&entry->address), entry);
-    }
-    entry->count++;
+    address_add(self, address, 1, 0);
     self->count++;
     return 0;
 }
 
 void limits_leave(struct limits *self, const struct limits_address *address)
 {
-    if (is_unix_socket(address)) {
-        return;
+    if (address->refusal != 0) {
+        self->surplus--;
+    } else if (!is_unix_socket(address)) {
+        address_add(self, address, -1, 0);
+        self->count--;
     }
-    struct entry *entry = (struct entry *) hash_get(self->by_address, address_key(address));
-    INVARIANT(entry != NULL);
-    INVARIANT(entry->count > 0);
+}
 
-    self->count--;
-    if (--entry->count == 0) {
-        (void) hash_remove(self->by_address, address_key(&entry->address));
-        mem_free(entry);
+bool limits_enter_surplus(struct limits *self, struct limits_address *address, int refusal)
+{
+    if (self->surplus == SURPLUS_MAX) {
+        return false;
     }
+    self->surplus++;
+    address->refusal = refusal;
+    return true;
+}
+
+int limits_admit(struct limits *self, struct limits_address *address)
+{
+    if (address->refusal != 0) {
+        address->refusal = limits_enter(self, address);
+        self->surplus -= address->refusal == 0;
+    }
+    return address->refusal;
+}
+
+/* --- requests --- */
+
+int limits_begin_use(struct limits *self, struct limits_use wanted, struct limits_use *ret_use)
+{
+    if (is_unix_socket(&wanted.client) || (!wanted.is_forwarded && !wanted.is_viewer)) {
+        return 0;
+    }
+    if (address_is_full(self, &wanted.client, wanted.is_viewer)) {
+        return ERR_QUOTA;
+    }
+    if (wanted.is_viewer &&
+        self->viewers >= min_u64(self->total_max, descriptors_for_clients()) * 3 / 4) {
+        return ERR_OVERLOADED;
+    }
+    address_add(self, &wanted.client, wanted.is_forwarded, wanted.is_viewer);
+    *ret_use = wanted;
+    return 0;
+}
+
+void limits_end_use(struct limits *self, struct limits_use *use)
+{
+    if (use->is_forwarded || use->is_viewer) {
+        address_add(self, &use->client, -use->is_forwarded, -use->is_viewer);
+    }
+    *use = (struct limits_use){0};
 }
 
 uint64_t limits_count(const struct limits *self)

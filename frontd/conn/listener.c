@@ -24,6 +24,7 @@
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
+#include "common/run/networks.h"
 
 #include "frontd/base/answer.h"
 #include "frontd/conn/advertise.h"
@@ -232,10 +233,9 @@ static void listener_pause(struct listener *self, int system_errno)
     loop_timer_start(self->frontd->loop, &self->pause_timer, PAUSE_MS);
 }
 
-/* Refuse a connection beyond a limit. The client gets an Error if the socket takes it at once. */
-static void listener_refuse(struct listener *self, int fd, int error, const char *address_text)
+/* Close a connection beyond a limit. The client gets an Error if the socket takes it at once. */
+static void listener_refuse(const struct listener *self, int fd, int error)
 {
-    uint64_t suppressed = 0;
     struct buf frame = {0};
     if (self->on_accepted != NULL) {
         answer_error_frame(&frame, 0, 0, error, "too many connections");
@@ -246,6 +246,11 @@ static void listener_refuse(struct listener *self, int fd, int error, const char
     (void) send(fd, frame.data, frame.size, MSG_NOSIGNAL | MSG_DONTWAIT);
     buf_release(&frame);
     (void) close(fd);
+}
+
+static void listener_note_refusal(struct listener *self, int error, const char *address_text)
+{
+    uint64_t suppressed = 0;
     ++*self->frontd->counters.refused;
     if (log_limit_pass(&self->refused_log, loop_now_ms(self->frontd->loop), LOG_LINES_PER_SECOND,
                        &suppressed)) {
@@ -278,8 +283,11 @@ static void listener_take(struct listener *self, int fd, const union address *ad
     listener_name(self, fd, address, text);
     int result = limits_enter(frontd->limits, &from);
     if (result != 0) {
-        listener_refuse(self, fd, result, text);
-        return;
+        listener_note_refusal(self, result, text);
+        if (self->on_accepted == NULL || !limits_enter_surplus(frontd->limits, &from, result)) {
+            listener_refuse(self, fd, result);
+            return;
+        }
     }
     /* if this fails, the connection is only slower */
     (void) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
@@ -289,7 +297,7 @@ static void listener_take(struct listener *self, int fd, const union address *ad
         ++*frontd->counters.refused;
         return;
     }
-    ++*frontd->counters.accepted;
+    *frontd->counters.accepted += result == 0;
 }
 
 /* Returns false when no connection is waiting. */
@@ -418,6 +426,12 @@ int listener_check(const struct settings *settings, struct buf *problem)
     socklen_t size = 0;
     if (address_parse(settings->listen_address, 0, &address, &size) != 0) {
         buf_append_text(problem, "listen.address: must be an IPv4 or IPv6 address, or localhost");
+        return ERR_BAD_CONFIG;
+    }
+    if (settings->listen_trusted_proxies != NULL &&
+        !networks_are_valid(settings->listen_trusted_proxies)) {
+        buf_append_text(problem, "listen.trusted_proxies: must be addresses or networks, such as "
+                                 "10.0.0.5 or 10.0.0.0/28");
         return ERR_BAD_CONFIG;
     }
     const char *keys[][2] = {{"listen", settings->listen_advertise},

@@ -56,6 +56,9 @@ struct conn {
     bool is_shut;     /* this frontd has closed its side */
     bool is_ended;    /* the peer has closed its side */
     bool is_end_held; /* do not finish yet: see conn_hold_end */
+    bool resets;      /* closing the socket resets the connection */
+    bool is_cut;      /* see conn_end_means_whole */
+    int refusal;      /* see conn_refuse_if_silent */
     struct outq out;
     uint64_t allowed_bytes; /* see conn_allow_outbound */
     uint64_t room_below;    /* call on_room when less than this is queued; 0: do not call it */

@@ -86,7 +86,8 @@ bool gateway_needs_tls(const struct gateway_client *self)
 
 bool gateway_needs_token(const struct gateway_client *self)
 {
-    return gateway_needs_tls(self) || strcmp(self->frontd->settings->listen_local, "none") == 0;
+    return gateway_needs_tls(self) || self->session->is_proxy ||
+           strcmp(self->frontd->settings->listen_local, "none") == 0;
 }
 
 /* --- the outlet --- */

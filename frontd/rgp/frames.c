@@ -171,6 +171,10 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     if (result != 0) {
         return result;
     }
+    if (self->address.refusal != 0 && limits_admit(self->frontd->limits, &self->address) != 0) {
+        conn_fail(self->conn, self->address.refusal, "too many connections");
+        return 0;
+    }
     if (conn_state(self->conn) == CONN_CONNECTED && view.field != BODY(HELLO)) {
         conn_fail(self->conn, ERR_HELLO_REQUIRED, NULL);
         return 0;
@@ -246,6 +250,7 @@ static void session_free(struct session *self)
 static void session_closed(void *ud)
 {
     struct session *self = ud;
+    limits_end_use(self->frontd->limits, &self->use);
     limits_leave(self->frontd->limits, &self->address);
     session_free(self);
 }
@@ -318,6 +323,7 @@ static struct session *session_make(struct frontd *frontd, const struct limits_a
     self->frontd = frontd;
     self->outlet = &frames_outlet;
     self->address = *address;
+    self->is_proxy = limits_is_proxy(frontd->limits, address);
     /* This text is only for people. If it is too long, leave it empty. */
     (void) str_copy(self->address_text, sizeof(self->address_text), span_of(address_text));
     list_init(&self->requests);
@@ -338,6 +344,7 @@ struct session *session_replace(struct session *self)
     next->outlet = self->outlet;
     next->outlet_ud = self->outlet_ud;
     next->is_owner = self->is_owner;
+    next->use = self->use;
     session_free(self);
     conn_restart(next->conn, next);
     if (!next->is_owner && !limits_address_is_loopback(&next->address)) {
@@ -357,6 +364,9 @@ struct session *session_accept(struct frontd *frontd, int fd, const struct limit
     }
     if (!limits_address_is_loopback(address)) {
         conn_from_elsewhere(self->conn);
+    }
+    if (address->refusal != 0) {
+        conn_refuse_if_silent(self->conn, address->refusal);
     }
     return self;
 }

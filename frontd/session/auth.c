@@ -209,6 +209,10 @@ static int greet_local(struct session *session, const char *namespace_, const ch
     if (session->is_owner) {
         return role_find(span_of("root"), &session->who.verbs);
     }
+    if (session->is_proxy) {
+        *ret_detail = "a connection from an address in listen.trusted_proxies needs a token";
+        return ERR_AUTH_FAILED;
+    }
     bool is_local = limits_address_is_loopback(&session->address);
     *ret_detail = is_local ? NULL : "a connection from another machine needs a token";
     if (!is_local && !frontd->settings->insecure_listen) {

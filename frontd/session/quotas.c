@@ -103,6 +103,13 @@ void quotas_leave(struct session *session)
     }
 }
 
+bool quotas_allow_viewer(const struct session *session)
+{
+    const Railgun__Quota *limits = session->quota != NULL ? quota_limits(session->quota) : NULL;
+    return limits == NULL || limits->connections == 0 ||
+           session->quota->connections <= limits->connections - limits->connections / 4;
+}
+
 uint64_t quotas_connections(const struct quotas *self, struct span namespace_)
 {
     const struct quota *quota = hash_get(self->by_namespace, namespace_);

@@ -17,6 +17,8 @@ void quotas_destroy(struct quotas **self); /* Call it when all sessions are clos
  * too many connections. */
 int quotas_enter(struct quotas *self, struct session *session);
 void quotas_leave(struct session *session);
+/* May this session wait for messages over HTTP? The last quarter of the connections may not. */
+bool quotas_allow_viewer(const struct session *session);
 /* How many connections count towards the quota of this namespace. */
 uint64_t quotas_connections(const struct quotas *self, struct span namespace_);
 

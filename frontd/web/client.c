@@ -1,24 +1,20 @@
-/* client: a connection that uses HTTP. It takes one request at a time, logs its session in, passes
- * frames to the session and answers to the route, and watches deadlines. Requests with the same
- * credential share a session, which auth ends when the credential is no longer valid. Must never
- * pass a frame to the session, or end a call, from inside the outlet: only client_input does. */
+/* client: a connection that uses HTTP. It takes one request at a time, passes frames to the session
+ * and answers to the route, and watches deadlines. Must never pass a frame to the session, or end a
+ * call, from inside the outlet: only client_input does. */
 #include "frontd/web/private.h"
 
 #include <inttypes.h>
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <strings.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/text.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "frontd/base/answer.h"
-#include "frontd/rgp/frames.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
@@ -139,8 +135,9 @@ static void client_answer(struct session *session, uint32_t channel, uint64_t co
     }
     if (answer->corr != 0 && answer->corr == self->hello_corr) {
         self->hello_corr = 0;
-        self->now.is_admitted = answer->type == BODY(HELLO_OK);
-        if (!self->now.is_admitted) {
+        if (answer->type == BODY(HELLO_OK)) {
+            web_logged_in(self);
+        } else {
             refuse_login(self, answer->body);
         }
     } else if (!self->now.is_started || self->now.writing == WRITING_DONE ||
@@ -156,88 +153,6 @@ static void client_answer(struct session *session, uint32_t channel, uint64_t co
 }
 
 static const struct inner_outlet web_outlet = INNER_OUTLET("http", client_answer);
-
-/* --- logging in --- */
-
-static void log_out(struct web_client *self)
-{
-    if (self->login.size != 0) {
-        buf_erase(&self->login);
-        self->call.session = session_replace(self->call.session);
-    }
-}
-
-/* Find the request's token, and the namespace of its ticket. Returns false if it was refused. */
-static bool read_credential(struct web_client *self, struct buf *namespace_)
-{
-    static const char scheme[] = "Bearer ";
-    struct web_call *call = &self->call;
-    const struct web *web = self->web;
-    const char *header = web_header(call, "Authorization");
-    const char *ticket = web_param(call, "ticket");
-    if (ticket != NULL) {
-        for (size_t i = 0; i < web->part_count; i++) {
-            if (web->parts[i]->redeem != NULL &&
-                web->parts[i]->redeem(web->states[i], span_of(ticket), &self->token, namespace_)) {
-                return true;
-            }
-        }
-        web_fail(call, ERR_AUTH_FAILED, "the ticket is wrong, used or expired");
-        return false;
-    }
-    if (header != NULL && strncasecmp(header, scheme, strlen(scheme)) != 0) {
-        web_fail(call, ERR_AUTH_FAILED, "the header must be Authorization: Bearer TOKEN");
-        return false;
-    }
-    if (header != NULL) {
-        buf_append(&self->token, text_trim(span_of(header + strlen(scheme))));
-    }
-    return true;
-}
-
-static void log_in(struct web_client *self, struct span namespace_)
-{
-    struct buf *hello = &self->web->scratch;
-    buf_reset(hello);
-    pb_append_bytes(hello, HELLO__NAMESPACE, namespace_);
-    inner_put_token(hello, buf_span(&self->token));
-    if (hello->size == self->login.size && conn_state(self->conn) == CONN_READY &&
-        CRYPTO_memcmp(hello->data, self->login.data, hello->size) == 0) {
-        self->now.is_admitted = true;
-        return;
-    }
-    struct buf login = {0};
-    buf_append(&login, buf_span(hello));
-    log_out(self);
-    self->login = login;
-    self->hello_corr = web_ask(&self->call, 0, BODY(HELLO), buf_span(&login));
-}
-
-static void admit(struct web_client *self)
-{
-    struct buf namespace_ = {0};
-    unsigned flags = self->now.route->flags;
-    if ((flags & WEB_PUBLIC) != 0) {
-        self->now.is_admitted = true;
-    } else if (conn_state(self->conn) == CONN_DRAINING) {
-        web_fail(&self->call, ERR_GOING_AWAY, NULL);
-    } else if (read_credential(self, &namespace_) &&
-               web_check_origin(self, self->token.size != 0)) {
-        const char *name = web_param(&self->call, "namespace");
-        struct span chosen = name != NULL ? span_of(name) : buf_span(&namespace_);
-        self->call.token = buf_span(&self->token);
-        if ((flags & WEB_NO_LOGIN) != 0) {
-            log_out(self);
-            buf_append(&self->params, span_make("namespace", sizeof("namespace")));
-            buf_append(&self->params, buf_span(&namespace_)); /* one in the URL comes first */
-            buf_append_byte(&self->params, 0);
-            self->now.is_admitted = true;
-        } else {
-            log_in(self, chosen);
-        }
-    }
-    buf_release(&namespace_);
-}
 
 /* --- the request --- */
 
@@ -274,14 +189,28 @@ static void restart_body_clock(struct web_client *self)
     self->now.body_bytes = 0;
 }
 
+/* Returns false if the body has a coding that is not supported. */
+static bool choose_coding(struct web_client *self)
+{
+    const char *transfer = web_header(&self->call, "Transfer-Encoding");
+    const char *coding = web_header(&self->call, "Content-Encoding");
+    if (coding != NULL && (strcasecmp(coding, "gzip") == 0 || strcasecmp(coding, "x-gzip") == 0 ||
+                           strcasecmp(coding, "deflate") == 0)) {
+        self->gzip = gzip_new(self->call.frontd->settings->batch_bytes_max);
+    } else if (coding != NULL && strcasecmp(coding, "identity") != 0) {
+        return false;
+    }
+    return transfer == NULL || strcasecmp(transfer, "chunked") == 0;
+}
+
 static void take_head(struct web_client *self)
 {
     struct web_call *call = &self->call;
-    const char *coding = NULL;
     const char *problem = NULL;
     self->now.reading = READING_BODY;
     self->now.first_corr = self->corr + 1;
     self->is_last |= !http_should_keep_alive(&self->parser);
+    self->is_last |= limits_admit(call->frontd->limits, &call->session->address) != 0;
     restart_body_clock(self);
     ++*self->web->requests;
     web_allow_origin(self);
@@ -291,13 +220,11 @@ static void take_head(struct web_client *self)
     } else if ((problem = web_head_problem(self)) != NULL) {
         self->is_last = true;
         web_fail(call, ERR_BAD_REQUEST, problem);
-    } else if (((coding = web_header(call, "Content-Encoding")) != NULL &&
-                strcasecmp(coding, "identity") != 0) ||
-               ((coding = web_header(call, "Transfer-Encoding")) != NULL &&
-                strcasecmp(coding, "chunked") != 0)) {
+    } else if (!choose_coding(self)) {
         self->is_last = true;
+        web_add_header(call, "Accept-Encoding", span_of("gzip, deflate"));
         web_refuse(self, HTTP_STATUS_UNSUPPORTED_MEDIA_TYPE, ERR_UNSUPPORTED,
-                   "send the body without compression");
+                   "send the body with Content-Encoding: gzip, or without compression");
     } else if (web_find_route(self)) {
         if ((self->now.route->flags & (WEB_PUBLIC | WEB_NO_LOGIN)) != 0) {
             web_collect_body(call, STRANGER_BODY_BYTES_MAX, "the limit without a login");
@@ -305,7 +232,7 @@ static void take_head(struct web_client *self)
             web_collect_body(call, call->frontd->settings->batch_bytes_max, "limits.batch");
         }
         if (self->now.writing == WRITING_NOTHING) {
-            admit(self);
+            web_admit(self);
         }
     }
 }
@@ -313,8 +240,6 @@ static void take_head(struct web_client *self)
 static void take_piece(struct web_client *self, struct span piece)
 {
     struct web_call *call = &self->call;
-    self->now.heard_ms = now_ms(self);
-    self->now.body_bytes += piece.size;
     if (self->now.writing == WRITING_DONE) {
         return;
     }
@@ -325,6 +250,21 @@ static void take_piece(struct web_client *self, struct span piece)
     } else if (piece.size != 0 && body_fits(self, self->body.size + piece.size)) {
         buf_append(&self->body, piece);
         (void) web_keep_body(call, 0); /* if it fails, the call has ended */
+    }
+}
+
+static void expand(struct web_client *self)
+{
+    struct span piece;
+    int result = gzip_next(self->gzip, &piece);
+    static_assert(GZIP_FACTOR_MAX == 250, "the text names it");
+    if (result != 0) {
+        web_fail(&self->call, result,
+                 result == ERR_TOO_LARGE
+                     ? "the body expands more than 250 times: send it without compression"
+                     : "the body is not what Content-Encoding says, or it is damaged");
+    } else if (piece.size != 0) {
+        take_piece(self, piece);
     }
 }
 
@@ -362,10 +302,19 @@ static void take_input(struct web_client *self, struct span *input)
         take_head(self);
         break;
     case PARSED_PIECE:
-        take_piece(self, self->piece);
+        self->now.heard_ms = now_ms(self);
+        self->now.body_bytes += self->piece.size;
+        if (self->gzip == NULL) {
+            take_piece(self, self->piece);
+        } else if (self->now.body_max == 0 || body_fits(self, self->now.body_bytes)) {
+            gzip_add(self->gzip, self->piece);
+        }
         break;
     case PARSED_END:
         self->now.reading = READING_DONE;
+        if (self->gzip != NULL && !gzip_is_whole(self->gzip)) {
+            web_fail(&self->call, ERR_BAD_REQUEST, "the compressed body is incomplete");
+        }
         take_piece(self, (struct span){0});
         break;
     case PARSED_ERROR:
@@ -394,6 +343,7 @@ static void end_route(struct web_client *self)
         events->on_end(call);
     }
     inner_clear(&self->frames);
+    gzip_destroy(&self->gzip);
     self->hello_corr = 0;
     self->now.kept_bytes = 0;
 }
@@ -410,8 +360,9 @@ static void next_call(struct web_client *self)
 {
     struct web_call *call = &self->call;
     if (self->now.used_channels || !session_is_idle(call->session)) {
-        log_out(self);
+        web_log_out(self);
     }
+    limits_end_use(call->frontd->limits, &call->session->use);
     *call = (struct web_call){.frontd = call->frontd, .session = call->session};
     self->now = (struct progress){.since_ms = now_ms(self)};
     empty(&self->head);
@@ -479,6 +430,11 @@ static bool client_step(struct web_client *self, struct span *input)
         next_call(self);
         return true;
     }
+    if (now->is_redeemed && now->writing == WRITING_NOTHING) {
+        now->is_redeemed = false;
+        web_use_credential(self);
+        return true;
+    }
     if (now->is_admitted && now->writing == WRITING_NOTHING) {
         if (!now->is_started && (starts_early(self) || now->reading == READING_DONE)) {
             now->is_started = true;
@@ -493,6 +449,10 @@ static bool client_step(struct web_client *self, struct span *input)
                 conn_send(self->conn, &line, 1, NULL);
             }
         }
+    }
+    if (self->gzip != NULL && gzip_has_more(self->gzip) && !call->is_body_paused) {
+        expand(self);
+        return true;
     }
     if (input->size == 0 || now->reading == READING_DONE ||
         (now->reading == READING_BODY && now->writing != WRITING_DONE && call->is_body_paused) ||
@@ -653,6 +613,7 @@ void web_client_begin(void *web, struct conn *conn)
     self->call = (struct web_call){.frontd = session->frontd, .session = session};
     session->outlet = &web_outlet.outlet;
     session->outlet_ud = self;
+    memcpy(self->peer_text, session->address_text, sizeof(self->peer_text));
     web_parser_init(self);
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(session->frontd->loop, &self->timer,

@@ -105,13 +105,16 @@ static const char *host_problem(const struct web_client *self, const char *host)
 {
     const struct web_call *call = &self->call;
     bool is_insecure = call->frontd->settings->insecure_listen;
-    if (call->session->is_owner ||
+    static const char *const marks[] = {"Forwarded",         "X-Forwarded-For", "X-Forwarded-Host",
+                                        "X-Forwarded-Proto", "X-Real-IP",       "Via"};
+    if (call->session->is_owner || call->session->is_proxy ||
         (!is_insecure && !limits_address_is_loopback(&call->session->address))) {
         return NULL; /* its address gives it nothing */
     }
-    if (!is_insecure &&
-        (web_header(call, "Forwarded") != NULL || web_header(call, "X-Forwarded-For") != NULL)) {
-        return "a request that comes through a proxy needs a token";
+    for (size_t i = 0; !is_insecure && i < sizeof(marks) / sizeof(marks[0]); i++) {
+        if (web_header(call, marks[i]) != NULL) {
+            return "a request that comes through a proxy needs a token";
+        }
     }
     /* Whoever may make a push chooses its URL. */
     if (!is_insecure && web_header(call, "webhook-signature") != NULL) {

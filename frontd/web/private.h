@@ -1,11 +1,13 @@
 /* private: the inside of the HTTP server, shared by server.c (routes), client.c (a connection and
- * its session), request.c (parsing), origin.c (web sites), response.c and problem.c. */
+ * its session), request.c (parsing), admit.c (limits and logins), origin.c (web sites), response.c
+ * and problem.c. */
 #ifndef FRONTD_WEB_PRIVATE_H
 #define FRONTD_WEB_PRIVATE_H
 
 #include <http_parser.h>
 
 #include "frontd/rgp/inner.h"
+#include "frontd/web/gzip.h"
 #include "frontd/web/server.h"
 
 enum {
@@ -40,6 +42,7 @@ struct progress {
     enum reading reading;
     enum writing writing;
     const struct web_route *route;
+    bool is_redeemed; /* its ticket is valid, but web_use_credential has not been called */
     bool is_admitted; /* the route may start */
     bool is_started;
     bool is_head;      /* the method is HEAD */
@@ -49,6 +52,7 @@ struct progress {
     uint8_t due_byte;  /* the next byte must be this part of a line end; 0: any */
     bool wants_room;
     bool used_channels;
+    size_t value_at;     /* in `head`: the start of the last value */
     size_t headers_at;   /* in `head`; 0: there is none yet */
     uint64_t first_corr; /* answers below it belong to earlier calls */
     uint64_t since_ms;   /* when `reading` or `writing` last changed, or the body went on */
@@ -71,9 +75,11 @@ struct web_client {
     struct buf head;    /* the target, then the name and value of each header; a NUL after each */
     struct buf params;  /* the name and value of each parameter; a NUL after each */
     struct buf body;    /* unless it goes to the route in pieces */
+    struct gzip *gzip;  /* NULL: the body is not compressed */
     struct buf headers; /* of the response */
     struct buf login;   /* the Hello of the session; empty: it has had none */
     struct buf token;
+    char peer_text[ADDRESS_TEXT_SIZE]; /* the other end of the connection */
     struct inner_queue frames;
     uint64_t corr;       /* the last one used */
     uint64_t hello_corr; /* of a Hello without an answer; 0: none */
@@ -109,8 +115,18 @@ void web_parser_init(struct web_client *self);
 enum parsed web_parse(struct web_client *self, struct span *input);
 /* After PARSED_HEAD: what makes the request's end, host or sender unclear; NULL: nothing. */
 const char *web_head_problem(const struct web_client *self);
+/* Once the route is known: why a condition in a header does not hold; NULL: all do. */
+const char *web_condition_problem(const struct web_client *self);
 /* Append the text with its %XX decoded, and a NUL. Returns false for a wrong %XX, or %00. */
 bool web_decode(struct buf *out, struct span text, bool is_query);
+
+/* --- admit.c --- */
+
+/* The route is known. These three lead to `is_admitted`, or refuse the request. */
+void web_admit(struct web_client *self);
+void web_use_credential(struct web_client *self); /* `token` is set */
+void web_logged_in(struct web_client *self);      /* the session has accepted it */
+void web_log_out(struct web_client *self);
 
 /* --- origin.c --- */
 

@@ -71,12 +71,15 @@ static void add_facts(struct buf *out, const Railgun__Error *error)
     buf_append_text(out, error->n_diff != 0 ? "]" : "");
 }
 
-static void problem_send(struct web_client *self, unsigned status, struct buf *problem)
+/* `is_fixed`: the status must be sent even to an EventSource. */
+static void problem_send(struct web_client *self, unsigned status, bool is_fixed,
+                         struct buf *problem)
 {
     struct web_call *call = &self->call;
     ++*(status < 500 ? self->web->refused : self->web->failed);
     if ((status == HTTP_STATUS_SERVICE_UNAVAILABLE || status == HTTP_STATUS_GATEWAY_TIMEOUT) &&
-        self->parser.method == HTTP_GET && web_header_has(call, "Accept", WEB_EVENTS)) {
+        !is_fixed && self->parser.method == HTTP_GET &&
+        web_header_has(call, "Accept", WEB_EVENTS)) {
         web_begin(call, WEB_EVENTS); /* after any other status than 200, a browser gives up */
     }
     if (self->now.writing == WRITING_EVENTS) {
@@ -120,6 +123,7 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
     } else if (info->number == -ERR_TIMEOUT && status == 0) {
         remedy = "repeat the request; a publish needs message IDs to be stored only once";
     }
+    bool is_fixed = status != 0;
     status = status != 0 ? status : status_of(info);
     buf_printf(&out, "{\"status\":%u,\"error\":\"%s\",\"code\":%d", status, info->name,
                info->number);
@@ -139,7 +143,7 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
         buf_printf(&self->headers, "Retry-After: %" PRIu64 "\r\n", seconds != 0 ? seconds : 1);
     }
     SCAN_FREE(&error);
-    problem_send(self, status, &out);
+    problem_send(self, status, is_fixed, &out);
     buf_release(&out);
 }
 
@@ -154,6 +158,11 @@ void web_refuse(struct web_client *self, unsigned status, int error, const char 
     answer_error_body(&message, error, detail);
     problem_make(self, status, buf_span(&message));
     buf_release(&message);
+}
+
+void web_fail_as(struct web_call *call, unsigned status, int error, const char *detail)
+{
+    web_refuse(client_of(call), status, error, detail);
 }
 
 void web_fail(struct web_call *call, int error, const char *detail)

@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 
@@ -22,11 +23,31 @@ static int stop(http_parser *parser, enum parsed parsed)
     return 0;
 }
 
-/* End the target or a value. */
-static void end_text(struct buf *head)
+/* Convert the bytes from `at` on from Latin-1 to UTF-8. */
+static void convert_latin1(struct buf *head, size_t at)
 {
+    struct buf old = {0};
+    buf_append(&old, span_make(head->data + at, head->size - at));
+    head->size = at;
+    for (size_t i = 0; i < old.size; i++) {
+        if (old.data[i] >= 0x80) {
+            buf_append_byte(head, 0xc0 | old.data[i] >> 6);
+        }
+        buf_append_byte(head, old.data[i] >= 0x80 ? old.data[i] & 0xbf : old.data[i]);
+    }
+    buf_release(&old);
+}
+
+/* End the target or a value. Browsers, Python and Java send values in Latin-1, others in UTF-8. */
+static void end_text(struct web_client *self)
+{
+    struct buf *head = &self->head;
+    size_t at = self->now.value_at;
     while (head->size != 0 && isblank(head->data[head->size - 1])) {
         head->size--;
+    }
+    if (self->now.is_in_value && !utf8_is_valid(span_make(head->data + at, head->size - at))) {
+        convert_latin1(head, at);
     }
     buf_append_byte(head, 0);
 }
@@ -45,7 +66,7 @@ static int on_name(http_parser *parser, const char *at, size_t size)
         return 0; /* a trailer */
     }
     if (self->now.headers_at == 0 || self->now.is_in_value) {
-        end_text(&self->head);
+        end_text(self);
     }
     if (self->now.headers_at == 0) {
         self->now.headers_at = self->head.size;
@@ -64,6 +85,7 @@ static int on_value(http_parser *parser, const char *at, size_t size)
     }
     if (!self->now.is_in_value) {
         buf_append_byte(&self->head, 0);
+        self->now.value_at = self->head.size;
     }
     self->now.is_in_value = true;
     buf_append(&self->head, span_make(at, size));
@@ -73,7 +95,7 @@ static int on_value(http_parser *parser, const char *at, size_t size)
 static int on_head(http_parser *parser)
 {
     struct web_client *self = parser->data;
-    end_text(&self->head);
+    end_text(self);
     if (self->now.headers_at != 0 && !self->now.is_in_value) {
         buf_append_byte(&self->head, 0);
     }
@@ -162,13 +184,42 @@ const char *web_head_problem(const struct web_client *self)
         return "this is no proxy"; /* libhttp_parser would take its body for the next request */
     }
     if (is_repeated(call, "Host") || is_repeated(call, "Transfer-Encoding") ||
-        is_repeated(call, "Authorization")) {
-        return "Host, Transfer-Encoding and Authorization may come only once";
+        is_repeated(call, "Content-Encoding") || is_repeated(call, "Authorization")) {
+        return "Host, Transfer-Encoding, Content-Encoding and Authorization may come only once";
     }
     if (self->now.is_old) {
         return web_header(call, "Transfer-Encoding") != NULL ? "HTTP/1.0 has no chunks" : NULL;
     }
     return web_header(call, "Host") == NULL ? "the header Host is missing" : NULL;
+}
+
+/* Nothing here has an entity tag or a time of modification. So If-Match with a tag never holds,
+ * and If-None-Match with a tag always does. */
+const char *web_condition_problem(const struct web_client *self)
+{
+    const struct web_route *route = self->now.route;
+    bool is_get = strcmp(route->method, "GET") == 0;
+    bool needs_target = is_get || self->parser.method == HTTP_DELETE;
+    bool is_publish = self->parser.method == HTTP_POST && str_ends_with(route->path, "/records");
+    const char *name = NULL;
+    const char *value = NULL;
+    for (size_t at = 0; web_next_header(&self->call, &at, &name, &value);) {
+        bool is_any = strcmp(value, "*") == 0;
+        if (strcasecmp(name, "If-Match") == 0 && !(is_any && needs_target)) {
+            return "If-Match: there are no entity tags, and * works only with GET and DELETE";
+        }
+        if (strcasecmp(name, "If-None-Match") == 0 && is_any && (route->flags & WEB_CREATES) == 0) {
+            return "If-None-Match: * works only with the PUT of a stream or group";
+        }
+        if (strcasecmp(name, "If-Unmodified-Since") == 0 || strcasecmp(name, "If") == 0 ||
+            (strcasecmp(name, "If-Modified-Since") == 0 && !is_get)) {
+            return "If, If-Unmodified-Since and If-Modified-Since are not supported";
+        }
+        if (strcasecmp(name, "Railgun-Expected-Offset") == 0 && !is_get && !is_publish) {
+            return "Railgun-Expected-Offset works only with a publish to a stream";
+        }
+    }
+    return NULL;
 }
 
 bool web_decode(struct buf *out, struct span text, bool is_query)

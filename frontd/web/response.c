@@ -116,12 +116,15 @@ void web_begin(struct web_call *call, const char *type)
     bool is_events = strcmp(type, WEB_EVENTS) == 0;
     self->now.writing = is_events ? WRITING_EVENTS : WRITING_PIECES;
     self->web->event_streams += is_events;
-    self->is_last |= self->now.is_old; /* the end of the connection is that of the body */
+    if (self->now.is_old) { /* the end of the connection is that of the body */
+        self->is_last = true;
+        conn_end_means_whole(self->conn, self->now.is_head);
+    }
     if (is_events) {
         call->ends_with_client = true;
         web_add_header(call, "X-Accel-Buffering", span_of("no")); /* for proxies */
     }
-    web_send_head(self, HTTP_STATUS_OK, type,
+    web_send_head(self, HTTP_STATUS_OK, is_events ? WEB_EVENTS "; charset=utf-8" : type,
                   self->now.is_old ? "" : "Transfer-Encoding: chunked\r\n");
     if (self->now.is_head) {
         web_response_done(self);
@@ -161,7 +164,9 @@ void web_end(struct web_call *call)
     struct web_client *self = client_of(call);
     if (is_streaming(self)) {
         web_response_done(self);
-        if (!self->now.is_old) {
+        if (self->now.is_old) {
+            conn_end_means_whole(self->conn, true);
+        } else {
             send_bytes(self, span_of("0\r\n\r\n"));
         }
     }

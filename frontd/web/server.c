@@ -9,6 +9,8 @@
 #include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/show/schema.h"
+#include "common/wire/client.pb-c.h"
 
 WEB_FILE(web_openapi, "frontd/web/openapi.json");
 
@@ -181,6 +183,12 @@ static void answer_openapi(struct web_call *call)
         buf_append_text(&self->openapi, ",\n\"security\": [{\"token\": []}, {}],\n");
         add_object(self, "", "paths");
         add_object(self, ",\n\"components\": {", "schemas");
+        self->openapi.size--;
+        buf_append_text(&self->openapi, ",\n\"StreamSettings\": ");
+        schema_of_settings(&self->openapi, &railgun__stream_spec__descriptor);
+        buf_append_text(&self->openapi, ",\n\"GroupSettings\": ");
+        schema_of_settings(&self->openapi, &railgun__group_spec__descriptor);
+        buf_append_byte(&self->openapi, '}');
         add_object(self, ",\n", "parameters");
         add_object(self, ",\n", "responses");
         add_object(self, ",\n", "securitySchemes");

@@ -113,9 +113,9 @@ struct web_part {
     /* Optional: state for all calls. `close` comes after the last on_end. */
     void *(*open)(struct frontd *frontd);
     void (*close)(void *part);
-    /* Optional: use up the ticket of the parameter `ticket`. Append its token (may be empty) and
-     * namespace. Returns false if it is not valid. */
-    bool (*redeem)(void *part, struct span ticket, struct buf *token, struct buf *namespace_);
+    /* Optional: use up the ticket of the parameter `ticket`. Call web_redeemed or web_fail, now
+     * or later. Until then, it may use `events` and `ud` of the call. */
+    void (*redeem)(void *part, struct web_call *call, struct span ticket);
 };
 
 /* For `redeem`: the ticket stands for this token (may be empty) and namespace. */

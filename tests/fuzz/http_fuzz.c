@@ -1,5 +1,6 @@
 /* http_fuzz: any bytes as an HTTP request. What the parser accepts must be the same wherever reads
- * split it, and no header may contain a line end. The first byte is the size of the reads. */
+ * split it, and no header may contain a line end. The first byte is the size of the reads. Each
+ * piece of the body is also expanded as gzip. */
 #include "common/base/invariant.h"
 
 #include "frontd/web/private.h"
@@ -20,11 +21,24 @@ static void note_head(struct web_client *client, struct buf *out)
     buf_append_byte(out, web_header_has(&client->call, "Accept", WEB_EVENTS));
 }
 
+/* Frees *gzip after an error. */
+static void expand(struct gzip **gzip, struct span packed)
+{
+    struct span piece;
+    gzip_add(*gzip, packed);
+    while (*gzip != NULL && gzip_has_more(*gzip)) {
+        if (gzip_next(*gzip, &piece) != 0) {
+            gzip_destroy(gzip);
+        }
+    }
+}
+
 /* Returns true if there is a whole request. */
 static bool parse(struct span input, size_t step, struct buf *out)
 {
     struct web_client client = {.now.reading = READING_HEAD};
     enum parsed parsed = PARSED_NOTHING;
+    struct gzip *gzip = gzip_new(1024);
     web_parser_init(&client);
     while (input.size != 0 && parsed != PARSED_END && parsed != PARSED_ERROR) {
         struct span read = span_make(input.data, input.size < step ? input.size : step);
@@ -35,8 +49,12 @@ static bool parse(struct span input, size_t step, struct buf *out)
         } else if (parsed == PARSED_PIECE) {
             INVARIANT(client.piece.size != 0);
             buf_append(out, client.piece);
+            if (gzip != NULL) {
+                expand(&gzip, client.piece);
+            }
         }
     }
+    gzip_destroy(&gzip);
     buf_release(&client.head);
     return parsed == PARSED_END;
 }

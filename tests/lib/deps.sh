@@ -4,7 +4,7 @@
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev"
 tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium git libjansson-dev python3-dev python3-pip python3-pytest python3-gevent python3-venv"
-tests="$tests nats-server kcat python3-kafka python3-lz4 python3-snappy python3-confluent-kafka libnats-dev golang-go golang-github-nats-io-go-nats-dev"
+tests="$tests nginx haproxy nats-server kcat python3-kafka python3-lz4 python3-snappy python3-confluent-kafka libnats-dev golang-go golang-github-nats-io-go-nats-dev"
 case ${1:-build} in
 build) ;;
 demo) packages="$packages python3 kcat libnats-dev" ;;
@@ -62,5 +62,15 @@ export DEBIAN_FRONTEND=noninteractive
 quiet() { "$@" > /tmp/railgun-deps.$$ 2>&1 || { cat /tmp/railgun-deps.$$ >&2; rm -f /tmp/railgun-deps.$$; exit 1; }; rm -f /tmp/railgun-deps.$$; }
 quiet $root apt-get update -qq
 # Packages must not start their services here: the benchmark starts these programs on its own ports.
+policy=/usr/sbin/policy-rc.d
+if [ ! -e $policy ]; then
+    trap '$root rm -f $policy' EXIT
+    trap 'exit 1' INT TERM HUP
+    printf '#!/bin/sh\nexit 101\n' | $root tee $policy > /dev/null
+    $root chmod +x $policy
+fi
 quiet $root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y --no-install-recommends $missing
+for package in $missing; do # nor at the next boot
+    case $package in nginx | haproxy) $root systemctl disable "$package" > /dev/null 2>&1 || true ;; esac
+done
 from_npm

@@ -278,7 +278,7 @@ def bad_input() -> None:
         (413, post + b"Transfer-Encoding: chunked\r\n\r\n200000\r\n" + bytes(2 << 20)),
         (413, lines + b"Content-Length: 9999999\r\n\r\n" + b"x" * (7 << 20)),
         (413, b"GET /v1/openapi.json HTTP/1.1\r\nHost: a\r\nContent-Length: 9999\r\n\r\n"),
-        (415, post + b"Content-Encoding: gzip\r\nContent-Length: 1\r\n\r\na"),
+        (415, post + b"Content-Encoding: br\r\nContent-Length: 1\r\n\r\na"),
         (431, post + b"A: " + b"a" * 40000 + b"\r\n\r\n"),
         (505, b"GET /v1/streams HTTP/2.0\r\n\r\n"),
     ]

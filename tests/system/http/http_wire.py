@@ -80,9 +80,10 @@ class Wire:
     """One connection to the client port."""
 
     def __init__(self, folder: str = "", host: str = "127.0.0.1",
-                 tls: ssl.SSLContext | None = None) -> None:
-        port = int(Path(folder or os.environ["NODE"], "run/frontd-0.port").read_text("ascii"))
-        self.socket = socket.create_connection((host, port), SECONDS)
+                 tls: ssl.SSLContext | None = None, port: int = 0, source: str = "") -> None:
+        file = Path(folder or os.environ["NODE"], "run/frontd-0.port")
+        self.socket = socket.create_connection((host, port or int(file.read_text("ascii"))),
+                                               SECONDS, (source, 0) if source else None)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
@@ -128,7 +129,7 @@ class Wire:
 
     def follow(self, path: str, headers: Headers | None = None) -> "Wire":
         found = self.begin("GET", path, EVENTS | (headers or {})).head()
-        assert found.headers["Content-Type"] == "text/event-stream", found
+        assert found.headers.get_content_type() == "text/event-stream", found
         return self
 
     def until(self, text: str) -> str:

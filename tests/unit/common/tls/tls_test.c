@@ -136,12 +136,13 @@ TEST_WITH(pair, a_client_of_another_protocol_is_refused)
     ck_assert_ptr_nonnull(strstr(tls_problem(pair->inside), "no application protocol"));
 }
 
-TEST_WITH(pair, a_client_with_an_old_version_is_refused)
+TEST_WITH(pair, a_client_with_tls_1_2_is_served)
 {
     pair->is_old = true;
     present(pair->server, pair->authority, DAY_MS);
-    ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), ERR_PROTOCOL);
-    ck_assert_ptr_nonnull(strstr(tls_problem(pair->inside), "unsupported protocol"));
+    ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), 0);
+    send_text(pair->outside, "hello");
+    expect_text(pair->inside, "hello");
 }
 
 TEST_WITH(pair, who_is_between_client_and_node_can_neither_read_nor_change_what_is_sent)
