@@ -6,6 +6,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka/replicas.h"
 #include "frontd/kafka/topics.h"
 #include "frontd/session/auth.h"
 
@@ -24,8 +25,7 @@ struct metadata {
     int64_t count; /* -1: all */
     int64_t wants_cluster_rights;
     int64_t wants_topic_rights;
-    const struct kafka_broker *brokers;
-    size_t broker_count;
+    struct hash64 *nodes; /* see kafka_node_states */
 };
 
 static bool may(const struct kafka_call *call, enum access_verb verb, struct span topic)
@@ -67,13 +67,7 @@ static void write_topic(struct kafka_call *call, const struct kafka_wanted *want
     for (int64_t i = 0; i < count; i++) {
         const struct catalog_stream *stream = NULL;
         bool exists = kafka_find_partition(call, name, i, &stream) == KAFKA_OK;
-        int64_t leader =
-            exists ? kafka_leader(call, stream, self->brokers, self->broker_count) : -1;
-        int64_t replica = leader >= 0 ? leader : self->brokers[0].id;
-        KAFKA_WRITE(&call->out, PUT(I16, leader >= 0 ? KAFKA_OK : KAFKA_LEADER_NOT_AVAILABLE),
-                    PUT(I32, i), PUT(I32, leader), PUT(I32, -1, .since = 7), PUT(ARRAY, 1),
-                    PUT(I32, replica), PUT(ARRAY, 1), PUT(I32, replica), PUT(ARRAY, 0, .since = 5),
-                    PUT_TAGS());
+        kafka_replicas_write(call, self->nodes, i, exists ? stream : NULL);
     }
     int64_t rights = self->wants_topic_rights == 0 ? INT32_MIN
                      : count != 0                  ? topic_rights(call, name)
@@ -85,17 +79,19 @@ static void metadata_reply(struct kafka_call *call)
 {
     struct metadata *self = call->state;
     struct kafka_out *out = &call->out;
-    self->brokers = kafka_brokers(call, &self->broker_count);
-    KAFKA_WRITE(out, PUT(I32, 0, .since = 3), PUT(ARRAY, (int64_t) self->broker_count));
-    for (size_t i = 0; i < self->broker_count; i++) {
-        const struct kafka_broker *broker = &self->brokers[i];
+    size_t broker_count = 0;
+    const struct kafka_broker *brokers = kafka_brokers(call, &broker_count);
+    KAFKA_WRITE(out, PUT(I32, 0, .since = 3), PUT(ARRAY, (int64_t) broker_count));
+    for (size_t i = 0; i < broker_count; i++) {
+        const struct kafka_broker *broker = &brokers[i];
         KAFKA_WRITE(out, PUT(I32, broker->id), PUT_BYTES(STRING, broker->host),
                     PUT(I32, broker->port), PUT(NULLABLE, 0, .since = 1), PUT_TAGS());
     }
     KAFKA_WRITE(out, PUT_BYTES(NULLABLE, kafka_cluster_id(call), .since = 2),
-                PUT(I32, self->brokers[0].id, .since = 1));
+                PUT(I32, brokers[0].id, .since = 1));
     size_t begin = kafka_begin_array(out);
     int64_t count = 0;
+    self->nodes = kafka_node_states(call);
     for (; count < self->count && !call->in.is_bad; count++) {
         write_topic(call, &self->topics[count]);
         /* a short request could name a large topic again and again */
@@ -107,6 +103,7 @@ static void metadata_reply(struct kafka_call *call)
         after = stream->name;
         write_topic(call, &(struct kafka_wanted){.name = after});
     }
+    hash64_destroy(&self->nodes);
     kafka_end_array(out, begin, count);
     int64_t rights = MAY_DESCRIBE | ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
     KAFKA_WRITE(out, PUT(I32, self->wants_cluster_rights != 0 ? rights : INT32_MIN, .since = 8,

@@ -134,7 +134,7 @@ enum kafka_error kafka_old_records_read(struct span bytes, size_t size_max, stru
         }
         error = out->size - begin > size_max ? KAFKA_MESSAGE_TOO_LARGE : error;
     } while (error == KAFKA_OK && in.rest.size != 0);
-    /* the replies to these formats have no text */
+    /* the versions that send these formats get no text in their reply */
     ret_batch->problem = error != KAFKA_OK ? "the records are refused" : NULL;
     return error;
 }

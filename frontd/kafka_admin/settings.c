@@ -10,6 +10,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/peers.h"
+#include "frontd/kafka/brokers.h"
 #include "frontd/kafka/limits.h"
 
 #define LABEL_PREFIX "kafka.config."
@@ -21,11 +23,9 @@ enum { SETTINGS_SIZE_MAX = 8192 };
 static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
                                      "compression.type=producer\n"
                                      "message.timestamp.type=CreateTime\n"
-                                     "min.insync.replicas=1\n"
                                      "retention.bytes=-1\n"
                                      "retention.ms=-1\n";
-static const char BROKER_SETTINGS[] = "default.replication.factor=1\n"
-                                      "delete.topic.enable=true\n"
+static const char BROKER_SETTINGS[] = "delete.topic.enable=true\n"
                                       "log.cleanup.policy=delete\n"
                                       "log.retention.bytes=-1\n"
                                       "log.retention.ms=-1\n";
@@ -369,6 +369,8 @@ static void topic_write(struct kafka_call *call, const struct catalog_stream *fi
     }
     buf_printf(&defaults, "%smax.message.bytes=%" PRIu64 "\n", TOPIC_DEFAULTS,
                kafka_message_bytes(call->frontd, NULL));
+    bool is_replicated = first != NULL && pb_find_varint(first->spec, STREAM_SPEC__REPLICAS) > 1;
+    buf_printf(&defaults, "min.insync.replicas=%d\n", is_replicated ? 2 : 1);
     listing.settings = buf_span(&shown);
     listing.defaults = buf_span(&defaults);
     listing_write(&call->out, &listing);
@@ -416,6 +418,8 @@ static void describe_resource(struct kafka_call *call)
                    call->frontd->settings->kafka_partitions);
         buf_printf(&settings, "message.max.bytes=%" PRIu64 "\n",
                    kafka_message_bytes(call->frontd, NULL));
+        bool replicates = kafka_is_in_cluster(call->frontd) && call->frontd->peers->node_count >= 3;
+        buf_printf(&settings, "default.replication.factor=%d\n", replicates ? 3 : 1);
         listing.defaults = error == 0 ? buf_span(&settings) : span_of("");
         listing.is_read_only = true;
     } else {

@@ -27,6 +27,7 @@ struct leader {
     struct list requests;  /* open requests, in the order they were asked */
     struct list of_busy;   /* linked while there are open requests */
     uint64_t last_publish; /* the last number given to a publish */
+    struct buf lead;       /* the last LogLead of the newest leader */
 };
 
 struct leaders {
@@ -79,6 +80,21 @@ bool leaders_know(const struct leaders *self, uint64_t log_group)
 {
     const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
     return leader != NULL && leader->term != 0;
+}
+
+bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t node)
+{
+    const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
+    struct span rest = leader != NULL ? buf_span(&leader->lead) : (struct span){0};
+    struct pb_field field;
+    bool has_said = false;
+    while (pb_next(&rest, &field) == 1) {
+        if (field.number == LOG_LEAD__IN_SYNC && field.value == node) {
+            return false;
+        }
+        has_said |= field.number == LOG_LEAD__IN_SYNC;
+    }
+    return has_said;
 }
 
 uint64_t leaders_waiting_count(const struct leaders *self)
@@ -333,6 +349,10 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
         } else if (term > leader->term || (term == leader->term && leader->logd == NULL)) {
             leader_change(leader, logd, term);
         }
+        if (leader->logd == logd && leader->term == term) {
+            buf_reset(&leader->lead);
+            buf_append(&leader->lead, item);
+        }
     }
     channels_follow_leaders(self->frontd->channels);
 }
@@ -366,6 +386,7 @@ void leaders_destroy(struct leaders **self)
             }
             request_give_up(request);
         }
+        buf_release(&leader->lead);
         mem_free(leader);
     }
     hash64_destroy(&leaders->by_log_group);

@@ -37,6 +37,9 @@ struct upstream *leaders_find(const struct leaders *self, uint64_t log_group);
  * the catalogue says that it is replicated. */
 bool leaders_know(const struct leaders *self, uint64_t log_group);
 
+/* Has the stream's leader said that this node has no replica that votes and has caught up? */
+bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t node);
+
 /* Handle a BUS_LOG_LEADS message from this logd. */
 void leaders_learn(struct leaders *self, struct upstream *logd, struct span leads);
 /* The session to this logd has ended: it leads nothing. */

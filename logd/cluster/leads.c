@@ -7,16 +7,21 @@
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/bus/bus.h"
+#include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
+enum { LOOK_MS = 1000 };
+
 struct leads {
     struct logd *logd;
     struct buf changes;  /* the changes of this turn, as an encoded LogLeads */
     struct hash64 *owed; /* a set of link ids: these links must get the whole list */
+    struct hash64 *told; /* by log group: a hash of the last LogLead that had `in_sync` */
+    uint64_t look_ms;    /* when to look at the replicas again */
 };
 
 struct leads *leads_new(struct logd *logd)
@@ -24,6 +29,7 @@ struct leads *leads_new(struct logd *logd)
     struct leads *self = MEM_NEW(struct leads);
     self->logd = logd;
     self->owed = hash64_new();
+    self->told = hash64_new();
     return self;
 }
 
@@ -32,24 +38,54 @@ void leads_destroy(struct leads **self)
     if (*self != NULL) {
         buf_release(&(*self)->changes);
         hash64_destroy(&(*self)->owed);
+        hash64_destroy(&(*self)->told);
         MEM_FREE(*self);
     }
 }
 
-static void put_stream(struct buf *out, const struct stream *stream, bool leads)
+static void put_stream(struct buf *out, const struct stream *stream, bool leads, bool has_in_sync)
 {
+    struct replica_voters voters = {0};
+    if (has_in_sync && stream->replica != NULL) {
+        replica_voters_read(stream->replica, &voters);
+    }
     size_t item = pb_begin(out, LOG_LEADS__STREAMS);
     pb_append_varint(out, LOG_LEAD__LOG_GROUP, stream->log_group);
     pb_append_varint(out, LOG_LEAD__TERM, stream->term);
     if (!leads) {
         pb_append_varint(out, LOG_LEAD__ENDED, 1);
     }
+    for (unsigned i = 0; i < voters.count; i++) {
+        if ((voters.caught_up >> i & 1) != 0) {
+            pb_append_varint(out, LOG_LEAD__IN_SYNC, voters.nodes[i]);
+        }
+    }
     pb_end(out, item);
 }
 
 void leads_put(struct leads *self, const struct stream *stream, bool leads)
 {
-    put_stream(&self->changes, stream, leads);
+    put_stream(&self->changes, stream, leads, false);    /* a new leader does not know them yet */
+    (void) hash64_remove(self->told, stream->log_group); /* returns a number */
+}
+
+/* Note the streams whose replicas in sync have changed. This needs no timer: the heartbeats of a
+ * cluster cause turns. */
+static void leads_look(struct leads *self)
+{
+    struct buf item = {0};
+    const struct stream *stream;
+    for (size_t cursor = 0; (stream = hash64_next(self->logd->streams, &cursor)) != NULL;) {
+        if (stream->term != 0 && stream_leads(stream)) {
+            buf_reset(&item);
+            put_stream(&item, stream, true, true);
+            void *hash = (void *) (uintptr_t) (hash_bytes(buf_span(&item), 0) | 1);
+            if (hash64_put(self->told, stream->log_group, hash) != hash) {
+                buf_append(&self->changes, buf_span(&item));
+            }
+        }
+    }
+    buf_release(&item);
 }
 
 static bool is_frontd(const struct bus_link *link)
@@ -70,7 +106,7 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
     const struct stream *stream;
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         if (stream->term != 0 && stream_leads(stream)) {
-            put_stream(&all, stream, true);
+            put_stream(&all, stream, true, hash64_get(self->told, stream->log_group) != NULL);
         }
     }
     if (leads_send(link, buf_span(&all))) {
@@ -83,6 +119,10 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
 void leads_turn(struct leads *self)
 {
     struct bus_link *link;
+    if (loop_now_ms(self->logd->loop) >= self->look_ms) {
+        self->look_ms = loop_now_ms(self->logd->loop) + LOOK_MS;
+        leads_look(self);
+    }
     if (self->changes.size == 0) {
         return;
     }

@@ -1,5 +1,6 @@
-/* leads: tells frontds which streams with several replicas this logd leads. Frontds send requests
- * about such a stream only to its leader, so changes that cannot be sent now are sent later. */
+/* leads: tells frontds which streams with several replicas this logd leads, and which of their
+ * replicas are in sync. Frontds send requests about such a stream only to its leader, so changes
+ * that cannot be sent now are sent later. */
 #ifndef LOGD_CLUSTER_LEADS_H
 #define LOGD_CLUSTER_LEADS_H
 

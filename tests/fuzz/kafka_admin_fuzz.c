@@ -12,6 +12,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/producers.h"
+#include "frontd/kafka/replicas.h"
 #include "frontd/kafka/tails.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/kafka_admin/private.h"
@@ -93,10 +94,16 @@ uint64_t quotas_wait_ms(const struct session *session)
     return session == NULL;
 }
 
-int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
-                     const struct kafka_broker *brokers, size_t count)
+struct hash64 *kafka_node_states(struct kafka_call *call)
 {
-    return call != NULL && stream->log_group % 2 == 0 ? brokers[count - 1].id : -1;
+    (void) call;
+    return hash64_new();
+}
+
+void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, int64_t index,
+                          const struct catalog_stream *stream)
+{
+    INVARIANT(call != NULL && states != NULL && index >= 0 && stream != NULL);
 }
 
 void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t first,
@@ -288,11 +295,11 @@ static void group_move(const struct coordinator *from, struct span state)
 static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kind)
 {
     static const struct kafka_api own[] = {
-        {KEY_PRODUCE, 0, 9, 9, kafka_produce},
-        {KEY_FETCH, 4, 13, 12, kafka_fetch},
-        {KEY_LIST_OFFSETS, 1, 7, 6, kafka_list_offsets},
+        {KEY_PRODUCE, 0, 11, 9, kafka_produce},
+        {KEY_FETCH, 0, 17, 12, kafka_fetch},
+        {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
-        {KEY_INIT_PRODUCER_ID, 0, 4, 2, kafka_init_producer_id},
+        {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
     };
     return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
                        : &part->apis[kind % part->api_count];
@@ -325,7 +332,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
         const uint8_t *head = kafka_take(&input, 3).data;
         const struct kafka_api *api = api_of(part, head[0]);
-        int16_t version = (int16_t) (head[1] & 15);
+        int16_t version = (int16_t) (head[1] & 31);
         if (version < api->version_min || version > api->version_max) {
             version = api->version_max;
         }
