@@ -1,11 +1,14 @@
-/* kafka_fuzz: any bytes as a Kafka batch, and as a request. A batch that is accepted is a valid
- * RecordBatch, and stays the same on its way to a Kafka client and back. */
+/* kafka_fuzz: any bytes as a Kafka batch of each format, and as a request. A batch that is accepted
+ * is a valid RecordBatch, and stays the same on its way to a Kafka client and back. */
+#include <zlib.h>
+
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
 
 #include "frontd/kafka/codec.h"
+#include "frontd/kafka/old_records.h"
 #include "frontd/kafka/records.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -57,6 +60,54 @@ static void as_batch(struct span input)
     buf_release(&again);
 }
 
+/* Give each message of the formats 0 and 1 its right checksum. */
+static void mend_checksums(struct buf *bytes)
+{
+    struct kafka_in in = {.rest = buf_span(bytes)};
+    while (in.rest.size != 0 && !in.is_bad) {
+        struct span message = {0};
+        KAFKA_READ(&in, SKIP(I64), GET_BYTES(BYTES, &message));
+        if (message.size > 4) {
+            kafka_put_number(bytes->data + (message.data - bytes->data), 4,
+                             (int64_t) crc32_z(0, message.data + 4, message.size - 4));
+        }
+    }
+}
+
+static void as_old_batch(struct span input)
+{
+    struct batch_limits limits = batch_limits_default();
+    struct batch_summary summary;
+    struct kafka_batch batch;
+    uint32_t wrong = 0;
+    struct buf bytes = {0};
+    struct buf plain = {0};
+    struct buf native = {0};
+    struct buf again = {0};
+    buf_append(&bytes, input);
+    mend_checksums(&bytes);
+    if (kafka_old_records_read(buf_span(&bytes), SIZE_MAX_PLAIN, &plain, &native, &batch) ==
+        KAFKA_OK) {
+        int result = batch_check(buf_span(&native), &limits, &summary, &wrong);
+        INVARIANT(result == ERR_TOO_LARGE || (result == 0 && summary.records == batch.count));
+        struct kafka_page page = kafka_page_make(span_of(""), buf_span(&native), false);
+        for (int format = 0; format <= 1; format++) {
+            buf_reset(&bytes);
+            buf_reset(&again);
+            INVARIANT(kafka_old_records_write(page, format, SIZE_MAX, &bytes) == batch.count);
+            INVARIANT(kafka_old_records_read(buf_span(&bytes), (size_t) 2 * SIZE_MAX_PLAIN, &plain,
+                                             &again, &batch) == KAFKA_OK);
+        }
+        INVARIANT(!have_times(buf_span(&native)) ||
+                  span_equal(buf_span(&native), buf_span(&again)));
+    }
+    INVARIANT(plain.size <= SIZE_MAX_PLAIN);
+    buf_release(&bytes);
+    buf_release(&plain);
+    buf_release(&native);
+    buf_release(&again);
+}
+
 /* A byte chooses the kind of the next field. What is read can be written, and read again. */
 static void as_request(struct span input, bool is_flexible)
 {
@@ -84,6 +135,7 @@ static void as_request(struct span input, bool is_flexible)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     as_batch(span_make(data, size));
+    as_old_batch(span_make(data, size));
     as_request(span_make(data, size), false);
     as_request(span_make(data, size), true);
     return 0;
