@@ -100,7 +100,9 @@ void json_string(struct buf *out, struct span text)
             buf_append_byte(out, '\\');
             buf_append_byte(out, byte);
         } else if (byte < 0x20 || byte == 0x7f) {
-            buf_printf(out, "\\u%04x", byte);
+            static const char hex[] = "0123456789abcdef"; /* printf is too slow for large records */
+            const char escaped[] = {'\\', 'u', '0', '0', hex[byte >> 4], hex[byte & 15]};
+            buf_append(out, span_make(escaped, sizeof(escaped)));
         } else {
             buf_append(out, span_make(text.data, size));
         }
