@@ -15,7 +15,7 @@ from kafka_scram_test import begin, finish, last_message
 from kafka_settings_test import create
 from kafka_test import kcat, kcat_fails, stored, token_of
 from kafka_wire_test import Client, batch, packed
-from operate_test import with_old_data
+from operate_test import get, with_old_data
 
 MIB = 1 << 20
 ZSTD = 4
@@ -87,6 +87,13 @@ def test_a_topic_takes_what_its_setting_says_and_backups_keep_it(node: Node) -> 
     node.adminctl("stream", "backup", "files._p1", str(node.dir / "copy"))
     node.adminctl("stream", "restore", str(node.dir / "copy"), "--as", "copy")
     assert node.adminctl("read", "copy").endswith(line)
+
+
+def test_http_sends_a_record_whose_json_is_larger_than_the_limit_of_output(node: Node) -> None:
+    node.adminctl("stream", "ensure", "zeros")
+    assert Client(node).produce("zeros", zeros(8 * MIB)) == (0, 0)
+    address = (node.dir / "run/frontd-0.address").read_text().strip()
+    assert len(get(address, "/v1/streams/zeros/records")) > 48 * MIB
 
 
 def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> None:

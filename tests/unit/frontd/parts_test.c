@@ -124,7 +124,7 @@ TEST(connections_of_the_unix_socket_count_towards_no_limit)
 {
     struct limits *limits = limits_new(1, 1, 1);
     struct limits_address owner = limits_address_of(&(struct sockaddr){.sa_family = AF_UNIX});
-    struct limits_address client = {{[15] = 1}};
+    struct limits_address client = {.bytes = {[15] = 1}};
     ck_assert_int_eq(limits_enter(limits, &owner), 0);
     ck_assert_int_eq(limits_enter(limits, &client), 0);
     ck_assert_int_eq(limits_enter(limits, &owner), 0);
