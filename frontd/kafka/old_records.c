@@ -144,7 +144,9 @@ enum kafka_error kafka_old_records_read(struct span bytes, size_t size_max, stru
 static void write_bytes(struct kafka_out *out, struct span bytes, bool is_null)
 {
     KAFKA_WRITE(out, PUT(I32, is_null ? -1 : (int64_t) bytes.size));
-    buf_append(&out->bytes, is_null ? (struct span){0} : bytes);
+    if (!is_null) {
+        buf_append(&out->bytes, bytes);
+    }
 }
 
 int64_t kafka_old_records_write(struct kafka_page page, int format, size_t size_max,

@@ -20,9 +20,11 @@ enum {
     IS_OFFLINE = 1 << 5,
 };
 
+enum { NODES_MAX = 2 * RAFT_MEMBERS_MAX }; /* during a move, the old and the new ones */
+
 struct replicas {
-    int64_t nodes[2 * RAFT_MEMBERS_MAX]; /* during a move, the old and the new ones */
-    unsigned flags[2 * RAFT_MEMBERS_MAX];
+    int64_t nodes[NODES_MAX];
+    unsigned flags[NODES_MAX];
     size_t count;
 };
 
@@ -79,7 +81,7 @@ static void replicas_read(struct replicas *self, const struct catalog_stream *st
         if (field.number == CATALOG_STREAM__PLACEMENT ||
             field.number == (has_moved ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS)) {
             int64_t node = (int64_t) pb_find_varint(field.bytes, CATALOG_REPLICA__NODE);
-            if (self->count < 2 * RAFT_MEMBERS_MAX && replicas_find(self, node) == self->count) {
+            if (self->count < NODES_MAX && replicas_find(self, node) == self->count) {
                 self->nodes[self->count++] = node;
             }
         }

@@ -85,7 +85,7 @@ bool leaders_know(const struct leaders *self, uint64_t log_group)
 bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t node)
 {
     const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
-    struct span rest = leader != NULL ? buf_span(&leader->lead) : (struct span){0};
+    struct span rest = leader != NULL ? buf_span(&leader->lead) : span_of("");
     struct pb_field field;
     bool has_said = false;
     while (pb_next(&rest, &field) == 1) {

@@ -139,8 +139,8 @@ def test_requests_that_are_not_supported_are_refused_or_logged(node: Node) -> No
     client = Client(node)
     client.send_bytes(68, 1, b"\0")
     assert b"\0\x23%Railgun needs group.protocol=classic" in client.receive_bytes()
-    client.send_bytes(1, 0, b"")
-    assert client.input.read(1) == b"" and "key=1 version=0" in node.log()
+    client.send_bytes(1, 99, b"")
+    assert client.input.read(1) == b"" and "key=1 version=99" in node.log()
 
 
 if __name__ == "__main__":

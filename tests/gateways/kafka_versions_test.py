@@ -118,7 +118,7 @@ def test_old_versions_list_commit_and_fetch_offsets(node: Node) -> None:
 def test_kafka_python_works_as_for_old_brokers(node: Node) -> None:
     for version in (0, 8, 2), (0, 9), (0, 10, 1):
         name = f"python{version[1]}"
-        settings = {"bootstrap_servers": node.address("kafka"), "api_version": version}
+        settings: Any = {"bootstrap_servers": node.address("kafka"), "api_version": version}
         with closing(kafka.KafkaProducer(compression_type="gzip", **settings)) as out:
             assert [out.send(name, value).get().offset for value in (b"a", b"b")] == [0, 1]
         settings |= {"group_id": name, "auto_offset_reset": "earliest", "fetch_max_wait_ms": 10}
