@@ -135,7 +135,7 @@ bool events_are_own(const struct events *self, const struct stream *stream)
 
 void events_note(struct events *self, const struct stream *stream, const struct event *event)
 {
-    if (self->count == 0 || !events_are_own(self, stream)) {
+    if (self->count == 0 || !(event->is_local || events_are_own(self, stream))) {
         return;
     }
     struct span path = self->path_of(stream);

@@ -32,6 +32,7 @@ struct event {
     uint64_t epoch;
     struct span consumer;
     struct span detail;
+    bool is_local; /* no other replica knows of it, so a follower reports it, too */
 };
 /* All replicas apply the same entries, but only one reports their events. Counters of events must
  * ask this, too. */

@@ -24,6 +24,7 @@
 #include "logd/consumers/outputs.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/deleted.h"
+#include "logd/catalog/grace.h"
 #include "logd/catalog/parking.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
@@ -40,6 +41,7 @@ struct catalog_client {
     struct logd *logd;
     struct catalog_progress *progress; /* in struct logd */
     struct deleted *deleted;
+    struct grace *grace;
     struct bus_peer *peer;
     struct bus_link *link; /* NULL: no session */
     uint64_t request;      /* the watch request in flight */
@@ -113,6 +115,7 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
     });
     self->deleted = deleted_new(logd);
     self->peer = bus_connect(logd->bus, peer);
+    self->grace = grace_new(logd, self->peer);
     return self;
 }
 
@@ -133,6 +136,7 @@ void catalog_client_destroy(struct catalog_client **self)
     }
     hash64_destroy(&client->later);
     deleted_destroy(&client->deleted);
+    grace_destroy(&client->grace);
     freshness_destroy(&client->logd->freshness);
     hash64_destroy(&client->progress->log_groups);
     hash64_destroy(&client->named_streams);
@@ -432,6 +436,10 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                                       : "stream undeleted",
                  "log_group=%" PRIu64 " next_offset=%" PRIu64, told.log_group, stream->next_offset);
         stream_set_closed(stream, told.deleted_us != 0);
+    }
+    stream->closed_us = told.deleted_us;
+    if (stream->closed) {
+        grace_look(self->grace);
     }
 }
 

@@ -28,6 +28,8 @@ struct control {
     uint64_t member;
     struct span report;
     struct span note;
+    uint64_t keep_ms;
+    uint64_t kafka; /* a LogGroupControl.Kafka; 0: none */
 };
 
 /* Setting the floor is a seek to the offset after it. Without a floor, `to` is START_DEFAULT. */
@@ -64,6 +66,8 @@ static int control_read(struct span meta, struct control *ret_control)
             PB_TO(GROUP_CONTROL__ON_GAP, &on_gap), PB_TO(GROUP_CONTROL__REPORT, &control.report));
     }
     control.note = pb_find_bytes(inner, GROUP_CONTROL__NOTE);
+    control.keep_ms = pb_find_varint(inner, GROUP_CONTROL__KEEP_MS);
+    control.kafka = pb_find_varint(meta, LOG_GROUP_CONTROL__KAFKA);
     control.accepts_loss = pb_find_varint(inner, GROUP_CONTROL__ACCEPT_LOSS) != 0;
     control.has_spec = control.spec.data != NULL;
     control.has_range = range.data != NULL;
@@ -121,6 +125,7 @@ static void control_empty_note(struct hosted *hosted)
     const struct group_state *state = group_replicated(hosted->group);
     if (state->note.size != 0 && !state->limits.is_push) {
         pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
+        groups_keep(hosted->groups, hosted, 0, &note);
         group_set_note(hosted->group, buf_span(&note));
     }
     buf_release(&note);
@@ -150,6 +155,7 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
+    groups_keep(self, hosted, control->keep_ms, &note);
     group_set_note(hosted->group, buf_span(&note));
     buf_release(&note);
     groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
@@ -310,6 +316,11 @@ void groups_handle_control(struct groups *self, struct bus_message *message)
     const char *detail = "op, to, range or on_gap: not valid";
     int error = control_read(message->meta, &control);
     struct hosted *hosted = NULL;
+    if (error == 0 && control.kafka != 0) {
+        groups_hear_gateway(self, groups_find(self, control.group_id), control.kafka);
+        groups_answer(self, message->ticket, message->type, NULL);
+        return;
+    }
     if (error == 0 && control_problem(&control) != NULL) {
         error = ERR_BAD_REQUEST;
         detail = control_problem(&control);

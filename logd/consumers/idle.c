@@ -154,6 +154,13 @@ uint64_t groups_expiry_turn(struct groups *self)
     return self->expiry_at_ms;
 }
 
+void groups_expire_again(struct groups *self)
+{
+    uint64_t at_ms = groups_now_ms(self) + GROUPS_EXPIRY_AGAIN_MS;
+    self->expiry_at_ms = at_ms < self->expiry_at_ms ? at_ms : self->expiry_at_ms;
+    logd_mark_dirty(stream_logd(self->stream), self->stream);
+}
+
 void groups_expiry_refused(struct groups *self, uint64_t group_id)
 {
     struct hosted *hosted = groups_find(self, group_id);

@@ -19,6 +19,7 @@
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
+#include "logd/stream/peaks.h"
 #include "logd/recovery/release.h"
 
 enum {
@@ -186,7 +187,7 @@ int state_decode_stream(struct stream *stream, struct span value)
     error = error == 0 ? outbox_read(&stream->outbox, value) : error;
     error = error == 0 ? received_read(&stream->received, value) : error;
     struct pb_field field;
-    while (error == 0 && pb_next(&value, &field) == 1) {
+    for (struct span rest = value; error == 0 && pb_next(&rest, &field) == 1;) {
         if (field.number == STREAM_STATE__CLOCK) {
             error = state_decode_mark(stream, field.bytes);
         } else if (field.number == STREAM_STATE__PRODUCERS) {
@@ -206,6 +207,7 @@ int state_decode_stream(struct stream *stream, struct span value)
     stream->applied_index = stream->applied_saved;
     stream->ts_us = stream->last_ts_us;
     error = config.size != 0 ? stream_take_config(stream, config) : 0;
+    peaks_read(stream, value);
     if (error == 0 && stream->ids != NULL) {
         ids_load(stream->ids, ids_from, ids_forgotten);
     }
@@ -384,6 +386,7 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
     buf_reset(value);
     state_encode_stream(stream, value);
     outbox_write(&stream->outbox, true, value);
+    peaks_write(stream, value);
     if (stream->clock.is_known) {
         pb_append_fixed64(value, STREAM_STATE__AHEAD_US, (uint64_t) stream->clock.ahead_us);
         pb_append_fixed64(value, STREAM_STATE__WAIT_AHEAD_US,

@@ -14,6 +14,7 @@
 #include "logd/base/kinds.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
+#include "logd/stream/peaks.h"
 #include "logd/stream/snapshot_part.h"
 
 enum {
@@ -37,6 +38,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
     size_t state = pb_begin(&self->content, STATE_CONTENT__STREAM);
     state_encode_stream(stream, &self->content);
     outbox_write(&stream->outbox, has_outputs, &self->content);
+    peaks_write(stream, &self->content);
     pb_end(&self->content, state);
     int error = groups_visit(stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);

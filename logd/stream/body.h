@@ -113,8 +113,9 @@ struct stream {
     /* deleted in the catalogue, but can be undeleted: no reads, publishes or consumers. This is not
      * in the log */
     bool closed;
-    bool deleting;     /* deleted for good, but the log entry about it is not applied yet */
-    struct buf wanted; /* EntryConfig to be proposed or in flight; empty: none */
+    uint64_t closed_us; /* when the catalogue has deleted it */
+    bool deleting;      /* deleted for good, but the log entry about it is not applied yet */
+    struct buf wanted;  /* EntryConfig to be proposed or in flight; empty: none */
     /* the index of the wanted configuration while it is in flight; otherwise 0 */
     uint64_t wanted_index;
     struct list config_link;
@@ -158,6 +159,7 @@ struct stream {
     struct list readers; /* reads that wait for records */
     struct list pace_link;
     struct last_keys *last_keys; /* NULL: nobody has asked for the last record of a key */
+    struct peaks *peaks;         /* NULL: none */
 
     enum stream_unsaved unsaved;
     struct list unsaved_link;

@@ -12,6 +12,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
+#include "logd/stream/peaks.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 
@@ -152,6 +153,9 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
 {
     stream_take_id(self, &fields->id);
     stream_take_sender(self, &fields->sender_id);
+    if (self->repairs != fields->repairs) {
+        peaks_destroy(&self->peaks); /* offsets may get other records */
+    }
     self->repairs = fields->repairs;
     self->version = fields->version;
     self->record_bytes_max = fields->record_bytes_max;

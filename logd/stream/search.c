@@ -9,6 +9,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
+#include "logd/stream/peaks.h"
 
 enum {
     SCAN_BYTES = 4 << 20, /* for one request */
@@ -20,9 +21,17 @@ const char *search_init(struct search *self, struct span read)
 {
     struct span filter = {0};
     struct span key = {0};
+    bool is_highest = false;
+    uint64_t reaches_ms = UINT64_MAX;
     *self = (struct search){0};
     (void) PB_READ(read, PB_TO(READ__FILTER, &filter), PB_TO(READ__KEY, &key),
+                   PB_TO(READ__REACHES_MS, &reaches_ms), PB_TO(READ__HIGHEST, &is_highest),
                    PB_TO(READ__LAST_PER_KEY, &self->last_per_key)); /* the caller has read it */
+    self->is_by_time = is_highest || reaches_ms != UINT64_MAX;
+    self->wanted_ms = is_highest ? PEAKS_HIGHEST : reaches_ms;
+    if (self->is_by_time && (filter.size != 0 || key.size != 0 || self->last_per_key)) {
+        return "not with a search by time";
+    }
     const char *problem = key.size > KEY_READ_SIZE_MAX ? "the key is longer than 4,096 bytes"
                                                        : key_filter_check(filter);
     if (problem == NULL) {
@@ -40,7 +49,7 @@ void search_release(struct search *self)
 
 bool search_is_set(const struct search *self)
 {
-    return self->filter != NULL || self->key.size != 0 || self->last_per_key;
+    return self->filter != NULL || self->key.size != 0 || self->last_per_key || self->is_by_time;
 }
 
 bool search_is_spent(const struct search *self)
@@ -116,6 +125,9 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
     struct scan scan = {self, stream, NULL, *offset, stream->next_offset, records_max, bytes_max};
     if (*offset < stream->first_offset || *offset >= stream->next_offset) {
         return ERR_OUT_OF_RANGE;
+    }
+    if (self->is_by_time) {
+        return peaks_search(stream, self->wanted_ms, offset, pick, ret_corrupt_last);
     }
     int error = self->last_per_key ? last_keys_get(stream, &scan.table) : 0;
     if (error == 0 && self->last_per_key) {

@@ -1,4 +1,5 @@
-/* search: finds the records for a read with `filter`, `key` or `last_per_key`. */
+/* search: finds the records for a read with `filter`, `key`, `last_per_key`, `reaches_ms` or
+ * `highest`. */
 #ifndef LOGD_STREAM_SEARCH_H
 #define LOGD_STREAM_SEARCH_H
 
@@ -9,7 +10,9 @@ struct search {
     struct key_filter *filter; /* NULL: none */
     struct buf key;            /* empty: any */
     bool last_per_key;
-    uint64_t scanned; /* bytes, in all calls */
+    bool is_by_time;
+    uint64_t wanted_ms; /* as in peaks_search */
+    uint64_t scanned;   /* bytes, in all calls */
 };
 
 /* Read the fields of a Read. Returns NULL, or what is wrong with them. */
@@ -21,8 +24,9 @@ bool search_is_set(const struct search *self);
 bool search_is_spent(const struct search *self);
 
 /* Add the matching records from *offset on to the empty pick, and move *offset behind those that
- * were scanned. Returns 0 if it has moved, even without a match. Errors: those of pace_scan and
- * last_keys_get. With ERR_CORRUPT, the records from *offset to *ret_corrupt_last are damaged. */
+ * were scanned. Returns 0 if it has moved, even without a match; for a search by time, see peaks.h.
+ * Errors: those of pace_scan and last_keys_get. With ERR_CORRUPT, the records from *offset to
+ * *ret_corrupt_last are damaged. */
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last);
 

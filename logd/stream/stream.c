@@ -15,6 +15,7 @@
 #include "logd/ids/origins.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/pace.h"
+#include "logd/stream/peaks.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
@@ -71,6 +72,7 @@ static void stream_release(struct stream *stream)
     tail_drop(stream->logd->tail, &stream->tail);
     extents_release(&stream->extents);
     ranges_destroy(&stream->corrupt);
+    peaks_destroy(&stream->peaks);
     shipped_release(&stream->shipped);
     ranges_destroy(&stream->ship.missing);
     buf_release(&stream->config);
@@ -402,6 +404,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
             .batch = entry_batch(entry),
         };
         tail_push(self->logd->tail, &self->tail, &stored);
+        peaks_add(self, &stored);
     } else {
         self->first_offset = self->next_offset;
     }

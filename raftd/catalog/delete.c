@@ -179,7 +179,8 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
     bool now = what->has_now && what->now;
     struct catalog_stream *stream =
         catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
-    if (stream != NULL && (!has_id || uuid_equal(&id, catalog_stream_sender(stream)))) {
+    if (stream != NULL && !message->has_deleted_us &&
+        (!has_id || uuid_equal(&id, catalog_stream_sender(stream)))) {
         bool grace = message->has_grace && message->grace && !now;
         catalog_delete_found(self, stream, grace, time, outcome);
         return;
@@ -193,7 +194,10 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &stream,
                                             &outcome->detail);
     buf_release(&key);
-    if (outcome->error == 0) {
+    if (outcome->error == 0 && message->has_deleted_us &&
+        message->deleted_us != stream->deleted_us) {
+        outcome->error = ERR_NOT_FOUND; /* it was undeleted meanwhile, and has a new grace period */
+    } else if (outcome->error == 0) {
         catalog_delete_found(self, stream, false, time, outcome);
     }
 }

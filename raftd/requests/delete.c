@@ -101,6 +101,8 @@ void handle_delete(struct raftd *self, const struct bus_message *message)
         delete_.grace = 1;
         delete_.has_group_id = request->has_group_id;
         delete_.group_id = request->group_id;
+        delete_.has_deleted_us = request->has_deleted_us;
+        delete_.deleted_us = request->deleted_us;
         Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
         command.delete_ = &delete_;
         raftd_propose(self, &command, message->ticket, buf_span(&key));

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
@@ -197,4 +198,35 @@ TEST(a_lock_of_a_part_locks_all_its_fields)
     ck_assert_str_eq(unknown, "ded");
     paths[0] = empty;
     ck_assert_int_eq(lock_read(SPEC_STREAM, paths, 1, &mask, &unknown), ERR_BAD_REQUEST);
+}
+
+/* What a logd with a full disk asks for. */
+static int end_grace(struct catalog *catalog, struct buf *command, uint64_t deleted_us)
+{
+    size_t outer = pb_begin(command, CATALOG_COMMAND__DELETE);
+    pb_append_bytes(command, CATALOG_DELETE__NAMESPACE, span_of("default"));
+    size_t inner = pb_begin(command, CATALOG_DELETE__DELETE);
+    pb_append_varint(command, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
+    pb_append_bytes(command, DELETE__NAME, span_of("orders"));
+    pb_append_varint(command, DELETE__NOW, 1);
+    pb_end(command, inner);
+    pb_append_fixed64(command, CATALOG_DELETE__DELETED_US, deleted_us);
+    pb_end(command, outer);
+    return apply_and_reset(catalog, command);
+}
+
+TEST(a_full_disk_removes_no_stream_that_was_undeleted_meanwhile)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = orders(&command);
+    command_delete_stream_at(&command, "orders", 100);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_undelete(&command, "orders", NULL);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    ck_assert_int_eq(end_grace(catalog, &command, 100), ERR_NOT_FOUND);
+    command_delete_stream_at(&command, "orders", 200);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    ck_assert_int_eq(end_grace(catalog, &command, 100), ERR_NOT_FOUND);
+    ck_assert_int_eq(end_grace(catalog, &command, 200), 0);
+    ck_assert_uint_eq(catalog_deleted_count(catalog), 0);
 }

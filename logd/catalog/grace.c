@@ -1,0 +1,147 @@
+/* grace: see the header. Owns one timer, which runs while there are deleted streams. Removes
+ * nothing itself: it asks the catalogue. */
+#include "logd/catalog/grace.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/name.h"
+#include "common/bus/nodes.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/cluster.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/events.h"
+#include "logd/chunk/chunks.h"
+#include "logd/cluster/fitness.h"
+#include "logd/stream/body.h"
+
+enum { LOOK_MS = 4000, ASK_MS = 10000, ASKS_MAX = 256 };
+
+struct grace {
+    struct logd *logd;
+    struct bus_peer *raftd;
+    struct wheel_timer timer;
+    bool was_full;
+};
+
+struct asked {
+    struct logd *logd;
+    uint64_t log_group;
+};
+
+static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct asked *asked = ud;
+    const struct stream *stream = outcome == BUS_OK && reply->status == 0
+                                      ? streams_find(asked->logd, asked->log_group)
+                                      : NULL;
+    if (stream != NULL) {
+        struct span path = stream_path(stream);
+        char why[64];
+        (void) snprintf(why, sizeof(why), "the disk of node %u is full",
+                        (unsigned) max_u64(bus_own_node(asked->logd->bus), CLUSTER_FOUNDER));
+        events_note(asked->logd->events, stream,
+                    &(struct event){.type = RAILGUN__EVENT__TYPE__GRACE_ENDED,
+                                    .detail = span_of(why),
+                                    .is_local = true});
+        log_warn("a deleted stream gives up its grace period",
+                 "stream=%.*s log_group=%" PRIu64 " why=\"%s\" action=\"it is removed for good\"",
+                 (int) path.size, (const char *) path.data, asked->log_group, why);
+    }
+    mem_free(asked);
+}
+
+static void ask(const struct stream *stream, struct bus_link *link)
+{
+    struct buf meta = {0};
+    struct asked *asked = MEM_NEW(struct asked);
+    uint64_t request;
+    *asked = (struct asked){stream->logd, stream->log_group};
+    pb_append_bytes(&meta, CATALOG_DELETE__NAMESPACE, name_path_namespace(stream_path(stream)));
+    size_t what = pb_begin(&meta, CATALOG_DELETE__DELETE);
+    pb_append_varint(&meta, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
+    pb_append_bytes(&meta, DELETE__NAME, stream_name(stream));
+    pb_append_varint(&meta, DELETE__NOW, 1);
+    pb_append_bytes(&meta, DELETE__STREAM_ID, uuid_span(stream_id(stream)));
+    pb_end(&meta, what);
+    pb_append_fixed64(&meta, CATALOG_DELETE__DELETED_US, stream->closed_us);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,
+                               .meta = buf_span(&meta)};
+    if (bus_request(link, &out, ASK_MS, on_answer, asked, &request) != 0) {
+        mem_free(asked); /* a later look asks again */
+    }
+    buf_release(&meta);
+}
+
+static uint64_t bytes_of(const struct stream *stream)
+{
+    return chunks_local_bytes(stream->logd->chunks, &stream->id) +
+           extents_live_bytes(&stream->extents);
+}
+
+static int by_deletion(const void *a, const void *b)
+{
+    uint64_t a_us = (*(const struct stream *const *) a)->closed_us;
+    uint64_t b_us = (*(const struct stream *const *) b)->closed_us;
+    return (a_us > b_us) - (a_us < b_us);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct grace *self = ud;
+    struct logd *logd = self->logd;
+    struct bus_link *link = bus_peer_link(self->raftd);
+    const struct stream **found = NULL;
+    const struct stream *stream;
+    size_t count = 0;
+    size_t capacity = 0;
+    bool is_full = (fitness_problems(logd->fitness) & FITNESS_FULL_DISK) != 0;
+    bool is_due = is_full && self->was_full && link != NULL && !logd->mode.is_on_hold &&
+                  logd->mode.level >= CLUSTER_LEVEL_JOBS;
+    self->was_full = false;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        if (!stream->closed || stream->deleted || stream->deleting) {
+            continue;
+        }
+        self->was_full = is_full && !is_due;
+        loop_timer_start(logd->loop, timer, LOOK_MS);
+        if (is_due && bytes_of(stream) != 0 && stream->outbox.bytes == 0) {
+            MEM_GROW(found, count, capacity, 2);
+            found[count++] = stream;
+        }
+    }
+    if (count != 0) {
+        qsort(found, count, sizeof(*found), by_deletion);
+    }
+    for (uint64_t i = 0, bytes = 0;
+         i < count && i < ASKS_MAX && bytes < logd->options.journal.file_bytes; i++) {
+        bytes += bytes_of(found[i]);
+        ask(found[i], link);
+    }
+    mem_free(found);
+}
+
+void grace_look(struct grace *self)
+{
+    if (!wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(self->logd->loop, &self->timer, LOOK_MS);
+    }
+}
+
+struct grace *grace_new(struct logd *logd, struct bus_peer *raftd)
+{
+    struct grace *self = MEM_NEW(struct grace);
+    *self = (struct grace){.logd = logd, .raftd = raftd};
+    wheel_timer_init(&self->timer, on_timer, self);
+    return self;
+}
+
+void grace_destroy(struct grace **self)
+{
+    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
+    MEM_FREE(*self);
+}
