@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/run/metrics.h"
 
+#include "frontd/kafka/room.h"
 #include "frontd/kafka/tails.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
@@ -21,6 +22,7 @@ static const struct kafka_api apis[] = {
     {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
     {KEY_API_VERSIONS, 0, 4, 3, api_versions},
     {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
+    {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
     {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
 };
 
@@ -124,6 +126,7 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
     self->parts[1] = *more;
     self->tails = hash64_new();
     self->missed = hash64_new();
+    self->room = kafka_room_new(frontd);
     wheel_timer_init(&self->timer, tick, self);
     self->requests = metrics_counter(metrics, "railgun_kafka_requests_total");
     self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total");
@@ -139,6 +142,7 @@ void *kafka_free(struct kafka *self)
     wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
     kafka_tails_destroy(&self->tails);
     hash64_destroy(&self->missed);
+    kafka_room_destroy(&self->room);
     buf_release(&self->scratch);
     buf_release(&self->plain);
     mem_free(self);

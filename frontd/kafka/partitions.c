@@ -4,11 +4,18 @@
 #include <assert.h>
 
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/kafka/epochs.h"
 #include "frontd/kafka/private.h"
 #include "frontd/kafka/topics.h"
+
+enum {
+    PAGE_RECORDS_MAX = 65536,
+    REPEATS_MAX = 256, /* a request with more partitions must name each only once */
+};
 
 void kafka_partitions_read(struct kafka_partitions *self, struct kafka_call *call,
                            kafka_partition_fn *read)
@@ -35,6 +42,21 @@ void kafka_partitions_read(struct kafka_partitions *self, struct kafka_call *cal
     kafka_call_count(call, self->capacity * sizeof(*self->all));
 }
 
+static void free_state(struct kafka_call *call)
+{
+    const struct kafka_partitions *self = call->state;
+    mem_free(self->all);
+}
+
+struct kafka_partitions *kafka_partitions_for(struct kafka_call *call, kafka_partition_fn *read)
+{
+    struct kafka_partitions *self = call->state = KAFKA_NEW(call, 1, struct kafka_partitions);
+    call->on_end = free_state;
+    kafka_partitions_read(self, call, read);
+    call->in.is_bad |= self->count > REPEATS_MAX && kafka_partitions_repeat(self);
+    return self;
+}
+
 void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,
                             kafka_partition_fn *write)
 {
@@ -52,6 +74,9 @@ void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_ca
         KAFKA_WRITE(out, {.kind = self->has_ids ? KAFKA_UUID : KAFKA_STRING, .bytes = topic},
                     PUT(ARRAY, (int64_t) (end - i)));
         for (; i < end; i++) {
+            if (self->has_error_first) {
+                KAFKA_WRITE(out, PUT(I16, self->all[i].error));
+            }
             KAFKA_WRITE(out, PUT(I32, self->all[i].index));
             write(call, &self->all[i]);
             KAFKA_WRITE(out, PUT_TAGS());
@@ -86,7 +111,43 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
             : catalog_find_stream(call->frontd->catalog, stream->namespace_, topic);
     partition->has_append_time = kafka_has_append_time(first);
     partition->is_compacted = kafka_is_compacted(first);
+    partition->epoch = kafka_epoch(call, stream);
     buf_reset(&call->kafka->scratch);
     pb_append_bytes(&call->kafka->scratch, READ__STREAM, stream->name);
     return stream;
+}
+
+void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
+                         uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer)
+{
+    struct buf *body = &call->kafka->scratch;
+    size_t start = pb_begin(body, READ__START);
+    pb_append_varint(body, START__AT, at);
+    if (at == AT(TIMESTAMP)) {
+        pb_append_fixed64(body, START__TS_US, from);
+    } else {
+        pb_append_varint(body, START__OFFSET, from);
+    }
+    pb_end(body, start);
+    pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
+    pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
+    kafka_ask(call, RAILGUN__FRAME__BODY_READ, buf_span(body), answer, partition);
+}
+
+int64_t kafka_offset_in(const struct kafka_answer *answer, uint32_t field)
+{
+    return answer->error == 0 ? (int64_t) pb_find_varint(answer->body, field) - 1 : -1;
+}
+
+bool kafka_partitions_repeat(const struct kafka_partitions *self)
+{
+    struct hash64 *seen = hash64_new();
+    for (size_t i = 0; i < self->count; i++) {
+        struct kafka_partition *each = &self->all[i];
+        uint64_t key = hash_bytes(each->topic, 0) + (uint64_t) each->index;
+        (void) hash64_put(seen, key | UINT64_C(1) << 63, each); /* the count tells */
+    }
+    size_t count = hash64_count(seen);
+    hash64_destroy(&seen);
+    return count != self->count;
 }

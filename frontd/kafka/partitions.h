@@ -3,6 +3,8 @@
 #ifndef FRONTD_KAFKA_PARTITIONS_H
 #define FRONTD_KAFKA_PARTITIONS_H
 
+#include "common/wire/client.pb-c.h"
+
 #include "frontd/kafka/call.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/tails.h"
@@ -18,6 +20,8 @@ struct kafka_partition {
     struct span problem;  /* for people */
     bool has_append_time; /* see kafka_has_append_time */
     bool is_compacted;
+    int64_t epoch;        /* see kafka_epoch */
+    int64_t client_epoch; /* the one in the request */
     /* Produce */
     struct span bad_records; /* their array in the reply; empty: none */
     struct kafka_sequences sequences;
@@ -36,7 +40,8 @@ struct kafka_partitions {
     struct kafka_partition *all;
     size_t count;
     size_t capacity;
-    bool has_ids; /* the topics are named by their IDs */
+    bool has_ids;         /* the topics are named by their IDs */
+    bool has_error_first; /* in the reply, a partition's error comes before its index */
 };
 
 /* Reads or writes the fields of a partition, between its index and its tags. */
@@ -45,6 +50,9 @@ typedef void kafka_partition_fn(struct kafka_call *call, struct kafka_partition 
 /* The caller frees self->all. */
 void kafka_partitions_read(struct kafka_partitions *self, struct kafka_call *call,
                            kafka_partition_fn *read);
+/* The same for a request that needs no other state: the list becomes call->state, and is freed with
+ * the call. */
+struct kafka_partitions *kafka_partitions_for(struct kafka_call *call, kafka_partition_fn *read);
 void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,
                             kafka_partition_fn *write);
 
@@ -53,5 +61,16 @@ void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_ca
 const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions *self,
                                                    struct kafka_call *call,
                                                    struct kafka_partition *partition);
+
+#define AT(name) RAILGUN__START__AT__AT_##name
+/* Complete the Read that kafka_partition_begin has begun. `from` is an offset, a count or a
+ * time. */
+void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
+                         uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer);
+/* One of our offsets in a ReadOk, as Kafka's. */
+int64_t kafka_offset_in(const struct kafka_answer *answer, uint32_t field);
+
+/* Is a partition named twice? Then a short request could cause many large Reads. */
+bool kafka_partitions_repeat(const struct kafka_partitions *self);
 
 #endif

@@ -14,12 +14,14 @@ enum kafka_key {
     KEY_SASL_HANDSHAKE = 17,
     KEY_API_VERSIONS = 18,
     KEY_INIT_PRODUCER_ID = 22,
+    KEY_OFFSET_FOR_LEADER_EPOCH = 23,
     KEY_SASL_AUTHENTICATE = 36,
 };
 
 struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
+    struct kafka_room *room;
     struct hash64 *tails;     /* by log group: see tails.h */
     struct hash64 *missed;    /* by log group: since when, as a number; see kafka_misses_leader */
     struct buf scratch;       /* for the body of a frame */
@@ -53,6 +55,7 @@ struct kafka_client {
     struct list unsent;       /* struct ask: frames that the session has not taken yet */
     struct hash64 *asks;      /* frames without an answer, by corr */
     struct hash64 *producers; /* see producers.h */
+    struct hash64 *beyond;    /* log groups: see note_beyond */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t corr;            /* the last one used */
     uint64_t kept_bytes;      /* of open calls and unsent frames */
@@ -128,5 +131,6 @@ void kafka_produce(struct kafka_call *call);
 void kafka_init_producer_id(struct kafka_call *call);
 void kafka_fetch(struct kafka_call *call);
 void kafka_list_offsets(struct kafka_call *call);
+void kafka_offset_for_epoch(struct kafka_call *call);
 
 #endif

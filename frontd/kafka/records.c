@@ -191,6 +191,7 @@ struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_
     struct kafka_page self = {.meta = meta, .batch = batch, .has_append_time = has_append_time};
     self.base = (int64_t) pb_find_varint(meta, READ_OK__BASE_OFFSET) - 1;
     self.next = next_time(&self.meta);
+    self.epoch = -1;
     return self;
 }
 
@@ -220,7 +221,7 @@ static void write_batch(struct kafka_page *page, struct buf *out)
     int64_t first_ms = 0;
     int64_t max_ms = 0;
     int64_t count = 0;
-    memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no leader epoch, no producer */
+    memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no producer */
     buf_advance(out, HEADER_SIZE);
     for (; !(page->has_append_time && count != 0 && page->count == page->next.after) &&
            kafka_page_next(page, &record, &time_ms);
@@ -233,6 +234,7 @@ static void write_batch(struct kafka_page *page, struct buf *out)
     size_t size = out->size - begin;
     kafka_put_number(at, 8, base);
     kafka_put_number(at + AT_LENGTH, 4, (int64_t) size - AT_LENGTH - 4);
+    kafka_put_number(at + AT_LENGTH + 4, 4, page->epoch);
     at[AT_CHECKSUM - 1] = FORMAT;
     kafka_put_number(at + AT_ATTRIBUTES, 2, page->has_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN);
     kafka_put_number(at + AT_LAST_DELTA, 4, count - 1);

@@ -27,6 +27,7 @@ struct kafka_page {
     struct span batch;
     bool has_append_time; /* all records show the time of storing */
     int64_t base;         /* Kafka's offset of the first record */
+    int64_t epoch;        /* for kafka_records_write */
     int64_t count;        /* of those taken */
     int64_t stored_ms;
     struct hot_time next;

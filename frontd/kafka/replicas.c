@@ -7,6 +7,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka/epochs.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/to_logd.h"
 
@@ -154,7 +155,8 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
             error = error == KAFKA_OK ? KAFKA_REPLICA_NOT_AVAILABLE : error;
         }
     }
-    KAFKA_WRITE(out, PUT(I16, error), PUT(I32, index), PUT(I32, leader), PUT(I32, -1, .since = 7));
+    KAFKA_WRITE(out, PUT(I16, error), PUT(I32, index), PUT(I32, leader),
+                PUT(I32, stream != NULL ? kafka_epoch(call, stream) : -1, .since = 7));
     write_nodes(out, &self, IS_SHOWN);
     write_nodes(out, &self, IS_IN_SYNC);
     if (out->version >= 5) {

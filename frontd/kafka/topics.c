@@ -85,6 +85,11 @@ bool kafka_is_compacted(const struct catalog_stream *first)
     return memmem(policy.data, policy.size, "compact", strlen("compact")) != NULL;
 }
 
+bool kafka_keeps_all(const struct catalog_stream *first)
+{
+    return span_is(kafka_label(first, "kafka.config.cleanup.policy"), "compact");
+}
+
 static bool sees(const struct session *session, struct span stream)
 {
     return conn_state(session->conn) != CONN_CONNECTED && auth_sees(session, stream);

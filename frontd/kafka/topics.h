@@ -28,6 +28,8 @@ int64_t kafka_partition_count(const struct catalog_stream *first);
 bool kafka_has_append_time(const struct catalog_stream *first);
 /* Then each record needs a key. */
 bool kafka_is_compacted(const struct catalog_stream *first);
+/* Is it only compacted? Then it may be the only copy of a program's state. */
+bool kafka_keeps_all(const struct catalog_stream *first);
 
 /* Find the stream of a partition. Returns KAFKA_OK, KAFKA_INVALID_TOPIC,
  * KAFKA_TOPIC_AUTHORIZATION_FAILED if the user may not see it, or

@@ -79,7 +79,7 @@ struct kafka_member {
 
 /* What the members of a group have last read or committed for a partition. See offsets.c. */
 struct group_position {
-    uint64_t log_group; /* of the stream */
+    uint64_t identity; /* of the stream; 0: none yet */
     uint64_t floor;
     uint64_t settled; /* the floor without removed records, when they read it */
     uint64_t key;

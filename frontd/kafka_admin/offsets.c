@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/gateway/gateway.h"
+#include "frontd/kafka/epochs.h"
 
 #define KEEP_FLOOR UINT64_MAX
 /* in a group_position */
@@ -20,7 +21,7 @@
 #define UNREAD   (UNKNOWN + 1) /* the members have not asked for it */
 #define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream */
 
-enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4 };
+enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4, KEEP_MS = 7 * 86400000 };
 
 /* --- what the members know --- */
 
@@ -39,9 +40,11 @@ static struct group_position *position_of(struct kafka_call *call,
     struct group_position *position =
         coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
     buf_release(&name);
-    if (position != NULL && position->log_group == 0) {
-        *position = (struct group_position){stream->log_group, UNREAD, UNKNOWN, position->key};
-    } else if (position != NULL && position->log_group != stream->log_group) {
+    /* A repair keeps the log group, and a restored cluster may use it again. */
+    uint64_t identity = hash_bytes(uuid_span(&stream->id), 0) | 1;
+    if (position != NULL && position->identity == 0) {
+        *position = (struct group_position){identity, UNREAD, UNKNOWN, position->key};
+    } else if (position != NULL && position->identity != identity) {
         position->floor = REPLACED;
     }
     return position;
@@ -62,6 +65,7 @@ static void position_read(struct span answer, struct group_position *position)
 struct commit {
     struct partitions list;
     struct group_caller who;
+    int64_t keep_ms; /* Kafka's retention time */
     struct recheck *rechecks;
 };
 
@@ -98,6 +102,8 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
         pb_end(&body, range);
     }
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
+    int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
+    pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
     kafka_ask(call, RAILGUN__FRAME__BODY_GROUP_CONTROL, buf_span(&body), answer, partition);
     buf_release(&body);
 }
@@ -201,10 +207,23 @@ static void commit_describe(struct kafka_call *call, struct partition *partition
     }
 }
 
+/* An offset beyond the end of a restored stream is from before the restore. If it were kept, the
+ * group would later skip the records that get these offsets. */
+static void commit_beyond(struct kafka_call *call, struct partition *partition)
+{
+    const struct catalog_stream *stream =
+        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
+    if (stream == NULL || kafka_continued_at(stream) < 0) {
+        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
+    } else {
+        partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
+    }
+}
+
 static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
-        commit_ask(call, ud, span_of(""), KEEP_FLOOR, commit_outside);
+        commit_beyond(call, ud);
     } else if (answer->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
         commit_describe(call, ud);
     } else {
@@ -277,7 +296,8 @@ void admin_offset_commit(struct kafka_call *call)
     who->generation = -1;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &who->group), GET(I32, &who->generation, .since = 1),
                GET_BYTES(STRING, &who->member, .since = 1),
-               GET_BYTES(NULLABLE, &who->instance, .since = 7), SKIP(I64, .since = 2, .before = 5));
+               GET_BYTES(NULLABLE, &who->instance, .since = 7),
+               GET(I64, &self->keep_ms, .since = 2, .before = 5));
     (void) partitions_read(call, &self->list, commit_read);
     groups_await(call, who, commit_all);
 }

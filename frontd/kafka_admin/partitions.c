@@ -1,5 +1,5 @@
 /* partitions: lists of partitions, and the requests DeleteRecords and DescribeLogDirs. Must not
- * purge a stream for an offset beyond its end. */
+ * purge a stream for an offset beyond its end, nor one of a topic that is only compacted. */
 #include "frontd/kafka_admin/private.h"
 
 #include "common/wire/client.pb-c.h"
@@ -111,8 +111,12 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct kafka_an
     struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
     uint64_t end = pb_find_varint(info, STREAM_INFO__NEXT_OFFSET);
     uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
+    const struct catalog_stream *first =
+        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
     partition->error = kafka_error_of(answer->error);
-    if (partition->error == 0 && before > end) {
+    if (partition->error == 0 && first != NULL && kafka_keeps_all(first)) {
+        partition->error = KAFKA_POLICY_VIOLATION;
+    } else if (partition->error == 0 && before > end) {
         partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
     if (partition->error == 0) {

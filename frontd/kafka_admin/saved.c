@@ -119,7 +119,7 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
     for (const struct group_position *each;
          (each = hash64_next(group->positions, &cursor)) != NULL;) {
         /* without the floor, which changes with each commit */
-        KAFKA_WRITE(&out, PUT(I64, (int64_t) each->key), PUT(I64, (int64_t) each->log_group),
+        KAFKA_WRITE(&out, PUT(I64, (int64_t) each->key), PUT(I64, (int64_t) each->identity),
                     PUT(I64, (int64_t) max_u64(each->floor, POSITION_UNKNOWN)),
                     PUT(I64, (int64_t) each->settled));
     }
@@ -162,7 +162,7 @@ void coordinator_load(struct coordinator *self, struct span name, struct span ro
         KAFKA_READ(&in, GET(I64, &got[0]), GET(I64, &got[1]), GET(I64, &got[2]), GET(I64, &got[3]));
         struct group_position *position = position_add(group, (uint64_t) got[0]);
         if (position != NULL && !in.is_bad) {
-            position->log_group = (uint64_t) got[1];
+            position->identity = (uint64_t) got[1];
             position->floor = (uint64_t) got[2];
             position->settled = (uint64_t) got[3];
         }

@@ -298,6 +298,7 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
         {KEY_PRODUCE, 0, 11, 9, kafka_produce},
         {KEY_FETCH, 0, 17, 12, kafka_fetch},
         {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
+        {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
         {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
     };

@@ -413,7 +413,7 @@ def test_flexible_versions_name_topics_by_their_ids(node: Node) -> None:
     client = Client(node)
     client.send_bytes(3, 12, b"\1\x09\2ab" + b"\2" + bytes(16) + b"\5flex\0" + b"\1\1\0")
     topic = client.receive_bytes().partition(b"\0\0\5flex")[2]
-    assert topic[28:32] == b"\xff" * 4, topic  # the leader epoch
+    assert struct.unpack(">i", topic[28:32])[0] > 0, topic  # the leader epoch
     assert struct.unpack(">i", topic[-6:-2])[0] & 0x18 == 0x18  # it may read and write
     records = batch(b"v")
     partition = bytes([2, 0, 0, 0, 0, len(records) + 1]) + records + b"\0"

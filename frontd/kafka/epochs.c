@@ -1,0 +1,95 @@
+/* epochs: see the header. If the end of an epoch is not known, it must be too early: the consumer
+ * then repeats records, but skips none. */
+#include "frontd/kafka/epochs.h"
+
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/partitions.h"
+#include "frontd/kafka/private.h"
+
+enum { YEAR_2020_S = 1577836800 };
+
+/* A restored stream is a new one, so its epochs are above those of the lost stream. */
+static int64_t first_epoch(const struct catalog_stream *stream)
+{
+    int64_t seconds = (int64_t) (stream->created_us / 1000000) - YEAR_2020_S;
+    return seconds > 0 && seconds < INT32_MAX - UINT16_MAX ? seconds : 1;
+}
+
+static int64_t of_repair(const struct catalog_stream *stream, uint32_t field)
+{
+    return (int64_t) pb_find_varint(pb_find_bytes(stream->message, CATALOG_STREAM__REPAIR), field);
+}
+
+int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream)
+{
+    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS
+               ? first_epoch(stream) + of_repair(stream, CATALOG_REPAIR__COUNT)
+               : -1;
+}
+
+int64_t kafka_continued_at(const struct catalog_stream *stream)
+{
+    return of_repair(stream, CATALOG_REPAIR__COUNT) != 0
+               ? of_repair(stream, CATALOG_REPAIR__LOST_FROM) - 1
+               : (int64_t) pb_find_varint(stream->spec, STREAM_SPEC__RESTORED_END) - 1;
+}
+
+int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,
+                        int64_t epoch)
+{
+    int64_t repairs = of_repair(stream, CATALOG_REPAIR__COUNT);
+    int64_t present = kafka_epoch(call, stream);
+    if (epoch <= 0 || epoch >= present) { /* some clients send 0 for none */
+        return INT64_MAX;
+    }
+    bool is_previous = repairs == 0 || epoch == present - 1;
+    return is_previous && kafka_continued_at(stream) > 0 ? kafka_continued_at(stream) : 0;
+}
+
+/* --- OffsetForLeaderEpoch --- */
+
+static void on_end_known(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct kafka_partition *partition = ud;
+    int64_t end = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    (void) call;
+    partition->error = kafka_error_of(answer->error);
+    partition->offset = end < partition->offset ? end : partition->offset;
+}
+
+static void write_end(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_WRITE(&call->out,
+                PUT(I32, partition->offset >= 0 ? partition->client_epoch : -1, .since = 1),
+                PUT(I64, partition->offset));
+}
+
+static void ends_reply(struct kafka_call *call)
+{
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
+    kafka_partitions_write(call->state, call, write_end);
+    kafka_reply(call);
+}
+
+static void read_epoch(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_READ(&call->in, SKIP(I32, .since = 2), GET(I32, &partition->client_epoch));
+}
+
+void kafka_offset_for_epoch(struct kafka_call *call)
+{
+    KAFKA_READ(&call->in, SKIP(I32, .since = 3));
+    struct kafka_partitions *partitions = kafka_partitions_for(call, read_epoch);
+    partitions->has_error_first = true;
+    for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
+        struct kafka_partition *partition = &partitions->all[i];
+        const struct catalog_stream *stream = kafka_partition_begin(partitions, call, partition);
+        if (stream != NULL) {
+            partition->offset = kafka_epoch_end(call, stream, partition->client_epoch);
+            kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_end_known);
+        }
+    }
+    kafka_then(call, ends_reply);
+}

@@ -1,0 +1,19 @@
+/* epochs: tells consumers that a restore or a repair has given their offsets to other records.
+ *
+ * The leader epoch of a partition rises only then, or when its topic is created again. A client
+ * that sees a new epoch asks where its own has ended (OffsetForLeaderEpoch), and goes back there.
+ * Clients without epochs are noticed only while they are beyond the end. */
+#ifndef FRONTD_KAFKA_EPOCHS_H
+#define FRONTD_KAFKA_EPOCHS_H
+
+#include "frontd/kafka/call.h"
+
+/* -1 below level 4: gateways of version 0.2.0 know no epochs. */
+int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream);
+/* From which offset on may the stream have other records than in this epoch? INT64_MAX: none. */
+int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,
+                        int64_t epoch);
+/* The offset at which the stream went on after its last restore or repair. -1: it had none. */
+int64_t kafka_continued_at(const struct catalog_stream *stream);
+
+#endif

@@ -1,0 +1,149 @@
+/* list_offsets: ListOffsets. A search by time sends Reads until one has the record; each takes logd
+ * only a moment. Must never answer with another record because the search is long. */
+#include "frontd/kafka/private.h"
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka/epochs.h"
+#include "frontd/kafka/partitions.h"
+#include "frontd/kafka/records.h"
+
+enum {
+    SEARCH_PAGE_BYTES = 64 << 10,
+    /* instead of a time: */
+    TIME_END = -1,
+    TIME_FIRST = -2,
+    TIME_HIGHEST = -3,
+    TIME_FIRST_LOCAL = -4,
+    TIME_LAST_TIERED = -5,
+};
+
+static kafka_answer_fn on_searched;
+
+/* Begin or continue the search. `at` and `from` are as in kafka_partition_ask. */
+static void search(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
+                   uint64_t from)
+{
+    bool is_highest = partition->wanted_ms == TIME_HIGHEST;
+    if (kafka_partition_begin(call->state, call, partition) == NULL) {
+        return;
+    }
+    if (partition->has_append_time && at == AT(FIRST)) {
+        at = is_highest ? AT(LAST_N) : AT(TIMESTAMP);
+        from = is_highest ? 1 : min_u64((uint64_t) partition->wanted_ms, INT64_MAX / 1000) * 1000;
+    } else if (!partition->has_append_time) {
+        pb_append_varint(&call->kafka->scratch, is_highest ? READ__HIGHEST : READ__REACHES_MS,
+                         is_highest ? 1 : (uint64_t) partition->wanted_ms);
+    }
+    kafka_partition_ask(call, partition, at, from, SEARCH_PAGE_BYTES, on_searched);
+}
+
+/* The logd of version 0.2.0 does not search, but sends all records. */
+static void on_searched(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct kafka_partition *partition = ud;
+    struct kafka_page page =
+        kafka_page_make(answer->body, answer->batch, partition->has_append_time);
+    struct batch_record record;
+    bool is_highest = partition->wanted_ms == TIME_HIGHEST;
+    if (answer->error != 0) { /* if retention has overtaken the search, the client retries */
+        partition->error = answer->error == ERR_OUT_OF_RANGE ? KAFKA_NOT_LEADER_OR_FOLLOWER
+                                                             : kafka_error_of(answer->error);
+        return;
+    }
+    partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
+        if (is_highest ? time_ms > partition->time_ms : time_ms >= partition->wanted_ms) {
+            partition->offset = page.base + page.count - 1;
+            partition->time_ms = time_ms;
+            if (!is_highest) {
+                return;
+            }
+        }
+    }
+    uint64_t next = pb_find_varint(answer->body, READ_OK__NEXT_OFFSET);
+    if (is_highest && partition->has_append_time && page.count != 0) {
+        partition->wanted_ms = partition->time_ms; /* earlier records may have this time, too */
+        search(call, partition, AT(FIRST), 0);
+    } else if ((int64_t) next <= partition->end_offset) {
+        bool remembers = pb_find_varint(answer->body, READ_OK__FILTERED) != 0; /* how far it is */
+        search(call, partition, remembers ? AT(FIRST) : AT(OFFSET), next);
+    }
+}
+
+/* A consumer that a restore has left beyond the end asks for the end next. It must not skip the
+ * records that were stored since the restore. */
+static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct kafka_partition *partition = ud;
+    const struct catalog_stream *stream =
+        answer->error == 0 ? kafka_partition_begin(call->state, call, partition) : NULL;
+    struct hash64 *beyond = open_call_of(call)->client->beyond;
+    int64_t first = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
+    int64_t end = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    int64_t continued = stream != NULL ? kafka_continued_at(stream) : -1;
+    if (continued >= 0 && hash64_remove(beyond, stream->log_group) != NULL && continued < end) {
+        end = continued > first ? continued : first;
+    }
+    partition->error = kafka_error_of(answer->error);
+    partition->offset = partition->wanted_ms == TIME_END ? end : first;
+}
+
+/* Version 0 has a list of offsets. Its clients want one to read from, also for a late time. */
+static void write_old_offset(struct kafka_call *call, struct kafka_partition *partition)
+{
+    bool has_one = partition->error == KAFKA_OK && partition->offsets_max > 0;
+    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(ARRAY, has_one));
+    if (has_one) {
+        KAFKA_WRITE(&call->out,
+                    PUT(I64, partition->offset >= 0 ? partition->offset : partition->end_offset));
+    }
+}
+
+static void write_offset(struct kafka_call *call, struct kafka_partition *partition)
+{
+    bool is_ok = partition->error == KAFKA_OK;
+    KAFKA_WRITE(&call->out, PUT(I16, partition->error), PUT(I64, is_ok ? partition->time_ms : -1),
+                PUT(I64, is_ok ? partition->offset : -1),
+                PUT(I32, is_ok && partition->offset >= 0 ? partition->epoch : -1, .since = 4));
+}
+
+static void offsets_reply(struct kafka_call *call)
+{
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
+    kafka_partitions_write(call->state, call,
+                           call->in.version == 0 ? write_old_offset : write_offset);
+    kafka_reply(call);
+}
+
+static void read_time(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms),
+               GET(I32, &partition->offsets_max, .before = 1));
+    /* Clients see no tiers: all records are local. */
+    if (partition->wanted_ms == TIME_FIRST_LOCAL && call->in.version >= 8) {
+        partition->wanted_ms = TIME_FIRST;
+    }
+}
+
+void kafka_list_offsets(struct kafka_call *call)
+{
+    KAFKA_READ(&call->in, SKIP(I32), SKIP(I8, .since = 2));
+    struct kafka_partitions *partitions = kafka_partitions_for(call, read_time);
+    for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
+        struct kafka_partition *partition = &partitions->all[i];
+        if (partition->wanted_ms == TIME_LAST_TIERED && call->in.version >= 9) {
+            (void) kafka_partition_begin(partitions, call, partition); /* sets the error */
+        } else if (partition->wanted_ms < TIME_HIGHEST) {
+            partition->error = KAFKA_UNSUPPORTED_VERSION;
+        } else if (partition->wanted_ms != TIME_END && partition->wanted_ms != TIME_FIRST) {
+            search(call, partition, AT(FIRST), 0);
+        } else if (kafka_partition_begin(partitions, call, partition) != NULL) {
+            kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
+        }
+    }
+    kafka_then(call, offsets_reply);
+}

@@ -1,0 +1,148 @@
+/* room: see the header. Walks over all groups, a few in each step. Must never offer a group that has
+ * members, or that somebody has configured. */
+#include "frontd/kafka/room.h"
+
+#include "common/access/users.h"
+#include "common/base/mem.h"
+#include "common/base/name.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/log.pb-c.h"
+#include "common/wire/pb.h"
+
+#include "frontd/stream/to_logd.h"
+
+enum {
+    STREAM_GROUPS = 10000, /* the limits of logd and raftd */
+    CLUSTER_GROUPS = 100000,
+    STEP_GROUPS = 4096,
+    STEP_ASKS = 128,
+    STEP_MS = 25,
+    PAUSE_MS = 1000,     /* between two walks, and 1 ms more for each request */
+    MEMBERS_MS = 600000, /* between two walks that name the groups with members */
+};
+
+struct kafka_room {
+    struct frontd *frontd;
+    struct wheel_timer timer;
+    size_t cursor;
+    uint64_t asks;       /* in this walk */
+    uint64_t members_ms; /* when the last walk began that has named them */
+    bool names_members;
+    struct hash64 *used; /* by the hash of a namespace: its groups when the walk began */
+};
+
+static bool is_short(uint64_t count, uint64_t limit)
+{
+    return limit != 0 && count >= limit - limit / 10;
+}
+
+static uintptr_t used_by(const struct kafka_room *self, const struct catalog_stream *stream)
+{
+    return (uintptr_t) hash64_get(self->used, hash_bytes(stream->namespace_, 0));
+}
+
+static bool lacks_room(const struct kafka_room *self, const struct catalog_stream *stream)
+{
+    const struct catalog *catalog = self->frontd->catalog;
+    const Railgun__Quota *quota = users_quota(catalog_users(catalog), stream->namespace_);
+    return is_short(stream->group_count, STREAM_GROUPS) ||
+           is_short(catalog_group_count(catalog), CLUSTER_GROUPS) ||
+           (quota != NULL && is_short(used_by(self, stream), quota->groups));
+}
+
+static void on_answer(struct request *request, enum bus_outcome outcome,
+                      const struct bus_message *reply)
+{
+    (void) request; /* after a failure, the next walk asks again */
+    (void) outcome;
+    (void) reply;
+}
+
+static void visit(struct kafka_room *self, const struct catalog_stream *stream,
+                  const struct catalog_group *group)
+{
+    struct frontd *frontd = self->frontd;
+    uint8_t room[NAME_PATH_SIZE_MAX];
+    bool has_members = hash_get(catalog_rosters(frontd->catalog)->by_key,
+                                name_path(stream->namespace_, group->name, room)) != NULL;
+    bool is_plain =
+        group->version == 1 && pb_find_bytes(group->message, CATALOG_GROUP__LOCKED).size == 0;
+    if ((has_members ? !self->names_members : !is_plain || !lacks_room(self, stream)) ||
+        !to_logd_has_room(frontd->logd)) {
+        return;
+    }
+    struct request *request = request_take(frontd->requests);
+    struct buf meta = {0};
+    request->frontd = frontd;
+    request->done = on_answer;
+    pb_append_varint(&meta, LOG_GROUP_CONTROL__GROUP_ID, group->group_id);
+    pb_append_varint(&meta, LOG_GROUP_CONTROL__KAFKA,
+                     has_members ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS
+                                 : RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO);
+    to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream,
+                buf_span(&meta), 0);
+    buf_release(&meta);
+    self->asks++;
+}
+
+/* Returns false if a walk would find nothing to do. */
+static bool begin_walk(struct kafka_room *self)
+{
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream;
+    uint64_t now_ms = loop_now_ms(self->frontd->loop);
+    bool is_needed = self->names_members = now_ms - self->members_ms >= MEMBERS_MS;
+    self->members_ms = self->names_members ? now_ms : self->members_ms;
+    hash64_destroy(&self->used);
+    self->used = hash64_new();
+    for (size_t at = 0; (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        if (stream->group_count != 0) {
+            uintptr_t used = used_by(self, stream) + stream->group_count;
+            (void) hash64_put(self->used, hash_bytes(stream->namespace_, 0), (void *) used);
+            is_needed = is_needed || lacks_room(self, stream);
+        }
+    }
+    return is_needed;
+}
+
+static void step(struct wheel_timer *timer, void *ud)
+{
+    struct kafka_room *self = ud;
+    struct frontd *frontd = self->frontd;
+    const struct catalog_stream *stream = NULL;
+    uint64_t asks_max = self->asks + STEP_ASKS;
+    /* Below level 4, and without most nodes, the catalogue may not show all members. */
+    bool goes_on = frontd->logd != NULL && !to_logd_is_cut_off(frontd->logd) &&
+                   catalog_is_known(frontd->catalog) &&
+                   catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS &&
+                   (self->cursor != 0 || begin_walk(self));
+    for (unsigned i = 0; goes_on && i < STEP_GROUPS && self->asks < asks_max; i++) {
+        const struct catalog_group *group =
+            catalog_walk_groups(frontd->catalog, &self->cursor, &stream);
+        goes_on = group != NULL;
+        if (goes_on) {
+            visit(self, stream, group);
+        }
+    }
+    loop_timer_start(frontd->loop, timer, goes_on ? STEP_MS : PAUSE_MS + self->asks);
+    if (!goes_on) {
+        self->cursor = self->asks = 0;
+    }
+}
+
+struct kafka_room *kafka_room_new(struct frontd *frontd)
+{
+    struct kafka_room *self = MEM_NEW(struct kafka_room);
+    self->frontd = frontd;
+    wheel_timer_init(&self->timer, step, self);
+    loop_timer_start(frontd->loop, &self->timer, PAUSE_MS);
+    return self;
+}
+
+void kafka_room_destroy(struct kafka_room **self)
+{
+    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+    hash64_destroy(&(*self)->used);
+    MEM_FREE(*self);
+}

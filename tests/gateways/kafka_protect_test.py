@@ -1,0 +1,186 @@
+"""What Kafka's operators rely on: exact times, and that only the right data is given up."""
+
+import json
+import re
+import struct
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from gateway_node import Node, main, wait_for
+from kafka.protocol import admin, commit, metadata  # type: ignore[import]
+from kafka.record import default_records  # type: ignore[import]
+from kafka_wire_test import Client, batch
+
+OUT_OF_RANGE, UNKNOWN_MEMBER, POLICY_VIOLATION, FENCED_EPOCH = 1, 25, 44, 74
+
+
+def partition_of(topic: str) -> bytes:
+    """Return how a request begins its list with partition 0 of this topic."""
+    return struct.pack(">ih", 1, len(topic)) + topic.encode() + struct.pack(">ii", 1, 0)
+
+
+def ask(client: Client, key: int, version: int, body: bytes, tail: str) -> Any:
+    """Return the last fields of the reply."""
+    client.send_bytes(key, version, body)
+    return struct.unpack(tail, client.receive_bytes()[-struct.calcsize(tail) :])
+
+
+def find(client: Client, topic: str, time_ms: int) -> Any:
+    """Return the error, the timestamp, the offset and the leader epoch."""
+    body = struct.pack(">ib", -1, 0) + partition_of(topic) + struct.pack(">iq", -1, time_ms)
+    return ask(client, 2, 4, body, ">hqqi")
+
+
+def create(client: Client, topic: str, name: str, value: str) -> None:
+    request = admin.CreateTopicsRequest[0]([(topic, 1, 1, [], [(name, value)])], 60000)
+    assert client.send(request).receive().topic_errors == [(topic, 0)]
+
+
+def stamped(*times: int) -> bytes:
+    builder = default_records.DefaultRecordBatchBuilder(2, 0, 0, -1, 0, -1, 1 << 30)
+    for i, time_ms in enumerate(times):
+        builder.append(i, time_ms, b"key", b"x", [])
+    return bytes(builder.build())
+
+
+@contextmanager
+def events(node: Node) -> Iterator[Any]:
+    """Yield a function that returns the next event of a type."""
+    command = node.command("events", "--output", "json", "--for", "120s")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watcher:
+        lines = watcher.stdout or []
+        try:
+            yield lambda kind: next(json.loads(each) for each in lines if f'"{kind}"' in each)
+        finally:
+            watcher.kill()
+
+
+def test_a_search_by_time_is_exact_with_any_clock(node: Node) -> None:
+    client = Client(node)
+    node.adminctl("stream", "ensure", "clocks")
+    assert find(client, "clocks", -3)[:3] == find(client, "clocks", 0)[:3] == (0, -1, -1)
+    ahead = 1 << 42
+    assert client.produce("clocks", stamped(*range(5000, 8000), 1000))[0] == 0
+    node.adminctl("pub", "clocks", "native")
+    assert client.produce("clocks", stamped(ahead, ahead + 5, ahead + 5, *range(2000)))[0] == 0
+    assert find(client, "clocks", 5100)[:3] == (0, 5100, 100)
+    assert find(client, "clocks", 8000)[2] == 3001
+    assert find(client, "clocks", ahead + 1)[:3] == (0, ahead + 5, 3003)
+    assert find(client, "clocks", -3)[:3] == (0, ahead + 5, 3003)
+    assert find(client, "clocks", ahead + 6)[:3] == (0, -1, -1)
+    create(client, "stored", "message.timestamp.type", "LogAppendTime")
+    assert client.produce("stored", stamped(1, ahead, 2))[0] == 0
+    highest = find(client, "stored", -3)
+    assert highest[2] == 0 and find(client, "stored", highest[1]) == highest
+    assert find(client, "stored", highest[1] + 1)[2] == -1
+
+
+def test_no_records_are_deleted_from_a_topic_that_is_only_compacted(node: Node) -> None:
+    client = Client(node)
+    for topic, policy, first in ("state", "compact", 0), ("both", "delete,compact", 2):
+        create(client, topic, "cleanup.policy", policy)
+        assert client.produce(topic, stamped(1, 2))[0] == 0
+        (error,) = ask(client, 21, 0, partition_of(topic) + struct.pack(">qi", -1, 1000), ">h")
+        assert (error, find(client, topic, -2)[2]) == (0 if first else POLICY_VIOLATION, first)
+
+
+def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> None:
+    def fetch(epoch: int, offset: int) -> int:
+        head = struct.pack(">iiiibii", -1, 0, 0, 1000, 0, 0, -1) + partition_of("back")
+        client.send_bytes(1, 9, head + struct.pack(">iqqii", epoch, offset, -1, 1000, 0))
+        return int(struct.unpack_from(">h", client.receive_bytes(), 28)[0])
+
+    def end_of(epoch: int) -> Any:
+        return ask(client, 23, 2, partition_of("back") + struct.pack(">ii", -1, epoch), ">hiiq")
+
+    client, file = Client(node), str(node.dir / "back.tar")
+    client.send(metadata.MetadataRequest[1](["back"])).receive()
+    assert client.produce("back", batch(*[b"kept"] * 5)) == (0, 0)
+    member = client.join("members")
+    assert client.position("members", "back")[0] == -1
+    assert client.commit("members", "back", 5, member).error() == 0
+    assert client.commit("alone", "back", 5).error() == 0
+    node.adminctl("stream", "backup", "back", file)
+    assert client.produce("back", batch(*[b"lost"] * 5)) == (0, 5)
+    old = find(client, "back", -1)[3]
+    assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
+
+    def is_restored() -> bool:  # epochs count seconds
+        node.adminctl("stream", "delete", "back", "--now", "--yes", "back")
+        node.adminctl("stream", "restore", file)
+        return bool(find(client, "back", -1)[3] > old)
+
+    wait_for(is_restored)
+    assert client.produce("back", batch(b"new", b"new")) == (0, 5)
+    assert client.commit("alone", "back", 10).error() == OUT_OF_RANGE
+    assert fetch(-1, 10) == OUT_OF_RANGE
+    assert [find(client, "back", -1)[2] for _ in range(2)] == [5, 7]
+    assert client.produce("back", batch(*[b"new"] * 10)) == (0, 7)  # now past the old position
+    assert client.commit("members", "back", 12, member).error() == UNKNOWN_MEMBER
+    assert [client.position(group, "back")[0] for group in ("alone", "members")] == [5, 5]
+    new = find(client, "back", -1)[3]
+    assert [fetch(old, 10), fetch(old, 5), fetch(new, 10)] == [FENCED_EPOCH, 0, 0]
+    assert (end_of(old), end_of(new)) == ((0, 0, old, 5), (0, 0, new, 17))
+
+
+def test_only_kafka_groups_that_are_long_empty_make_room(_: Node) -> None:
+    def keep_briefly(group: str, topic: str = "t") -> None:
+        request = commit.OffsetCommitRequest[2](group, -1, "", 1, [(topic, [(0, 1, "")])])
+        assert client.send(request).error() == 0
+
+    def groups() -> set[str]:
+        return {each[0] for each in client.send(admin.ListGroupsRequest[0]()).receive().groups}
+
+    with Node("--kafka-port", "0") as node, events(node) as next_event:
+        client = Client(node)
+        node.adminctl("stream", "ensure", "t")
+        node.adminctl("stream", "ensure", "jobs", "--retention", "acked")
+        assert client.produce("t", batch(*[b"x"] * 5))[0] == 0
+        assert client.produce("jobs", batch(*[b"x"] * 5))[0] == 0
+        for group in "joined", "consumed", "paused", "moved", "configured", "gone":
+            keep_briefly(group)
+        keep_briefly("worker", "jobs")
+        assert client.commit("week", "t", 1).error() == 0
+        client.join("joined")
+        node.adminctl("consume", "t", "-g", "consumed", "--count", "1")
+        node.adminctl("group", "pause", "t", "paused")
+        node.adminctl("group", "seek", "t", "moved", "--to", "2", "--yes", "moved")
+        node.adminctl("group", "set", "t", "configured", "--description", "mine")
+        node.adminctl("group", "ensure", "t", "native")
+        kept = groups() - {"gone"}
+        assert len(kept) == 8 and "gone" in groups()  # there is room
+        node.adminctl("quota", "set", "default", "--groups", "9")
+        assert next_event("GROUP_DELETED")["group"] == "gone"
+        keep_briefly("new")
+        assert next_event("GROUP_DELETED")["group"] == "new"
+        assert groups() == kept
+
+
+def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> None:
+    env = {"RAILGUN_LOGD_JOURNAL_FILE_SIZE": "4M", "RAILGUN_LOGD_LIMITS_BATCH_SIZE": "1M"}
+    with Node("--kafka-port", "0", env=env) as node:
+        client = Client(node)
+        for name, batches in ("live", 1), ("back", 1), ("newer", 1), ("older", 9), ("empty", 0):
+            node.adminctl("stream", "ensure", name)
+            for _ in range(batches):
+                assert client.produce(name, batch(bytes(500_000)))[0] == 0
+        for name in "back", "empty", "older", "newer":
+            node.adminctl("stream", "delete", name, "--yes", name)
+        node.adminctl("stream", "undelete", "back")
+        node.adminctl("down")
+        node.env["RAILGUN_LOGD_JOURNAL_DISK_FREE"] = "1024G"
+        node.up()
+        with events(node) as next_event:
+            while next_event("GRACE_ENDED")["stream"] != "newer":
+                pass
+        log = (node.dir / "log/logd.log").read_text()
+        assert re.findall(r'its grace period".* stream=(\w+)', log) == ["older", "newer"]
+        node.adminctl("stream", "undelete", "empty")
+        client = Client(node)
+        assert [find(client, name, -1)[2] for name in ("live", "back")] == [1, 1]
+
+
+if __name__ == "__main__":
+    main(globals(), "--kafka-port", "0")
