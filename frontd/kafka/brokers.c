@@ -155,6 +155,13 @@ next_out_of_reach(const struct frontd *frontd, const struct kafka_broker *broker
     return NULL;
 }
 
+int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker *brokers,
+                         size_t count)
+{
+    const struct kafka_broker *other = next_out_of_reach(frontd, brokers, count);
+    return other != NULL ? other->id : brokers[0].id;
+}
+
 int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
                      const struct kafka_broker *brokers, size_t count)
 {

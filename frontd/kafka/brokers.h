@@ -27,6 +27,10 @@ bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_str
  * has no leader. */
 int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream *stream,
                      const struct kafka_broker *brokers, size_t count);
+/* The broker that admin clients should use: the first one, or one out of reach if this node is cut
+ * off. Every broker serves their requests. */
+int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker *brokers,
+                         size_t count);
 /* The cluster's ID as text; freed with the call. */
 struct span kafka_cluster_id(struct kafka_call *call);
 

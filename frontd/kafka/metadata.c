@@ -88,7 +88,7 @@ static void metadata_reply(struct kafka_call *call)
                     PUT(I32, broker->port), PUT(NULLABLE, 0, .since = 1), PUT_TAGS());
     }
     KAFKA_WRITE(out, PUT_BYTES(NULLABLE, kafka_cluster_id(call), .since = 2),
-                PUT(I32, brokers[0].id, .since = 1));
+                PUT(I32, kafka_controller(call->frontd, brokers, broker_count), .since = 1));
     size_t begin = kafka_begin_array(out);
     int64_t count = 0;
     self->nodes = kafka_node_states(call);

@@ -183,11 +183,11 @@ static void describe_cluster(struct kafka_call *call)
     size_t count = 0;
     KAFKA_READ(&call->in, GET(I8, &wants_operations), GET(I8, &type, .since = 1));
     const struct kafka_broker *brokers = kafka_brokers(call, &count);
-    KAFKA_WRITE(&call->out, PUT(I32, 0),
-                PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
-                PUT_BYTES(NULLABLE, nothing), PUT(I8, BROKERS, .since = 1),
-                PUT_BYTES(STRING, kafka_cluster_id(call)), PUT(I32, brokers[0].id),
-                PUT(ARRAY, (int64_t) count));
+    KAFKA_WRITE(
+        &call->out, PUT(I32, 0), PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
+        PUT_BYTES(NULLABLE, nothing), PUT(I8, BROKERS, .since = 1),
+        PUT_BYTES(STRING, kafka_cluster_id(call)),
+        PUT(I32, kafka_controller(call->frontd, brokers, count)), PUT(ARRAY, (int64_t) count));
     for (size_t i = 0; i < count; i++) {
         KAFKA_WRITE(&call->out, PUT(I32, brokers[i].id), PUT_BYTES(STRING, brokers[i].host),
                     PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, nothing), PUT_TAGS());

@@ -108,7 +108,7 @@ def check_a_node_without_the_others(first: Node, second: Node) -> None:
     wait_for(lambda: has_brokers(first, 3) and leader(first, "t") in (2, 3))
     reply = Client(first).send(commit.GroupCoordinatorRequest[0](name)).receive()
     assert reply.error_code == 0 and reply.coordinator_id != 1
-    assert groups_of(first) == []
+    assert groups_of(first) == [] and describe(first).controller_id in (2, 3)
 
 
 def check_a_gateway_uses_another_raftd_while_its_own_hangs(node: Node, first: Node) -> None:
