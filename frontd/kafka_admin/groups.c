@@ -76,7 +76,7 @@ static bool is_in_doubt(struct kafka_call *call, const struct group_caller *who)
 
 void groups_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next)
 {
-    if (!call->in.is_bad && is_in_doubt(call, who)) {
+    if (!call->in.is_bad && is_in_doubt(call, who) && coordinator_of(call, who->group)->is_self) {
         kafka_confirm_catalog(call, next);
     } else {
         next(call);

@@ -139,7 +139,7 @@ static void commit_outside(struct kafka_call *call, void *ud, const struct kafka
 static int commit_check(struct kafka_call *call, struct span *ret_native)
 {
     const struct commit *self = call->state;
-    int error = groups_check_caller(call, &self->who, ret_native);
+    int error = groups_check(call, self->who.group, ret_native);
     return error != 0 ? error
                       : coordinator_check_commit(admin_coordinator(call), &self->who,
                                                  loop_now_ms(call->frontd->loop));
@@ -278,7 +278,8 @@ static void commit_all(struct kafka_call *call)
 {
     const struct commit *self = call->state;
     struct span native = {0};
-    int error = commit_check(call, &native);
+    int error = groups_check_caller(call, &self->who, &native); /* later rosters are only newer */
+    error = error != 0 ? error : commit_check(call, &native);
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;

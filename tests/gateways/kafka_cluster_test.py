@@ -35,7 +35,7 @@ def leader(node: Node, topic: str) -> int:
 def groups_of(node: Node) -> list[str]:
     """Return the groups that the node coordinates, by its own word."""
     client = Client(node)
-    errors = [client.send(group.HeartbeatRequest[0](g, 1, "m")).receive().error_code for g in NAMES]
+    errors = [client.send(group.HeartbeatRequest[0](g, 1, "")).receive().error_code for g in NAMES]
     return [name for name, error in zip(NAMES, errors) if error != 16]
 
 
@@ -68,6 +68,8 @@ def check_a_delayed_commit_does_not_go_back(second: Node, *others: Node) -> None
     assert client.commit(name, "t", 1, member).error() == 0
     with second.hang_gateway():
         client.commit(name, "t", 2, member)
+        leave = group.LeaveGroupRequest[0](name, member)
+        wait_for(lambda: any(Client(each).send(leave).receive().error_code == 0 for each in others))
         wait_for(lambda: any(Client(each).commit(name, "t", 4).error() == 0 for each in others))
     while (error := client.error()) == 14:
         client.commit(name, "t", 2, member)

@@ -131,6 +131,61 @@ TEST(a_command_without_changes_still_moves_the_revision)
     ck_assert_uint_eq(revision, 2);
 }
 
+static void roster_apply(struct catalog *catalog, const char *key, uint64_t after, uint64_t version)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    size_t roster = pb_begin(&command, CATALOG_COMMAND__ROSTER);
+    pb_append_bytes(&command, CATALOG_ROSTER__KEY, span_of(key));
+    pb_append_varint(&command, CATALOG_ROSTER__AFTER, after);
+    pb_append_varint(&command, CATALOG_ROSTER__VERSION, version);
+    pb_end(&command, roster);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+static void roster_add_version(void *ud, uint32_t field, struct span object)
+{
+    if (field == CATALOG_CHANGES__ROSTERS) {
+        *(uint64_t *) ud += pb_find_varint(object, CATALOG_ROSTER__VERSION);
+    }
+}
+
+/* Commit, and return the sum of the versions that the database has. */
+static uint64_t roster_versions(struct catalog_store *store, const struct catalog *catalog)
+{
+    struct catalog *loaded CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    uint64_t sum = 0;
+    ck_assert_int_eq(catalog_store_commit(store, catalog), 0);
+    ck_assert_int_eq(catalog_store_load(store, loaded), 0);
+    catalog_pack_all(loaded, roster_add_version, &sum);
+    return sum;
+}
+
+TEST(rosters_change_only_from_their_version_and_are_stored_also_from_a_copy)
+{
+    struct catalog_store *store CLOSED_BY(catalog_store_close) = open_ok(folder_db());
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_new(on_change, &store);
+    struct catalog *leader CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    struct buf bytes CLOSED_BY(buf_release) = {0};
+    command_bootstrap(&bytes, 7);
+    ck_assert_int_eq(apply(catalog, &bytes), 0);
+    ck_assert_int_eq(apply(leader, &bytes), 0);
+    roster_apply(catalog, "g", 0, 1);
+    roster_apply(catalog, "games/g", 0, 2);
+    roster_apply(catalog, "gone", 0, 4);
+    roster_apply(catalog, "g", 1, 8);
+    roster_apply(catalog, "g", 1, 16); /* these three are refused */
+    roster_apply(catalog, "g", 0, 32);
+    roster_apply(catalog, "games/g", 1, 0);
+    roster_apply(catalog, "gone", 4, 0);
+    ck_assert_uint_eq(roster_versions(store, catalog), 8 + 2);
+    roster_apply(leader, "g", 0, 64);
+    roster_apply(leader, "new", 0, 128);
+    buf_reset(&bytes);
+    catalog_write_copy(leader, span_of(""), &bytes);
+    ck_assert_int_eq(catalog_take_copy(catalog, buf_span(&bytes), &(struct span){0}), 0);
+    ck_assert_uint_eq(roster_versions(store, catalog), 64 + 128);
+}
+
 TEST(clearing_leaves_nothing_and_the_store_can_be_filled_again)
 {
     const char *dir = folder_db();

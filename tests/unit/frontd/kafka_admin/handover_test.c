@@ -29,6 +29,7 @@ struct gateway {
     struct kafka_part *part;
     struct kafka_broker brokers[GATEWAYS]; /* those that it takes for live */
     size_t broker_count;
+    struct wheel *wheel;
     size_t applied; /* entries of the catalogue's log */
 };
 
@@ -70,7 +71,8 @@ static struct {
     struct prng prng;
     uint64_t seed;
     uint64_t now_ms;
-    struct wheel *wheel;
+    const struct gateway *lags;   /* it gets the catalogue only when it asks */
+    const struct gateway *frozen; /* its timers stand still, and no client turns to it */
     struct metrics *metrics;
     struct session session;
     struct request_pool *requests;
@@ -118,8 +120,7 @@ uint64_t loop_now_ms(const struct loop *self)
 
 struct wheel *loop_wheel(struct loop *self)
 {
-    (void) self;
-    return world.wheel;
+    return ((struct gateway *) self)->wheel;
 }
 
 void loop_timer_start(struct loop *self, struct wheel_timer *timer, uint64_t in_ms)
@@ -463,7 +464,9 @@ static void reply_take(struct client *self)
     call_end(self);
     if (error == KAFKA_NOT_COORDINATOR || error == KAFKA_COORDINATOR_NOT_AVAILABLE ||
         (error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS && self->key <= FETCH)) {
-        self->gateway = &world.gateways[below(GATEWAYS)];
+        do {
+            self->gateway = &world.gateways[below(GATEWAYS)];
+        } while (self->gateway == world.frozen);
         self->key = self->key == SYNC ? JOIN : self->key;
         return;
     }
@@ -521,7 +524,8 @@ static void world_begin(uint64_t seed)
 {
     memset(&world, 0, sizeof(world));
     prng_init(&world.prng, world.seed = seed);
-    world.wheel = wheel_new(world.now_ms = 1);
+    world.now_ms = 1;
+    world.lags = &world.gateways[seed % GATEWAYS];
     world.requests = request_pool_new();
     world.rosters.by_key = hash_new();
     world.session.namespace_ = span_of(seed % 2 == 0 ? "default" : "games");
@@ -538,9 +542,11 @@ static void world_begin(uint64_t seed)
     for (size_t i = 0; i < GATEWAYS; i++) {
         struct gateway *each = &world.gateways[i];
         each->frontd = (struct frontd){.catalog = catalog_new(),
+                                       .loop = (struct loop *) each,
                                        .node = i + 1,
                                        .requests = world.requests,
                                        .raftd = (struct to_raftd *) each};
+        each->wheel = wheel_new(world.now_ms);
         catalog_watched(each->frontd.catalog, 1);
         gateway_catch_up(each, 1);
         gateway_see(each, 7);
@@ -562,6 +568,7 @@ static void world_end(void)
     }
     for (size_t i = 0; i < GATEWAYS; i++) {
         catalog_destroy(&world.gateways[i].frontd.catalog);
+        wheel_destroy(&world.gateways[i].wheel);
     }
     for (size_t i = 0; i < CLIENTS; i++) {
         buf_release(&world.clients[i].others);
@@ -572,11 +579,9 @@ static void world_end(void)
     rosters_release(&world.rosters);
     request_pool_destroy(&world.requests);
     metrics_destroy(&world.metrics);
-    wheel_destroy(&world.wheel);
 }
 
-/* A gateway that `lags` gets the catalogue only when it asks. */
-static void world_step(const struct gateway *lags)
+static void world_step(void)
 {
     struct gateway *gateway = &world.gateways[below(GATEWAYS)];
     uint64_t what = below(20);
@@ -584,10 +589,15 @@ static void world_step(const struct gateway *lags)
         client_step(&world.clients[below(CLIENTS)]);
     } else if (what < 18 && world.event_count != 0) {
         event_step(below(world.event_count));
-    } else if (what == 18 && gateway != lags) {
+    } else if (what == 18 && gateway != world.lags) {
         gateway_catch_up(gateway, world.log_size);
     } else if (what == 19) {
-        (void) wheel_run(world.wheel, world.now_ms += 50);
+        world.now_ms += 50;
+        for (gateway = world.gateways; gateway < world.gateways + GATEWAYS; gateway++) {
+            if (gateway != world.frozen) {
+                (void) wheel_run(gateway->wheel, world.now_ms);
+            }
+        }
     }
 }
 
@@ -616,7 +626,7 @@ static void world_settle(void)
     }
     for (unsigned steps = 0, calm = 0; calm < 1000; steps++, calm++) {
         ck_assert_msg(steps < 50000, "seed %" PRIu64 ": the group does not settle", world.seed);
-        world_step(NULL);
+        world_step();
         for (const struct client *each = world.clients; each < world.clients + CLIENTS; each++) {
             bool works = each->key == HEARTBEAT || each->key == COMMIT;
             calm = works && (uint64_t) each->round == world.floor_round ? calm : 0;
@@ -642,7 +652,7 @@ TEST(moves_of_a_stable_group_refuse_no_commit_and_cause_no_rebalance)
             if (below(200) == 0) {
                 world_move(below(2));
             }
-            world_step(&world.gateways[seed % GATEWAYS]);
+            world_step();
         }
         world_settle();
         ck_assert_uint_gt(world.commits, commits);
@@ -664,9 +674,37 @@ TEST(moves_during_rebalances_end_well_and_no_old_member_overwrites_a_commit)
             } else if (below(150) == 0 && !client->is_calling) {
                 client->gateway = &world.gateways[below(GATEWAYS)];
             }
-            world_step(&world.gateways[seed % GATEWAYS]);
+            world_step();
         }
         world_settle();
+        world_end();
+    }
+}
+
+TEST(a_coordinator_that_misses_its_successor_overwrites_no_commit)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        world_begin(seed);
+        world_settle();
+        uint64_t round = world.floor_round;
+        struct gateway *old = world.clients[0].gateway;
+        size_t index = (size_t) (old - world.gateways);
+        world.lags = world.frozen = old;
+        for (size_t i = 0; i < GATEWAYS; i++) {
+            gateway_see(&world.gateways[i], i == index ? 0 : 7 & ~(1U << index));
+        }
+        for (struct client *each = world.clients; each < world.clients + CLIENTS; each++) {
+            if (!each->is_owner) {
+                call_end(each);
+                each->gateway = &world.gateways[(index + 1) % GATEWAYS];
+            }
+        }
+        for (unsigned step = 0; step < 10000; step++) {
+            world_step();
+        }
+        world.frozen = NULL;
+        world_settle();
+        ck_assert_uint_gt(world.floor_round, round);
         world_end();
     }
 }
@@ -686,7 +724,7 @@ TEST(a_new_coordinator_notices_a_seek)
     world.floor = 1;
     world.is_sought = true;
     while (world.is_sought) {
-        world_step(NULL);
+        world_step();
     }
     ck_assert_uint_gt(world.floor_round, (uint64_t) rounds);
     world_end();
@@ -695,6 +733,7 @@ TEST(a_new_coordinator_notices_a_seek)
 TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
 {
     world_begin(2);
+    world.lags = NULL;
     world_settle();
     for (size_t i = 0; i < CLIENTS; i++) {
         call_end(&world.clients[i]);
@@ -709,7 +748,7 @@ TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
         gateway_see(&world.gateways[i], 7 & ~(1U << (dead->frontd.node - 1)));
     }
     for (uint64_t end_ms = world.now_ms + 3 * (uint64_t) SESSION_MS; world.now_ms < end_ms;) {
-        world_step(NULL);
+        world_step();
     }
     ck_assert_uint_eq(world.rosters.bytes, 0);
     world_end();
