@@ -217,7 +217,7 @@ static void refuse_new_protocol(struct kafka_call *call)
 
 static const struct kafka_api APIS[] = {
     {8, 0, 8, 8, admin_offset_commit},      {9, 0, 8, 6, admin_offset_fetch},
-    {10, 0, 6, 3, admin_find_coordinator},  {11, 0, 7, 6, admin_join_group},
+    {10, 0, 6, 3, admin_find_coordinator},  {11, 0, 9, 6, admin_join_group},
     {12, 0, 4, 4, admin_heartbeat},         {13, 0, 5, 4, admin_leave_group},
     {14, 0, 5, 4, admin_sync_group},        {15, 0, 5, 5, admin_describe_groups},
     {16, 0, 5, 3, admin_list_groups},       {19, 0, 7, 5, admin_create_topics},

@@ -59,18 +59,21 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
     if (member == NULL) {
         struct span id = waiter->new_id != NULL ? span_of(waiter->new_id) : waiting->member;
         KAFKA_WRITE(out, PUT(I32, -1), PUT_BYTES(NULLABLE, nothing, .since = 7),
-                    PUT_BYTES(STRING, nothing), PUT_BYTES(STRING, nothing),
+                    PUT_BYTES(STRING, nothing), PUT_BYTES(STRING, nothing), PUT(I8, 0, .since = 9),
                     PUT_BYTES(STRING, error == KAFKA_UNKNOWN_MEMBER_ID ? nothing : id),
                     PUT(ARRAY, 0));
         kafka_reply(waiting->call);
         return;
     }
     const struct kafka_group *group = member->group;
-    const struct kafka_member *leader = waiter->hides_leader ? NULL : coordinator_leader(group);
+    /* Only the leader watches for new partitions. Since version 9, it can be told that it leads
+     * and must not assign (KIP-814). */
+    const struct kafka_member *leader =
+        waiter->hides_leader && out->version < 9 ? NULL : coordinator_leader(group);
     KAFKA_WRITE(out, PUT(I32, group->generation), PUT_BYTES(STRING, member->join.type, .since = 7),
                 PUT_BYTES(STRING, buf_span(&group->protocol)),
                 PUT_BYTES(STRING, span_of(leader != NULL ? leader->id : "replaced")),
-                PUT_BYTES(STRING, span_of(member->id)),
+                PUT(I8, waiter->hides_leader, .since = 9), PUT_BYTES(STRING, span_of(member->id)),
                 PUT(ARRAY, member == leader ? (int64_t) group->member_count : 0));
     if (member == leader) {
         LIST_FOREACH (&group->members, node) {
