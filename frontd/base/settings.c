@@ -50,6 +50,9 @@ static const struct conf_key keys[] = {
      "Create an unknown topic when a client asks for that, and has the right."},
     {"kafka.partitions", CONF_NUMBER, AT(kafka_partitions), "1", 1, 1000, true,
      "Number of partitions of a new topic, if the client names none."},
+    {"kafka.session_timeout", CONF_DURATION, AT(kafka_session_ms), "45s", 1000, 1800000, true,
+     "A consumer with group.protocol=consumer loses its partitions after so long without a "
+     "heartbeat."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,

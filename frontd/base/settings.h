@@ -33,6 +33,7 @@ struct settings {
     bool nats_needs_tls;
     struct gateway_settings kafka;
     uint64_t kafka_partitions;
+    uint64_t kafka_session_ms;
     bool kafka_creates_topics;
 
     uint64_t connections_max;

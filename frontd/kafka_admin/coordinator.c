@@ -69,6 +69,7 @@ static const struct named_bytes *shared_protocol(const struct kafka_group *group
 
 static void group_remove(struct kafka_group *group)
 {
+    group_forget_shares(group);
     LIST_FOREACH (&group->members, node) {
         member_remove(MEMBER_OF(node), KAFKA_NOT_COORDINATOR);
     }
@@ -153,8 +154,8 @@ static int member_touch(struct coordinator *self, const struct group_caller *who
 {
     struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
     int error = identity_error(member, who);
-    if (error != 0) {
-        return error;
+    if (error != 0 || member->group->is_incremental) {
+        return error != 0 ? error : KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation != member->group->generation) {
         return KAFKA_ILLEGAL_GENERATION;
@@ -209,7 +210,8 @@ static int join_error(const struct coordinator *self, const struct group_caller 
     }
     if (join->type.size == 0 || join->protocol_count == 0 ||
         join->protocol_count > COORDINATOR_PROTOCOLS_MAX ||
-        (group != NULL && shared_protocol(group, join, member) == NULL)) {
+        (group != NULL &&
+         (group->is_incremental || shared_protocol(group, join, member) == NULL))) {
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     }
     size_t bytes = self->bytes + join_size(join);
@@ -340,7 +342,8 @@ int coordinator_check_commit(struct coordinator *self, const struct group_caller
                              uint64_t now_ms)
 {
     struct kafka_member *member = NULL;
-    if (who->generation < 0 && coordinator_find(self, who->group) == NULL) {
+    const struct kafka_group *group = coordinator_find(self, who->group);
+    if (group != NULL ? group->is_incremental : who->generation < 0) {
         return 0;
     }
     int error = member_touch(self, who, now_ms, &member);
@@ -373,7 +376,8 @@ void coordinator_cancel(struct group_waiter *waiter, uint64_t now_ms)
 static void group_tick(struct kafka_group *group, uint64_t now_ms)
 {
     size_t count = group->member_count;
-    bool is_late = group->state != GROUP_STABLE && now_ms >= group->deadline_ms;
+    bool is_late =
+        !group->is_incremental && group->state != GROUP_STABLE && now_ms >= group->deadline_ms;
     LIST_FOREACH (&group->members, node) {
         struct kafka_member *member = MEMBER_OF(node);
         if (member->waiter == NULL && (is_late || now_ms >= member->expires_ms)) {
@@ -444,6 +448,8 @@ const struct kafka_member *coordinator_leader(const struct kafka_group *group)
 struct span coordinator_metadata(const struct kafka_member *member)
 {
     const struct named_bytes *protocol =
-        protocol_find(&member->join, buf_span(&member->group->protocol));
+        member->group->is_incremental
+            ? member->join.protocols
+            : protocol_find(&member->join, buf_span(&member->group->protocol));
     return protocol != NULL ? protocol->bytes : span_of("");
 }

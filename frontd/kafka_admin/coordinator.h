@@ -75,6 +75,12 @@ struct kafka_member {
     bool knows_id;
     int32_t epoch; /* these two belong to the consumer protocol */
     int32_t previous_epoch;
+    /* also of that protocol, but not stored; see incremental.h */
+    bool knows_epoch;
+    bool is_confirmed;        /* it has named exactly its assignment */
+    uint64_t revoke_until_ms; /* 0: it need not give up anything */
+    uint64_t revision;        /* of the catalogue in which its topics were looked up */
+    size_t load;              /* its targets, while they are chosen */
 };
 
 /* What the members of a group have last read or committed for a partition. See offsets.c. */
@@ -102,6 +108,9 @@ struct kafka_group {
     struct hash64 *positions; /* by the hash of the stream's name */
     uint64_t gather_until_ms;
     uint64_t deadline_ms; /* of a state other than stable */
+    struct share *shares; /* in order; NULL: not computed. Outdated while it is PREPARING */
+    size_t share_count;
+    size_t share_capacity;
 };
 
 struct coordinator *coordinator_new(void);
@@ -119,7 +128,8 @@ int coordinator_heartbeat(struct coordinator *self, const struct group_caller *w
                           uint64_t now_ms);
 /* A static member may be named by its instance alone. */
 int coordinator_leave(struct coordinator *self, const struct group_caller *who, uint64_t now_ms);
-/* May the caller commit offsets? Without members, anybody may who names no generation. */
+/* May the caller commit offsets? Without members, anybody may who names no generation. With
+ * the consumer protocol, incremental_check decides. */
 int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
                              uint64_t now_ms);
 /* A new one has only its key. NULL if the group has no members, or if there is no room. */

@@ -259,9 +259,9 @@ static bool filter_has(struct kafka_in *in, int16_t since, const char *word)
 
 void admin_list_groups(struct kafka_call *call)
 {
-    const struct kafka_in states = call->in;
-    (void) filter_has(&call->in, 4, ""); /* the types follow */
-    bool wants_classic = filter_has(&call->in, 5, "classic");
+    const struct kafka_in filters = call->in;
+    (void) filter_has(&call->in, 4, ""); /* are the states and the types well-formed? */
+    (void) filter_has(&call->in, 5, "");
     int error = catalog_is_known(call->frontd->catalog) ? 0 : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1),
                 PUT(I16, admin_has_rights(call) ? error : KAFKA_CLUSTER_AUTHORIZATION_FAILED));
@@ -273,12 +273,15 @@ void admin_list_groups(struct kafka_call *call)
         struct buf foreign = {0};
         foreign_name_decode(&foreign, group->name);
         struct span name = buf_span(&foreign);
-        const char *state = state_of(group);
-        struct kafka_in filter = states;
-        if (wants_classic && filter_has(&filter, 4, state) && coordinator_of(call, name)->is_self) {
+        bool is_classic = group->members == NULL || !group->members->is_incremental;
+        const char *state = is_classic ? state_of(group) : consumers_state(group->members);
+        const char *type = is_classic ? "classic" : "consumer";
+        struct kafka_in filter = filters;
+        if (filter_has(&filter, 4, state) && filter_has(&filter, 5, type) &&
+            coordinator_of(call, name)->is_self) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, type_of(group)),
                         PUT_BYTES(STRING, span_of(state), .since = 4),
-                        PUT_BYTES(STRING, span_of("classic"), .since = 5), PUT_TAGS());
+                        PUT_BYTES(STRING, span_of(type), .since = 5), PUT_TAGS());
             count++;
         }
         buf_release(&foreign);
@@ -309,7 +312,7 @@ static void members_write(struct kafka_out *out, const struct kafka_group *group
     }
 }
 
-void admin_describe_groups(struct kafka_call *call)
+static void describe(struct kafka_call *call, bool is_classic)
 {
     enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8, DELETE = 1 << 6 };
     int64_t count = 0;
@@ -319,9 +322,9 @@ void admin_describe_groups(struct kafka_call *call)
     for (int64_t i = 0; i < count; i++) {
         KAFKA_READ(&ahead, SKIP(STRING));
     }
-    KAFKA_READ(&ahead, GET(I8, &wants_operations, .since = 4));
+    KAFKA_READ(&ahead, GET(I8, &wants_operations, .since = is_classic ? 4 : 0));
     struct hash *known = groups_known(call);
-    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count));
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = is_classic), PUT(ARRAY, count));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         struct span name = {0};
         struct span native;
@@ -330,17 +333,33 @@ void admin_describe_groups(struct kafka_call *call)
         error = call->out.bytes.size > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST : error;
         const struct known_group *group = error == 0 ? hash_get(known, native) : NULL;
         bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
-        KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
-                    PUT_BYTES(STRING, span_of(state_of(group))), PUT_BYTES(STRING, type_of(group)));
-        members_write(&call->out, group != NULL ? group->members : NULL);
+        if (is_classic) {
+            KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
+                        PUT_BYTES(STRING, span_of(state_of(group))),
+                        PUT_BYTES(STRING, type_of(group)));
+            members_write(&call->out, group != NULL ? group->members : NULL);
+        } else {
+            consumers_describe(call, name, group != NULL ? group->members : NULL, error);
+            (void) hash_remove(known, native); /* it is costly: once in a request */
+        }
         /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
         int64_t operations = wants_operations || call->in.version == 3
                                  ? READ_AND_DESCRIBE | (may_delete ? DELETE : 0)
                                  : OPERATIONS_NOT_ASKED;
-        KAFKA_WRITE(&call->out, PUT(I32, operations, .since = 3), PUT_TAGS());
+        KAFKA_WRITE(&call->out, PUT(I32, operations, .since = is_classic ? 3 : 0), PUT_TAGS());
     }
     hash_destroy(&known);
     kafka_reply(call);
+}
+
+void admin_describe_groups(struct kafka_call *call)
+{
+    describe(call, true);
+}
+
+void admin_describe_consumers(struct kafka_call *call)
+{
+    describe(call, false);
 }
 
 /* --- DeleteGroups --- */

@@ -134,6 +134,13 @@ static uint64_t read_members(void *ud)
 
 /* --- for all handlers --- */
 
+struct span admin_client_host(const struct kafka_call *call)
+{
+    const char *address = call->session->address_text;
+    const char *port = strrchr(address, ':');
+    return span_make(address, port != NULL ? (size_t) (port - address) : strlen(address));
+}
+
 bool admin_has_rights(const struct kafka_call *call)
 {
     return call->session->who.verbs != 0 || call->session->who.rules != NULL;
@@ -206,27 +213,30 @@ static void describe_acls(struct kafka_call *call)
     kafka_reply(call);
 }
 
-/* ConsumerGroupHeartbeat. If it were not advertised, librdkafka would wait without a word. */
-static void refuse_new_protocol(struct kafka_call *call)
-{
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, KAFKA_UNSUPPORTED_VERSION),
-                PUT_BYTES(NULLABLE, span_of("Railgun needs group.protocol=classic")),
-                PUT(NULLABLE, 0), PUT(I32, 0), PUT(I32, 0), PUT(I8, -1));
-    kafka_reply(call);
-}
-
 static const struct kafka_api APIS[] = {
-    {8, 0, 8, 8, admin_offset_commit},      {9, 0, 8, 6, admin_offset_fetch},
-    {10, 0, 6, 3, admin_find_coordinator},  {11, 0, 9, 6, admin_join_group},
-    {12, 0, 4, 4, admin_heartbeat},         {13, 0, 5, 4, admin_leave_group},
-    {14, 0, 5, 4, admin_sync_group},        {15, 0, 5, 5, admin_describe_groups},
-    {16, 0, 5, 3, admin_list_groups},       {19, 0, 7, 5, admin_create_topics},
-    {20, 0, 6, 4, admin_delete_topics},     {21, 0, 2, 2, admin_delete_records},
-    {29, 0, 3, 2, describe_acls},           {32, 0, 4, 4, admin_describe_configs},
-    {33, 0, 2, 2, admin_alter_configs},     {35, 0, 4, 2, admin_describe_log_dirs},
-    {37, 0, 3, 2, admin_create_partitions}, {42, 0, 2, 2, admin_delete_groups},
-    {44, 0, 1, 1, admin_change_configs},    {47, 0, 0, 1, admin_offset_delete},
-    {60, 0, 1, 0, describe_cluster},        {68, 0, 1, 0, refuse_new_protocol},
+    {8, 0, 9, 8, admin_offset_commit},
+    {9, 0, 9, 6, admin_offset_fetch},
+    {10, 0, 6, 3, admin_find_coordinator},
+    {11, 0, 9, 6, admin_join_group},
+    {12, 0, 4, 4, admin_heartbeat},
+    {13, 0, 5, 4, admin_leave_group},
+    {14, 0, 5, 4, admin_sync_group},
+    {15, 0, 5, 5, admin_describe_groups},
+    {16, 0, 5, 3, admin_list_groups},
+    {19, 0, 7, 5, admin_create_topics},
+    {20, 0, 6, 4, admin_delete_topics},
+    {21, 0, 2, 2, admin_delete_records},
+    {29, 0, 3, 2, describe_acls},
+    {32, 0, 4, 4, admin_describe_configs},
+    {33, 0, 2, 2, admin_alter_configs},
+    {35, 0, 4, 2, admin_describe_log_dirs},
+    {37, 0, 3, 2, admin_create_partitions},
+    {42, 0, 2, 2, admin_delete_groups},
+    {44, 0, 1, 1, admin_change_configs},
+    {47, 0, 0, 1, admin_offset_delete},
+    {60, 0, 1, 0, describe_cluster},
+    {68, 0, 1, 0, admin_consumer_heartbeat},
+    {69, 0, 1, 0, admin_describe_consumers},
 };
 
 struct kafka_part *kafka_admin_new(struct frontd *frontd)

@@ -139,3 +139,10 @@ struct group_position *position_add(struct kafka_group *group, uint64_t key)
     }
     return position;
 }
+
+void group_forget_shares(struct kafka_group *group)
+{
+    group->coordinator->bytes -= group->share_count * SHARE_COST;
+    group->share_count = group->share_capacity = 0;
+    MEM_FREE(group->shares);
+}

@@ -6,7 +6,7 @@
 #include "frontd/kafka_admin/coordinator.h"
 
 enum { MEMBER_COST = 2048 }; /* more than the structs of a member and of its group take */
-enum { POSITION_COST = 64 };
+enum { POSITION_COST = 64, SHARE_COST = 128 };
 
 struct coordinator {
     struct hash *groups;
@@ -34,5 +34,6 @@ size_t join_size(const struct group_join *join);
 void id_make(char text[COORDINATOR_ID_SIZE], const struct group_join *join);
 /* Find or make a position, like coordinator_position. */
 struct group_position *position_add(struct kafka_group *group, uint64_t key);
+void group_forget_shares(struct kafka_group *group);
 
 #endif

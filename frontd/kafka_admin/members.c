@@ -102,9 +102,7 @@ static void join_begin(struct kafka_call *call)
         KAFKA_READ(&call->in, GET_BYTES(STRING, &protocol->name),
                    GET_BYTES(BYTES, &protocol->bytes), SKIP(TAGS));
     }
-    const char *address = call->session->address_text;
-    const char *port = strrchr(address, ':');
-    join.host = span_make(address, port != NULL ? (size_t) (port - address) : strlen(address));
+    join.host = admin_client_host(call);
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = join_done;
     int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL

@@ -14,6 +14,7 @@
 
 #include "frontd/gateway/gateway.h"
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka_admin/incremental.h"
 
 #define KEEP_FLOOR UINT64_MAX
 /* in a group_position */
@@ -145,6 +146,16 @@ static int commit_check(struct kafka_call *call, struct span *ret_native)
                                                  loop_now_ms(call->frontd->loop));
 }
 
+/* With the new protocol, the answer may differ from partition to partition. */
+static int commit_check_epoch(struct kafka_call *call, const struct partition *partition)
+{
+    const struct commit *self = call->state;
+    const struct catalog_stream *first =
+        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
+    return incremental_check(admin_coordinator(call), &self->who,
+                             first != NULL ? uuid_span(&first->id) : span_of(""), partition->index);
+}
+
 static kafka_answer_fn commit_tried;
 
 static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
@@ -172,7 +183,7 @@ static void commit_described(struct kafka_call *call, void *ud, const struct kaf
     bool has_failed = answer->error != 0 && answer->error != ERR_NOT_FOUND;
     partition->error =
         has_failed ? groups_error_of(answer->error) : commit_check(call, &partition->group);
-    if (partition->error != 0) {
+    if (partition->error != 0 || (partition->error = commit_check_epoch(call, partition)) != 0) {
         return;
     }
     const struct group_position *known = position_of(call, partition);
@@ -252,8 +263,9 @@ static void commit_recheck(struct kafka_call *call)
     int error = call->is_catalog_confirmed ? commit_check(call, &native)
                                            : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     for (const struct recheck *each = self->rechecks; each != NULL; each = each->next) {
-        each->partition->error = error;
-        if (error == 0) { /* logd begins a group that was never used at the wanted floor */
+        each->partition->error = error != 0 ? error : commit_check_epoch(call, each->partition);
+        if (each->partition->error ==
+            0) { /* logd begins a group that was never used at the wanted floor */
             commit_try(call, each->partition,
                        each->floor == UNKNOWN ? (uint64_t) each->partition->number : each->floor);
         }
@@ -283,7 +295,7 @@ static void commit_all(struct kafka_call *call)
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;
-        if (each->error == 0) {
+        if (each->error == 0 && (each->error = commit_check_epoch(call, each)) == 0) {
             commit_begin(call, each);
         }
     }
@@ -429,10 +441,17 @@ static void fetch_begin(struct kafka_call *call)
         struct fetched_group *group = *link = KAFKA_NEW(call, 1, struct fetched_group);
         struct span native = {0};
         link = &group->next;
-        KAFKA_READ(&call->in, GET_BYTES(STRING, &group->name));
+        struct group_caller who = {.generation = -1};
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &group->name),
+                   GET_BYTES(NULLABLE, &who.member, .since = 9),
+                   GET(I32, &who.generation, .since = 9));
+        who.group = group->name;
         bool wants_all = !partitions_read(call, &group->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
         group->error = groups_check(call, group->name, &native);
+        if (group->error == 0 && who.generation >= 0 && call->is_catalog_confirmed) {
+            group->error = incremental_check(admin_coordinator(call), &who, span_of(""), 0);
+        }
         if (wants_all && group->error == 0 && !call->is_catalog_confirmed) {
             group->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
         } else if (wants_all && group->error == 0) {

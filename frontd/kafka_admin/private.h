@@ -16,6 +16,8 @@ enum {
 /* The coordinator of the client's namespace. Valid during this turn. */
 struct coordinator *admin_coordinator(const struct kafka_call *call);
 struct handover *admin_handover(const struct kafka_call *call);
+/* The client's address without its port. */
+struct span admin_client_host(const struct kafka_call *call);
 /* False for a client that had to log in and did not. */
 bool admin_has_rights(const struct kafka_call *call);
 bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
@@ -80,6 +82,14 @@ int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */
 int groups_error_of(int error);
 
+/* --- consumers.c --- */
+
+/* The state of a group with the new protocol, as Kafka names it. */
+const char *consumers_state(const struct kafka_group *group);
+/* Write a group of ConsumerGroupDescribe, up to its operations. `group` may be NULL. */
+void consumers_describe(struct kafka_call *call, struct span name, const struct kafka_group *group,
+                        int error);
+
 /* --- settings.c --- */
 
 /* A topic's settings are lines of the form name=value. */
@@ -100,6 +110,7 @@ void settings_write_created(struct kafka_call *call, const struct catalog_stream
 
 kafka_step_fn admin_find_coordinator, admin_list_groups, admin_describe_groups, admin_delete_groups;
 kafka_step_fn admin_join_group, admin_sync_group, admin_heartbeat, admin_leave_group;
+kafka_step_fn admin_consumer_heartbeat, admin_describe_consumers;
 kafka_step_fn admin_offset_commit, admin_offset_fetch, admin_offset_delete;
 kafka_step_fn admin_create_topics, admin_create_partitions, admin_delete_topics;
 kafka_step_fn admin_alter_configs, admin_change_configs, admin_describe_configs;

@@ -38,6 +38,14 @@ def node_command(file: str) -> list[str]:
     return ["node", str(HERE / file)]
 
 
+def newest_kafka_python() -> Path:
+    """Return a Python whose confluent_kafka has group.protocol=consumer, or raise Skipped."""
+    python = Path(os.environ.get("KAFKA_CONDA", HERE.parent.parent / "build/conda"), "bin/python")
+    if not python.exists():
+        raise Skipped("no new librdkafka: tests/lib/deps.sh installs it if micromamba exists")
+    return python
+
+
 def build_dir() -> Path:
     """Return the folder of the build under test."""
     return Path(sys.argv[1]).resolve()

@@ -137,8 +137,6 @@ def test_an_offset_beyond_the_end_is_kept(node: Node) -> None:
 
 def test_requests_that_are_not_supported_are_refused_or_logged(node: Node) -> None:
     client = Client(node)
-    client.send_bytes(68, 1, b"\0")
-    assert b"\0\x23%Railgun needs group.protocol=classic" in client.receive_bytes()
     client.send_bytes(1, 99, b"")
     assert client.input.read(1) == b"" and "key=1 version=99" in node.log()
 

@@ -39,6 +39,15 @@ from_npm() {
         [ "$purpose" = check ] || return 1
     done
 }
+# Debian's librdkafka lacks Kafka's new consumer protocol. One attempt is made for each build folder.
+if [ "$purpose" = check ] || [ "$purpose" = lint ]; then
+    if [ -z "${KAFKA_CONDA:-}" ] && [ ! -e build/conda.log ] && command -v micromamba > /dev/null; then
+        mkdir -p build
+        timeout 300 micromamba create -y -p "$PWD/build/conda" --override-channels -c conda-forge \
+            'python-confluent-kafka>=2.12' > build/conda.log 2>&1 ||
+            { rm -rf build/conda; echo "no new librdkafka (build/conda.log): its tests are skipped" >&2; }
+    fi
+fi
 missing=
 for package in $packages; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2> /dev/null || true)

@@ -1,0 +1,295 @@
+/* consumers: ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848), between the wire, the
+ * catalogue and the rules in incremental.c. A member gets only topics that its user may see. */
+#include "frontd/kafka_admin/private.h"
+
+#include "common/base/minmax.h"
+#include "common/run/loop.h"
+#include "common/wire/pb.h"
+
+#include "frontd/kafka_admin/incremental.h"
+#include "frontd/kafka_admin/pattern.h"
+
+enum {
+    INTERVAL_MS = 2000,          /* of heartbeats; librdkafka also waits only so long for a reply */
+    PATTERN_WORK_MAX = 30000000, /* steps for all topics */
+};
+
+struct heartbeat {
+    struct group_caller who;
+    struct group_join join; /* what is null has not changed */
+    struct kafka_in owned;
+    bool has_owned;
+    struct kafka_out names, sizes; /* JOIN_TOPICS and JOIN_SIZES */
+    struct hash *found;            /* the topics in them */
+    const char *problem;
+};
+
+/* --- ConsumerGroupHeartbeat --- */
+
+static int refuse(struct heartbeat *self, int error, const char *problem)
+{
+    self->problem = problem;
+    return error;
+}
+
+static int heartbeat_read(struct kafka_call *call, struct heartbeat *self)
+{
+    struct group_caller *who = &self->who;
+    struct named_bytes *parts = self->join.protocols;
+    struct kafka_in *in = &call->in;
+    int64_t names = 0;
+    int64_t topics = 0;
+    int64_t count = 0;
+    KAFKA_READ(in, GET_BYTES(STRING, &who->group), GET_BYTES(STRING, &who->member),
+               GET(I32, &who->generation), GET_BYTES(NULLABLE, &who->instance),
+               GET_BYTES(NULLABLE, &parts[JOIN_SIZES].name), GET(I32, &self->join.rebalance_ms));
+    struct span list = in->rest;
+    KAFKA_READ(in, GET(ARRAY, &names));
+    for (int64_t i = 0; i < names; i++) {
+        struct span name = {0};
+        KAFKA_READ(in, GET_BYTES(STRING, &name));
+        in->is_bad |= name.data == NULL;
+    }
+    if (names >= 0 || who->generation == EPOCH_JOINS) {
+        list.size -= in->rest.size;
+        parts[JOIN_WANTED].bytes = names > 0 ? list : span_of("\1"); /* an empty array */
+    }
+    KAFKA_READ(in, GET_BYTES(NULLABLE, &parts[JOIN_WANTED].name, .since = 1),
+               GET_BYTES(NULLABLE, &parts[JOIN_TOPICS].name));
+    self->owned = *in;
+    KAFKA_READ(in, GET(ARRAY, &topics));
+    self->has_owned = topics >= 0;
+    for (int64_t i = 0; i < topics; i++) {
+        KAFKA_READ(in, SKIP(UUID), GET(ARRAY, &count));
+        (void) kafka_take(in, 4 * (uint64_t) count);
+        KAFKA_READ(in, SKIP(TAGS));
+    }
+    if (who->member.size == 0 && who->generation == EPOCH_JOINS && in->version == 0) {
+        char *id = KAFKA_NEW(call, UUID_TEXT_SIZE, char);
+        const struct uuid random = uuid_random();
+        uuid_format(&random, id);
+        who->member = span_of(id);
+    }
+    struct span assignor = parts[JOIN_TOPICS].name;
+    if (who->group.size == 0 || who->member.size == 0 || who->member.size >= COORDINATOR_ID_SIZE ||
+        !pb_is_text(who->member) ||
+        who->generation < (who->instance.size != 0 ? EPOCH_AWAY : EPOCH_LEAVES)) {
+        return refuse(self, KAFKA_INVALID_REQUEST,
+                      "the group, the member ID or the epoch is not valid");
+    }
+    if (who->generation == EPOCH_JOINS && (self->join.rebalance_ms < 0 || topics != 0 ||
+                                           (names < 0 && parts[JOIN_WANTED].name.data == NULL))) {
+        return refuse(self, KAFKA_INVALID_REQUEST,
+                      "a member joins with a rebalance timeout, a subscription and no partitions");
+    }
+    return assignor.data == NULL || span_is(assignor, "uniform") || span_is(assignor, "range")
+               ? 0
+               : refuse(self, KAFKA_UNSUPPORTED_ASSIGNOR, "the assignors are uniform and range");
+}
+
+static void topic_add(struct heartbeat *self, const struct catalog_stream *first)
+{
+    if (hash_put(self->found, first->name, self) == NULL) {
+        KAFKA_WRITE(&self->names, PUT_BYTES(STRING, first->name));
+        KAFKA_WRITE(&self->sizes, PUT_BYTES(UUID, uuid_span(&first->id)),
+                    PUT(I32, kafka_partition_count(first)));
+    }
+}
+
+/* Look up the subscription in the catalogue. A forbidden name is refused only if it `is_sent`. */
+static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_sent)
+{
+    struct named_bytes *parts = self->join.protocols;
+    struct kafka_in in = {.rest = parts[JOIN_WANTED].bytes, .is_flexible = true};
+    const struct catalog_stream *first = NULL;
+    struct span name = {0};
+    int64_t count = 0;
+    uint64_t work = 0;
+    self->found = hash_new();
+    KAFKA_WRITE(&self->names, PUT(I16, 0));
+    size_t begin = kafka_begin_array(&self->names);
+    for (KAFKA_READ(&in, GET(ARRAY, &count)); count > 0; count--) {
+        KAFKA_READ(&in, GET_BYTES(STRING, &name));
+        enum kafka_error error = kafka_find_partition(call, name, 0, &first);
+        if (error == KAFKA_OK) {
+            topic_add(self, first);
+        } else if (error == KAFKA_TOPIC_AUTHORIZATION_FAILED && is_sent) {
+            return refuse(self, error, "the user may not see a topic of the subscription");
+        }
+    }
+    if (parts[JOIN_WANTED].name.size != 0) {
+        struct pattern *pattern = pattern_new(parts[JOIN_WANTED].name);
+        if (pattern == NULL) {
+            return refuse(self, KAFKA_INVALID_REGULAR_EXPRESSION,
+                          "the pattern is not valid, or too large");
+        }
+        for (first = kafka_next_topic(call, span_of("")); first != NULL && work <= PATTERN_WORK_MAX;
+             first = kafka_next_topic(call, first->name)) {
+            if (pattern_matches(pattern, first->name, &work)) {
+                topic_add(self, first);
+            }
+        }
+        pattern_destroy(&pattern);
+    }
+    kafka_end_array(&self->names, begin, (int64_t) hash_count(self->found));
+    KAFKA_WRITE(&self->names, PUT(BYTES, 0));
+    parts[JOIN_TOPICS].bytes = buf_span(&self->names.bytes);
+    parts[JOIN_SIZES].bytes = buf_span(&self->sizes.bytes);
+    return work <= PATTERN_WORK_MAX ? 0
+                                    : refuse(self, KAFKA_INVALID_REGULAR_EXPRESSION,
+                                             "the pattern takes too long for so many topics");
+}
+
+static int heartbeat_apply(struct kafka_call *call, struct heartbeat *self,
+                           struct kafka_member **ret_member)
+{
+    struct coordinator *coordinator = admin_coordinator(call);
+    struct group_join *join = &self->join;
+    struct kafka_member *known = NULL;
+    struct span native;
+    int error = groups_check_caller(call, &self->who, &native);
+    error = error != 0 ? error : incremental_find(coordinator, &self->who, &known);
+    if (error != 0) {
+        int denial = groups_check_member(call, &self->who);
+        error = denial != 0 ? denial : error;
+        return refuse(self, error,
+                      error == KAFKA_GROUP_ID_NOT_FOUND
+                          ? "the group has members with the classic protocol"
+                          : NULL);
+    }
+    bool has_names = join->protocols[JOIN_WANTED].bytes.data != NULL;
+    uint64_t revision = catalog_revision(call->frontd->catalog);
+    bool looks = known == NULL || known->revision != revision || has_names ||
+                 join->protocols[JOIN_WANTED].name.data != NULL;
+    join->instance = known != NULL ? known->join.instance : self->who.instance;
+    for (size_t i = 0; known != NULL && self->who.generation != EPOCH_JOINS && i < JOIN_PARTS;
+         i++) {
+        struct named_bytes *part = &join->protocols[i];
+        part->name = part->name.data != NULL ? part->name : known->join.protocols[i].name;
+        part->bytes = part->bytes.data != NULL ? part->bytes : known->join.protocols[i].bytes;
+        join->rebalance_ms =
+            join->rebalance_ms >= 0 ? join->rebalance_ms : known->join.rebalance_ms;
+    }
+    if (looks || self->who.generation < 0) {
+        error = groups_check_member(call, &self->who);
+        error = error != 0 || self->who.generation < 0 ? error : topics_find(call, self, has_names);
+    }
+    error = error != 0 ? error
+                       : incremental_heartbeat(coordinator, &self->who, join, self->owned,
+                                               loop_now_ms(call->frontd->loop), ret_member);
+    if (*ret_member != NULL) {
+        (*ret_member)->revision = revision;
+    }
+    return error;
+}
+
+static void heartbeat_fail(struct kafka_call *call, int error)
+{
+    const char *problem = ((const struct heartbeat *) call->state)->problem;
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, error),
+                PUT_BYTES(NULLABLE, problem != NULL ? span_of(problem) : (struct span){0}),
+                PUT(NULLABLE, 0), PUT(I32, 0), PUT(I32, 0), PUT(I8, -1));
+    kafka_reply(call);
+}
+
+static void heartbeat_begin(struct kafka_call *call)
+{
+    struct heartbeat *self = call->state;
+    struct kafka_member *member = NULL;
+    size_t begin = call->out.bytes.size;
+    int error = heartbeat_apply(call, self, &member);
+    hash_destroy(&self->found);
+    buf_release(&self->names.bytes);
+    buf_release(&self->sizes.bytes);
+    if (error != 0) {
+        heartbeat_fail(call, error);
+        return;
+    }
+    bool assigns = member != NULL && (self->has_owned || !member->is_confirmed);
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0),
+                PUT_BYTES(STRING, self->who.member),
+                PUT(I32, member != NULL ? member->epoch : self->who.generation),
+                PUT(I32, (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4)),
+                PUT(I8, assigns ? 1 : -1));
+    if (assigns) {
+        incremental_write(&call->out, member, WITH_IDS);
+        KAFKA_WRITE(&call->out, PUT_TAGS());
+    }
+    /* The next coordinator must also know of a leave, or it would refuse a static member's return. */
+    if (assigns || member == NULL || !member->knows_epoch) {
+        handover_reply(admin_handover(call), self->who.group, call, begin, heartbeat_fail);
+    } else {
+        kafka_reply(call);
+    }
+}
+
+void admin_consumer_heartbeat(struct kafka_call *call)
+{
+    struct heartbeat *self = call->state = KAFKA_NEW(call, 1, struct heartbeat);
+    self->join =
+        (struct group_join){.client = call->client_id,
+                            .host = admin_client_host(call),
+                            .type = span_of("consumer"),
+                            .session_ms = (int64_t) call->frontd->settings->kafka_session_ms,
+                            .protocol_count = JOIN_PARTS};
+    int error = heartbeat_read(call, self);
+    if (error != 0) {
+        heartbeat_fail(call, error);
+    } else {
+        groups_await(call, &self->who, heartbeat_begin);
+    }
+}
+
+/* --- ConsumerGroupDescribe --- */
+
+static struct span null_if_empty(struct span text)
+{
+    return text.size != 0 ? text : (struct span){0};
+}
+
+static void member_write(struct kafka_out *out, const struct kafka_member *member)
+{
+    const struct group_join *join = &member->join;
+    const struct named_bytes *wanted = &join->protocols[JOIN_WANTED];
+    KAFKA_WRITE(out, PUT_BYTES(STRING, span_of(member->id)),
+                PUT_BYTES(NULLABLE, null_if_empty(join->instance)),
+                PUT_BYTES(NULLABLE, null_if_empty(join->protocols[JOIN_SIZES].name)),
+                PUT(I32, member->epoch), PUT_BYTES(STRING, join->client),
+                PUT_BYTES(STRING, join->host));
+    buf_append(&out->bytes, wanted->bytes);
+    KAFKA_WRITE(out, PUT_BYTES(NULLABLE, null_if_empty(wanted->name)));
+    incremental_write(out, member, WITH_IDS | WITH_NAMES);
+    KAFKA_WRITE(out, PUT_TAGS());
+    incremental_write(out, member, WITH_IDS | WITH_NAMES | OF_TARGETS);
+    KAFKA_WRITE(out, PUT_TAGS(), PUT(I8, 1, .since = 1), PUT_TAGS());
+}
+
+void consumers_describe(struct kafka_call *call, struct span name, const struct kafka_group *group,
+                        int error)
+{
+    static const struct kafka_group none = {0};
+    error =
+        error == 0 && (group == NULL || !group->is_incremental) ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    if (error != 0) {
+        group = &none;
+    } else {
+        incremental_plan(admin_coordinator(call), name);
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(NULLABLE, 0), PUT_BYTES(STRING, name),
+                PUT_BYTES(STRING, span_of(error == 0 ? consumers_state(group) : "")),
+                PUT(I32, group->generation), PUT(I32, group->generation),
+                PUT_BYTES(STRING, buf_span(&group->protocol)),
+                PUT(ARRAY, (int64_t) group->member_count));
+    if (error == 0) {
+        LIST_FOREACH (&group->members, node) {
+            member_write(&call->out, LIST_ENTRY(node, struct kafka_member, link));
+        }
+    }
+}
+
+const char *consumers_state(const struct kafka_group *group)
+{
+    return group->state == GROUP_STABLE       ? "Stable"
+           : group->state == GROUP_COMPLETING ? "Reconciling"
+                                              : "Assigning";
+}
