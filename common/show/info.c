@@ -357,6 +357,9 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
             out, "push_error_time",
             span_of(info->push_error_us != 0 ? output_time_us(info->push_error_us, human) : ""));
         output_number(out, "push_secrets", info->push_secrets);
+        output_text(out, "push_headers",
+                    span_of(info->push_headers != NULL ? info->push_headers : ""));
+        output_number(out, "push_lost", info->push_lost);
     }
     output_number(out, "floor", info->floor);
     if (info->note.len != 0) {

@@ -8,9 +8,11 @@
 #include "common/show/info.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
 #include "frontd/api/spec.h"
+#include "frontd/catalog/catalog.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
@@ -119,6 +121,54 @@ static bool only_creates(const struct web_call *call)
     return web_header_has(call, "If-None-Match", "*");
 }
 
+/* A push gets a secret from here if it asks for a new one, or if it is new and has none. `ud` keeps
+ * it for the answer. */
+static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct buf *message)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    const struct catalog_stream *stream =
+        catalog_find_stream(catalog, call->session->namespace_, span_of(web_param(call, "stream")));
+    bool is_new = stream == NULL ||
+                  catalog_find_group(catalog, stream, span_of(web_param(call, "group"))) == NULL;
+    bool is_check =
+        pb_find_varint(buf_span(message), ENSURE__MODE) == RAILGUN__ENSURE__MODE__MODE_CHECK;
+    const char *given = spec->push->secret;
+    if (given != NULL ? strcmp(given, "new") != 0 : !is_new || is_check) {
+        return;
+    }
+    struct buf *secret = call->ud = MEM_NEW(struct buf);
+    struct buf problem = {0};
+    push_secret_make(secret);
+    (void) setting_put(&spec->base, "push.secret", buf_text(secret), &problem); /* any text fits */
+    if (given == NULL) { /* never replace the secret of a push that was made just now */
+        pb_append_varint(message, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
+    }
+    if (is_check) {
+        buf_erase(secret);
+    }
+}
+
+static void put_secret(struct output *out, const struct buf *secret, const Railgun__EnsureOk *ok)
+{
+    bool is_stored = ok->result == RAILGUN__ENSURE_OK__RESULT__CREATED ||
+                     ok->result == RAILGUN__ENSURE_OK__RESULT__UPDATED;
+    for (size_t i = 0; i < ok->n_diff; i++) {
+        is_stored = is_stored && (strcmp(ok->diff[i]->path, "push.secret") != 0 ||
+                                  strcmp(ok->diff[i]->effect, "locked") != 0);
+    }
+    if (is_stored && secret != NULL && secret->size != 0) {
+        output_text(out, "secret", buf_span(secret));
+    }
+}
+
+static void ensure_end(struct web_call *call)
+{
+    if (call->ud != NULL) {
+        buf_erase(call->ud);
+        mem_free(call->ud);
+    }
+}
+
 static void ensured(struct web_call *call, const struct web_answer *answer)
 {
     static const char *const results[] = {"unknown", "created",       "unchanged",
@@ -143,6 +193,7 @@ static void ensured(struct web_call *call, const struct web_answer *answer)
         output_object(out, NULL);
         put_names(out, call, results[result]);
         output_number(out, "version", ok->version);
+        put_secret(out, call->ud, ok);
         if (ok->has_stream_id) {
             ensure_put_stream_id(out, ok->stream_id);
         }
@@ -182,7 +233,7 @@ static bool read_ensure(struct web_call *call, struct buf *out)
 
 static void ensure(struct web_call *call)
 {
-    static const struct web_events events = {.on_answer = ensured};
+    static const struct web_events events = {.on_answer = ensured, .on_end = ensure_end};
     bool is_group = web_param(call, "group") != NULL;
     struct buf message = {0};
     struct buf problem = {0};
@@ -192,6 +243,9 @@ static void ensure(struct web_call *call)
     if (api_spec_read(call->body, spec, &problem) != 0) {
         web_fail(call, ERR_BAD_CONFIG, buf_text(&problem));
     } else if (read_ensure(call, &message)) {
+        if (is_group && ((Railgun__GroupSpec *) spec)->push != NULL) {
+            make_secret(call, (Railgun__GroupSpec *) spec, &message);
+        }
         size_t begin = pb_begin(&message, is_group ? ENSURE__GROUP_SPEC : ENSURE__STREAM);
         scan_pack(&message, spec);
         pb_end(&message, begin);

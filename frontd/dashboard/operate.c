@@ -219,6 +219,11 @@ static void post_pause(struct web_call *call)
 static void post_resume(struct web_call *call)
 {
     struct buf body = {0};
+    bool accepts_loss = false;
+    if (!web_param_flag(call, "accept_loss", &accepts_loss)) {
+        return;
+    }
+    pb_append_varint(&body, GROUP_CONTROL__ACCEPT_LOSS, accepts_loss);
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__RESUME);
     ask_group(call, BODY(GROUP_CONTROL), &body);
 }
@@ -353,7 +358,7 @@ static const struct web_route routes[] = {
     {"POST", "/v1/streams/{stream}/purge", post_purge, "before stream_id", 0},
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},
-    {"POST", GROUP "/resume", post_resume, NULL, 0},
+    {"POST", GROUP "/resume", post_resume, "accept_loss", 0},
     {"POST", GROUP "/seek", post_seek, "to", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},

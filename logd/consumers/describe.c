@@ -7,6 +7,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/private.h"
+#include "logd/consumers/push_report.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 
@@ -127,7 +128,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
     pb_append_varint(item, LIST_ITEM__MEMBERS,
                      hosted != NULL ? group_member_count(hosted->group) : 0);
     if (hosted != NULL) {
-        push_report_append_item(&hosted->push, hosted->group, item);
+        push_report_append_item(hosted->group, item);
     }
 }
 
@@ -211,7 +212,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
     info_append_note(meta, buf_span(&state->note), numbers.floor - state->gap_records);
-    push_report_append_info(&hosted->push, hosted->group, meta);
+    push_report_append_info(hosted->group, meta);
 }
 
 void groups_handle_info(struct groups *self, struct bus_message *message)

@@ -6,7 +6,6 @@
 #include "common/base/list.h"
 #include "common/run/log.h"
 #include "logd/base/retry.h"
-#include "logd/consumers/push_report.h"
 #include "logd/consumers/txn.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
@@ -76,7 +75,6 @@ struct hosted {
     uint64_t
         unsure_from; /* recovery has missed an entry: seek back to this offset; 0: it has not */
     struct group_changes changes; /* used while an entry is built */
-    struct push_report push;
 };
 
 /* A Comeback of client.proto. */

@@ -74,9 +74,8 @@ static struct span state_of(struct group *group)
                                                     : "running");
 }
 
-void push_report_append_info(const struct push_report *self, struct group *group, struct buf *out)
+void push_report_append_info(struct group *group, struct buf *out)
 {
-    (void) self;
     struct span report = push_report_of(group);
     if (group_replicated(group)->limits.is_push) {
         pb_append_bytes(out, GROUP_INFO__PUSH_STATE, state_of(group));
@@ -92,9 +91,8 @@ void push_report_append_info(const struct push_report *self, struct group *group
     }
 }
 
-void push_report_append_item(const struct push_report *self, struct group *group, struct buf *out)
+void push_report_append_item(struct group *group, struct buf *out)
 {
-    (void) self;
     if (group_replicated(group)->limits.is_push) {
         pb_append_bytes(out, LIST_ITEM__PUSH_STATE, state_of(group));
     }

@@ -8,9 +8,6 @@
 #include "common/base/buf.h"
 
 struct group;
-struct push_report {
-    char unused;
-};
 
 /* Store a PushReport. */
 void push_report_take(struct group *group, struct span message);
@@ -23,7 +20,7 @@ uint64_t push_report_lost(struct group *group);
 void push_report_accept_loss(struct group *group);
 
 /* Append the fields of a GroupInfo or a ListItem, if the group is a push. */
-void push_report_append_info(const struct push_report *self, struct group *group, struct buf *out);
-void push_report_append_item(const struct push_report *self, struct group *group, struct buf *out);
+void push_report_append_info(struct group *group, struct buf *out);
+void push_report_append_item(struct group *group, struct buf *out);
 
 #endif

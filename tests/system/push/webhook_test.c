@@ -62,6 +62,26 @@ TEST_WITH(site, secret_headers_go_only_to_the_url_for_which_they_were_given)
     ck_assert(!site_got(site, "s3cr3t"));
 }
 
+TEST_WITH(site, a_push_is_made_retried_and_given_a_new_secret_over_http)
+{
+    RUN(API "put() { curl -sS -X PUT -d \"{\\\"backoff\\\": \\\"1h\\\", \\\"push\\\": "
+            "  {\\\"url\\\": \\\"$URL\\\", $2}}\" $API/groups/shop$1; }; "
+            "put '' '\"headers\": {\"A\": \"1\\nB: 2\"}' | grep BAD_CONFIG; "
+            "put '' '\"headers\": {\"X-Token\": \"abc\"}' | grep whsec_; "
+            "put '' '\"format\": \"batch\"' > $D/again; grep unchanged $D/again; "
+            "put '' '\"secret\": \"new\"' >> $D/again; ends 1 grep whsec_ $D/again; "
+            "put '?version=2' '\"secret\": \"new\"' | grep whsec_; "
+            "curl $API/groups/shop | grep '\"push_headers\": \"X-Token\"'");
+    node_restart(site->node, NODE_PUSHD); /* so that no change ends the back-off */
+    RUN("$A pub orders one");
+    TAKE(1, 2, 1);
+    ck_assert(site_got(site, "\nX-Token: abc\r"));
+    site_answer(site, "500", "");
+    WAIT_INFO("\"next_try\": \"2");
+    RUN(API "curl -f -X POST $API/groups/shop/resume?accept_loss=true");
+    TAKE(1, 2, 1);
+}
+
 TEST_WITH(site, a_rate_limit_slows_a_push_down_and_makes_no_dead_letters)
 {
     RUN("$A pub orders one; "
