@@ -14,6 +14,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/neighbours/neighbours.h"
+#include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
@@ -41,6 +42,8 @@ struct sample {
     unsigned open;      /* answers that are still to come */
     struct buf daemons; /* a NodeInfo */
     struct buf items;   /* pairs of fields 1: a LogCount, and the ListItem that answers it */
+    struct buf topics;  /* as describe_exchange_append_all writes them */
+    uint64_t frontds;   /* those that have added to `topics` */
 };
 
 struct history {
@@ -57,6 +60,8 @@ static void sample_clear(struct sample *self)
     self->at_ms = 0;
     buf_release(&self->daemons);
     buf_release(&self->items);
+    buf_release(&self->topics);
+    self->frontds = 0;
 }
 
 static bool is_graphed(const struct pb_field *field)
@@ -107,6 +112,17 @@ static void part_done(struct request *part, enum bus_outcome outcome,
     }
 }
 
+static void topics_done(struct request *part, enum bus_outcome outcome,
+                        const struct bus_message *reply)
+{
+    struct sample *sample = part->ud;
+    sample->open--;
+    if (outcome == BUS_OK && reply->status == 0) {
+        buf_append(&sample->topics, reply->meta);
+        sample->frontds++;
+    }
+}
+
 static struct request *part_new(struct frontd *frontd, struct sample *sample, uint32_t node)
 {
     struct request *part = request_take(frontd->requests);
@@ -152,11 +168,17 @@ static void ask_frontds(struct frontd *frontd, struct sample *sample)
     describe_node_own_status(&own, frontd);
     add_daemon(&sample->daemons, frontd->node, pb_find_bytes(buf_span(&own), NODE_INFO__DAEMONS));
     buf_release(&own);
+    describe_exchange_append_all(&sample->topics, frontd);
+    sample->frontds++;
     int number = 0;
     for (unsigned at = 0; (number = neighbours_next(frontd->neighbours, &at)) >= 0;) {
         uint32_t node = name_node(numbers_name(&frontd->frontds, (unsigned) number));
         neighbours_ask(frontd->neighbours, (unsigned) number, part_new(frontd, sample, node),
                        RAILGUN__BUS_TYPE__BUS_STATUS, (struct span){0}, NULL, ASK_MS);
+        struct request *part = part_new(frontd, sample, node);
+        part->done = topics_done;
+        neighbours_ask(frontd->neighbours, (unsigned) number, part, RAILGUN__BUS_TYPE__BUS_ES_INFO,
+                       (struct span){0}, NULL, ASK_MS);
     }
 }
 
@@ -212,35 +234,61 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 /* --- the routes --- */
 
-/* The ListItem that answers `wanted`; empty: there is none. */
-static struct span item_of(const struct sample *sample, struct span wanted)
+/* Append the ListItem that answers the LogCount `wanted`, if there is one. */
+static void put_item(struct buf *out, const struct sample *sample, struct span wanted)
 {
     struct span rest = buf_span(&sample->items);
     struct span question;
     struct span item;
     while (pb_next_bytes(&rest, 1, &question) && pb_next_bytes(&rest, 1, &item)) {
         if (span_equal(question, wanted)) {
-            return item;
+            buf_append(out, item);
+            return;
         }
     }
-    return (struct span){0};
 }
 
-/* `wanted` is a LogCount; empty: the daemons. */
-static void respond(struct web_call *call, struct span wanted)
+/* Append an ExchangeInfo with the sums of all frontds. */
+static void put_exchange(struct buf *out, const struct sample *sample, struct span wanted)
+{
+    static const uint32_t fields[] = {EXCHANGE_INFO__PUBLISHED, EXCHANGE_INFO__DELIVERED,
+                                      EXCHANGE_INFO__DROPPED};
+    struct span name;
+    struct span info;
+    for (size_t i = 0; sample->frontds != 0 && i < sizeof(fields) / sizeof(fields[0]); i++) {
+        uint64_t sum = 0;
+        for (struct span rest = buf_span(&sample->topics);
+             pb_next_bytes(&rest, 1, &name) && pb_next_bytes(&rest, 1, &info);) {
+            sum += span_equal(name, wanted) ? pb_find_varint(info, fields[i]) : 0;
+        }
+        pb_append_varint(out, fields[i], sum);
+    }
+    pb_append_varint(out, EXCHANGE_INFO__FRONTDS, sample->frontds);
+}
+
+static void put_daemons(struct buf *out, const struct sample *sample, struct span wanted)
+{
+    (void) wanted;
+    buf_append(out, buf_span(&sample->daemons));
+}
+
+/* `put` appends what a sample has about `wanted`, as a message of this type. */
+static void respond(struct web_call *call, const ProtobufCMessageDescriptor *type,
+                    void (*put)(struct buf *, const struct sample *, struct span),
+                    struct span wanted)
 {
     const struct history *self = call->part;
-    const ProtobufCMessageDescriptor *type =
-        wanted.size != 0 ? &railgun__list_item__descriptor : &railgun__node_info__descriptor;
+    struct buf body = {0};
     const char *before = "";
     struct buf out = {0};
     buf_append_text(&out, "{\"samples\": [");
     for (uint64_t i = 0; i < SAMPLES; i++) {
         const struct sample *sample = &self->ring[(self->count + i) % SAMPLES];
-        struct span body = wanted.size != 0 ? item_of(sample, wanted) : buf_span(&sample->daemons);
         ProtobufCMessage *numbers = NULL;
+        buf_reset(&body);
+        put(&body, sample, wanted);
         if (sample->at_ms != 0 && sample->open == 0 &&
-            scan_unpack(body, type, NULL, &numbers) == 0) {
+            scan_unpack(buf_span(&body), type, NULL, &numbers) == 0) {
             buf_printf(&out, "%s\n{\"age_ms\": %" PRIu64 ", \"numbers\": ", before,
                        loop_now_ms(call->frontd->loop) - sample->at_ms);
             message_json(&out, numbers);
@@ -252,6 +300,7 @@ static void respond(struct web_call *call, struct span wanted)
     buf_append_text(&out, "]}\n");
     web_respond(call, 200, WEB_JSON, buf_span(&out));
     buf_release(&out);
+    buf_release(&body);
 }
 
 static void deny(struct web_call *call, const char *reason)
@@ -265,7 +314,7 @@ static void get_of_daemons(struct web_call *call)
     if ((call->session->who.verbs & ACCESS_OPERATE) == 0) {
         deny(call, "the history of the daemons needs the role operator");
     } else {
-        respond(call, (struct span){0});
+        respond(call, &railgun__node_info__descriptor, put_daemons, (struct span){0});
     }
 }
 
@@ -287,9 +336,21 @@ static void get_of_stream_or_group(struct web_call *call)
     } else {
         struct buf question = {0};
         put_question(&question, stream->log_group, group != NULL ? group->group_id : 0);
-        respond(call, pb_find_bytes(buf_span(&question), LOG_COUNTS__ITEMS));
+        respond(call, &railgun__list_item__descriptor, put_item,
+                pb_find_bytes(buf_span(&question), LOG_COUNTS__ITEMS));
         buf_release(&question);
     }
+}
+
+/* Every user of a namespace may describe its exchanges. */
+static void get_of_topics(struct web_call *call)
+{
+    const char *exchange = web_param(call, "exchange");
+    struct buf name = {0};
+    buf_append(&name, call->session->namespace_);
+    buf_printf(&name, "/%s", exchange != NULL ? exchange : "");
+    respond(call, &railgun__exchange_info__descriptor, put_exchange, buf_span(&name));
+    buf_release(&name);
 }
 
 static void *history_open(struct frontd *frontd)
@@ -313,6 +374,7 @@ static void history_close(void *part)
 
 static const struct web_route routes[] = {
     {"GET", "/v1/daemons/history", get_of_daemons, NULL, 0},
+    {"GET", "/v1/exchanges/history", get_of_topics, "exchange", 0},
     {"GET", "/v1/streams/{stream}/history", get_of_stream_or_group, NULL, 0},
     {"GET", "/v1/streams/{stream}/groups/{group}/history", get_of_stream_or_group, NULL, 0},
     {0},

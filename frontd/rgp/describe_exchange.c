@@ -18,6 +18,7 @@
 
 enum {
     INFO_TIMEOUT_MS = 500,
+    ALL_MAX = 32,
     /* the parts of the answer */
     PART_FRONTD = 1,  /* ExchangeInfo of a frontd */
     PART_ROUTERD = 2, /* ExchangeInfo of a routerd */
@@ -53,6 +54,22 @@ static int info_of(struct frontd *frontd, struct span namespace_, struct span na
     return 0;
 }
 
+void describe_exchange_append_all(struct buf *out, const struct frontd *frontd)
+{
+    const struct exchange *exchange = NULL;
+    for (size_t at = 0, count = 0;
+         count < ALL_MAX && (exchange = exchanges_next(frontd->exchanges, &at)) != NULL; count++) {
+        size_t part = pb_begin(out, 1);
+        buf_append(out, exchange->namespace_);
+        buf_append_byte(out, '/');
+        buf_append(out, exchange->name);
+        pb_end(out, part);
+        part = pb_begin(out, 1);
+        info_append(out, exchange);
+        pb_end(out, part);
+    }
+}
+
 void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *message)
 {
     struct span namespace_ = {0};
@@ -60,10 +77,11 @@ void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *
     struct buf info = {0};
     int result = PB_READ(message->meta, PB_TO(ROUTE_EXCHANGE__NAMESPACE, &namespace_),
                          PB_TO(ROUTE_EXCHANGE__NAME, &name));
-    if (result == 0 && name_check(namespace_) != NULL) {
+    if (message->meta.size == 0) {
+        describe_exchange_append_all(&info, frontd);
+    } else if (result == 0 && name_check(namespace_) != NULL) {
         result = ERR_BAD_REQUEST;
-    }
-    if (result == 0) {
+    } else if (result == 0) {
         result = info_of(frontd, namespace_, name, &info);
     }
     /* The asking frontd may be gone; then it needs no answer. */

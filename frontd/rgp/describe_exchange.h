@@ -8,7 +8,10 @@
  * Return values: see session_handler_fn. */
 int describe_exchange(struct session *self, const struct frame_view *view, struct span name);
 
-/* Another frontd asks for our counters (BUS_ES_INFO). */
+/* Append our counters of some exchanges that are in use, as pairs of fields 1: NAMESPACE/NAME, and
+ * an ExchangeInfo. */
+void describe_exchange_append_all(struct buf *out, const struct frontd *frontd);
+/* Another frontd asks for our counters (BUS_ES_INFO). An empty question is for those of all. */
 void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *message);
 
 #endif

@@ -24,12 +24,14 @@ export function record(history, values) {
  * there were any.
  * @param {Sample[]} history @param {string[]} names @param {AbortSignal} signal
  * @param {(numbers: any, at: number) => Sample["values"]} measure gets them in order
+ * @param {import("./address.js").Query} query
  */
-export async function recall(history, names, signal, measure) {
+export async function recall(history, names, signal, measure, query = {}) {
   const known = history.filter(({ values }) => Object.keys(values).length > 0).at(-1)?.at ?? 0;
   if (Date.now() - known < GAP_MS) return false;
   /** @type {{samples: {age_ms: number, numbers: unknown}[]}} */
-  const { samples } = await get([...names, "history"], {}, signal).catch(() => ({ samples: [] }));
+  const { samples } =
+    await get([...names, "history"], query, signal).catch(() => ({ samples: [] }));
   const now = Date.now(); // the clock of the node may differ
   const missing = samples
     .map(({ age_ms, numbers }) => ({ at: now - age_ms, values: measure(numbers, now - age_ms) }))

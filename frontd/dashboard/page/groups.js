@@ -80,7 +80,7 @@ export function groups({ query, signal }) {
 }
 
 /** @param {string[]} names @param {Group} info */
-function controls(names, { is_paused, push_state }) {
+function controls(names, { is_paused, push_state, push_lost }) {
   const [verb, effect] = is_paused
     ? ["Resume", "Its members get messages again."]
     : ["Pause", "Its members get no messages until it is resumed. They can still acknowledge."];
@@ -103,12 +103,19 @@ function controls(names, { is_paused, push_state }) {
       await post([...names, "resume"]);
       return "The push tries again.";
     });
+  const accept = () => ask("Accept the loss?", "Accept", [plan(
+    `The receiver never gets ${format.plural(push_lost ?? 0, "record")}.`,
+    "The push goes on, and health no longer reports this loss.")], async () => {
+    await post([...names, "resume"], { accept_loss: "true" });
+    return "The loss is accepted.";
+  }, "danger");
   const mayManage = login.may("manage");
   return [
     mayManage && button(`${verb}…`, toggle), mayManage && button("Seek…", seek),
     login.may("ensure") && opener("Change…", () => change(names)),
     mayManage && opener("Delete…", () => deleteGroup(names)),
     mayManage && push_state === "failing" && button("Retry now…", retry, "primary"),
+    mayManage && Boolean(push_lost) && button("Accept the loss…", accept),
   ];
 }
 

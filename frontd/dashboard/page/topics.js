@@ -1,7 +1,7 @@
 // Topics: the numbers of an exchange, and its messages as they arrive.
 import { go } from "./address.js";
 import { get, list, post } from "./api.js";
-import { Chart, record, UNITS } from "./chart.js";
+import { Chart, recall, record, UNITS } from "./chart.js";
 import {
   button, card, columns, field, form, h, heading, note, patch, select, tile,
 } from "./dom.js";
@@ -29,11 +29,26 @@ function take(type, data) {
   return ["missed", "reconnecting"].includes(type) ? `${now}: messages may be missing.` : undefined;
 }
 
+/** Returns a function that gives the rates of an exchange since its last call. */
+function meter() {
+  const rates = new Rates();
+  let [frontds, period] = [0, 0];
+  /** @param {Exchange} info @param {number} at */
+  return (info, at) => {
+    // Sums over different frontds cannot be compared.
+    period += Number(info.frontds !== frontds);
+    frontds = info.frontds;
+    const names = /** @type {const} */ (["published", "delivered", "dropped", "unmatched"]);
+    return Object.fromEntries(
+      names.map((name) => [name, rates.of(`${period} ${name}`, info[name], at)]));
+  };
+}
+
 /** @param {string} exchange @param {AbortSignal} signal */
 function numbers(exchange, signal) {
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
-  const rates = new Rates();
+  const present = meter();
   const chart = new Chart("Messages per second", UNITS.rate, history,
     { published: "published", delivered: "delivered", dropped: "dropped" });
   /** @type {Table<Exchange["groups"][0]>} */
@@ -42,21 +57,17 @@ function numbers(exchange, signal) {
     { title: "Members", value: (row) => row.members, format: format.count },
   ], { size: 5 });
   const tiles = h("div", { class: "tiles" });
-  let frontds = 0;
-  let period = 0;
   return live(signal, async () => {
     /** @type {Exchange} */
     const info = await get(["topics"], { exchange }, signal).catch((error) => {
       record(history, {});
       throw error;
     });
-    // Sums over different frontds cannot be compared.
-    period += Number(info.frontds !== frontds);
-    frontds = info.frontds;
-    const [published, delivered, dropped, unmatched] =
-      [info.published, info.delivered, info.dropped, info.unmatched]
-        .map((value, i) => rates.of(`${period} ${i}`, value));
-    record(history, { published, delivered, dropped });
+    const values = present(info, Date.now());
+    const { published, delivered, unmatched } = values;
+    if (!await recall(history, ["exchanges"], signal, meter(), { exchange })) {
+      record(history, values);
+    }
     chart.draw();
     groups.show(info.groups);
     patch(tiles, tile("Published", format.rate(published), "/s"),

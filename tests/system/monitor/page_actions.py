@@ -231,7 +231,7 @@ def graphs_begin_with_the_history_of_the_node(page: Browser, cluster: Cluster) -
     assert until(lambda: samples() > 2)
     hidden = "Object.defineProperty(document, 'hidden', {value: true})"
     script = page.send("Page.addScriptToEvaluateOnNewDocument", source=hidden)
-    for view in ("", "streams/jobs", "streams/jobs/groups/workers"):
+    for view in ("", "topics", "streams/jobs", "streams/jobs/groups/workers"):
         page.run("$('.view')?.remove()")
         page.open(f"{cluster.url}/#/{view}")
         page.wait("""$(".chart") && all(".chart").filter((chart) => !/latency|Age|sync/
@@ -296,6 +296,7 @@ def the_page_works_below_a_prefix_and_names_its_origin(page: Browser, cluster: C
 CHECKS = [
     a_stream_is_created_and_changed_after_a_plan,
     a_group_is_created_and_its_dead_letters_are_handled,
+    a_push_is_created_retried_and_deleted,
     payloads_are_searched_and_downloaded,
     a_connection_to_another_node_is_closed,
     graphs_begin_with_the_history_of_the_node,
