@@ -262,6 +262,7 @@ static void client_closed(void *ud)
     hash64_destroy(&self->asks);
     kafka_producers_free(self);
     hash64_destroy(&self->beyond);
+    hash64_destroy(&self->seen);
     scram_destroy(&self->session->scram);
     buf_erase(&self->request);
     mem_free(self);
@@ -307,6 +308,7 @@ void kafka_begin(void *kafka, struct session *session)
     self->asks = hash64_new();
     self->producers = hash64_new();
     self->beyond = hash64_new();
+    self->seen = hash64_new();
     self->pauses = kafka_count_pauses(self->kafka);
     list_init(&self->calls);
     list_init(&self->unsent);

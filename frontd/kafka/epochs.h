@@ -2,7 +2,7 @@
  *
  * The leader epoch of a partition rises only then, or when its topic is created again. A client
  * that sees a new epoch asks where its own has ended (OffsetForLeaderEpoch), and goes back there.
- * Clients without epochs are noticed only while they are beyond the end. */
+ * Clients without epochs are noticed only while they are beyond the end, or by their connection. */
 #ifndef FRONTD_KAFKA_EPOCHS_H
 #define FRONTD_KAFKA_EPOCHS_H
 

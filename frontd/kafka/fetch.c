@@ -66,6 +66,30 @@ static void note_beyond(struct kafka_call *call, struct kafka_partition *partiti
     }
 }
 
+/* For a client without epochs, its connection remembers the epoch and the end that it has last seen
+ * of each partition. They are the halves of one number. */
+static uint64_t seen_key(const struct kafka_partition *partition)
+{
+    return hash_bytes(partition->topic, (uint64_t) partition->index);
+}
+
+/* Is the offset one that this connection has seen before a restore, and that is now used again?
+ * The client is told only once. */
+static bool is_reused(struct kafka_call *call, const struct kafka_partition *partition,
+                      const struct catalog_stream *stream)
+{
+    struct kafka_client *client = open_call_of(call)->client;
+    uint64_t seen = (uintptr_t) hash64_get(client->seen, seen_key(partition));
+    if (partition->client_epoch > 0 || (int32_t) (seen - (uint64_t) partition->offset) < 0 ||
+        partition->offset <= kafka_epoch_end(call, stream, (int64_t) (seen >> 32)) ||
+        kafka_continued_at(stream) < 0) {
+        return false;
+    }
+    (void) hash64_remove(client->seen, seen_key(partition));
+    (void) hash64_put(client->beyond, stream->log_group, call->kafka);
+    return true;
+}
+
 static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct fetch *self = call->state;
@@ -77,6 +101,10 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->error = kafka_error_of(answer->error);
     partition->first_offset = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
     partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    if (answer->error == 0 && partition->client_epoch <= 0 && partition->epoch > 0) {
+        uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
+        (void) hash64_put(open_call_of(call)->client->seen, seen_key(partition), (void *) seen);
+    }
     if (self->is_full || (at != 0 && at + answer->batch.size > self->bytes_max)) {
         self->is_full = true;
         return; /* the next Fetch gets them */
@@ -190,6 +218,8 @@ static void fetch_read(struct kafka_call *call)
             all[i].is_read ? NULL : kafka_partition_begin(&self->partitions, call, &all[i]);
         if (stream != NULL && all[i].offset > kafka_epoch_end(call, stream, all[i].client_epoch)) {
             all[i].error = KAFKA_FENCED_LEADER_EPOCH;
+        } else if (stream != NULL && is_reused(call, &all[i], stream)) {
+            all[i].error = KAFKA_OFFSET_OUT_OF_RANGE;
         } else if (stream != NULL) {
             /* for a full reply, the last 0 records: only the offsets */
             kafka_partition_ask(call, &all[i], self->is_full ? AT(LAST_N) : AT(OFFSET),

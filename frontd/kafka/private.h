@@ -56,6 +56,7 @@ struct kafka_client {
     struct hash64 *asks;      /* frames without an answer, by corr */
     struct hash64 *producers; /* see producers.h */
     struct hash64 *beyond;    /* log groups: see note_beyond */
+    struct hash64 *seen;      /* see seen_key */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t corr;            /* the last one used */
     uint64_t kept_bytes;      /* of open calls and unsent frames */

@@ -327,7 +327,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .produced = &counter,
                           .fetched = &counter,
                           .refused = &counter};
-    struct kafka_client client = {.kafka = &kafka, .login = LOGIN_ASKED, .producers = hash64_new()};
+    struct kafka_client client = {
+        .kafka = &kafka, .login = LOGIN_ASKED, .producers = hash64_new(), .seen = hash64_new()};
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
@@ -356,6 +357,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
     kafka_producers_free(&client);
+    hash64_destroy(&client.seen);
     buf_release(&kafka.scratch);
     buf_release(&kafka.plain);
     metrics_destroy(&metrics);

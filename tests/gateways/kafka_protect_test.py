@@ -106,6 +106,8 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert client.produce("back", batch(*[b"lost"] * 5)) == (0, 5)
     old = find(client, "back", -1)[3]
     assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
+    stays = Client(node)
+    assert stays.ask_records(0, back=10).records() == [(0, 10, [])]
 
     def is_restored() -> bool:  # epochs count seconds
         node.adminctl("stream", "delete", "back", "--now", "--yes", "back")
@@ -118,6 +120,9 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert fetch(-1, 10) == OUT_OF_RANGE
     assert [find(client, "back", -1)[2] for _ in range(2)] == [5, 7]
     assert client.produce("back", batch(*[b"new"] * 10)) == (0, 7)  # now past the old position
+    assert stays.ask_records(0, back=10).records()[0][0] == OUT_OF_RANGE
+    assert find(stays, "back", -1)[2] == 5
+    assert stays.ask_records(0, back=10).records()[0][0] == 0  # it may choose to go there
     assert client.commit("members", "back", 12, member).error() == UNKNOWN_MEMBER
     assert [client.position(group, "back")[0] for group in ("alone", "members")] == [5, 5]
     new = find(client, "back", -1)[3]
