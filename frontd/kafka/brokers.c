@@ -29,8 +29,9 @@ static struct kafka_broker broker_at(struct kafka_call *call, int64_t id, const 
 {
     struct advertised parsed = {0};
     (void) advertise_parse(address, &parsed); /* a listener has written it */
-    return (struct kafka_broker){id, kafka_keep(call, span_of(parsed.host)), parsed.port,
-                                 id == own_id(call->frontd), false};
+    return (struct kafka_broker){id,          kafka_keep(call, span_of(parsed.host)),
+                                 parsed.port, id == own_id(call->frontd),
+                                 false,       false};
 }
 
 /* Unless an address is set, the client gets the one at which it has reached this broker, because
@@ -118,12 +119,15 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
     bool lists_all = to_logd_is_cut_off(frontd->logd);
     while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
         uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
+        bool is_drained = pb_find_varint(node, CLUSTER_NODE__DRAINED) != 0;
         char address[CLUSTER_CLIENT_SIZE];
+        brokers[0].is_drained |= is_drained && id == own_id(frontd);
         if (str_copy(address, sizeof(address), pb_find_bytes(node, CLUSTER_NODE__KAFKA)) == 0 &&
             address[0] != '\0' && id != own_id(frontd) &&
             (lists_all || kafka_is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {
             brokers[count] = broker_at(call, id, address);
+            brokers[count].is_drained = is_drained;
             brokers[count++].is_out_of_reach = !kafka_is_live(frontd, id);
         }
     }

@@ -10,6 +10,7 @@ struct kafka_broker {
     int64_t port;
     bool is_self;
     bool is_out_of_reach;
+    bool is_drained;
 };
 
 /* The live brokers in the order of their numbers. This one is always among them. They are freed

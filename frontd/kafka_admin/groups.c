@@ -16,8 +16,9 @@
 
 /* --- coordinators and rights --- */
 
-/* A group with members stays with its broker while that is live. Otherwise rendezvous hashing
- * decides. A node that is cut off leaves all groups to the brokers that it does not reach. */
+/* A group with members stays with its broker while that is live and not drained: clients follow
+ * best while their old broker still answers. Otherwise rendezvous hashing decides. A node that is
+ * cut off leaves all groups to the brokers that it does not reach. */
 static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct span group)
 {
     size_t count = 0;
@@ -30,7 +31,8 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
         uint8_t id[sizeof(uint64_t)];
         kafka_put_number(id, sizeof(id), brokers[i].id);
         uint64_t weight = hash_bytes(span_make(id, sizeof(id)), seed);
-        weight = weight >> 2 | (uint64_t) (brokers[i].id == last) << 62 |
+        weight = weight >> 3 | (uint64_t) (brokers[i].id == last) << 61 |
+                 (uint64_t) !brokers[i].is_drained << 62 |
                  (uint64_t) brokers[i].is_out_of_reach << 63;
         if (weight >= highest) {
             highest = weight;

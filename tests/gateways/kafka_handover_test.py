@@ -120,9 +120,10 @@ def main() -> None:
         work()
 
         first.adminctl("node", "drain", "1")
+        wait_for(lambda: all(set(coordinators(each)) == {2, 3} for each in nodes))
+        work()
         first.adminctl("down")
         work()
-        wait_for(lambda: set(coordinators(second)) == {2, 3})
         first.up()
         first.adminctl("node", "undrain", "1")
         first.adminctl("cluster", "status", "--wait")
