@@ -146,6 +146,12 @@ const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_co
     return &self;
 }
 
+int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker *brokers,
+                         size_t count)
+{
+    return frontd != NULL ? brokers[count - 1].id : -1;
+}
+
 bool kafka_is_in_cluster(const struct frontd *frontd)
 {
     return frontd == NULL;
