@@ -15,6 +15,9 @@ TYPES: dict[str, tuple[type, ...]] = {
     "number": (int, float), "boolean": (bool,), "null": (type(None),)}
 NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k"}
 GROUP = "/v1/streams/{stream}/groups/{group}"
+# Their answers are whole messages of the protocol, with members that are of no use there.
+OF_OPERATORS = {path for file in Path("frontd/dashboard").glob("*.json")
+                for path in json.loads(file.read_text("utf-8"))["paths"]}
 description = ask("GET", "/v1/openapi.json").json()
 
 
@@ -51,6 +54,21 @@ def fits(value: Any, schema: Any) -> bool:
                     for name, each in schema.get("properties", {}).items() if name in members)
             and (not isinstance(value, list)
                  or all(fits(each, schema.get("items", {})) for each in value)))
+
+
+def undescribed(value: Any, schema: Any) -> set[str]:
+    """The members of a value that its schema does not name."""
+    schema = resolve(schema)
+    if "oneOf" in schema:
+        return undescribed(value, next(each for each in schema["oneOf"] if fits(value, each)))
+    if isinstance(value, list):
+        return {name for each in value for name in undescribed(each, schema.get("items", {}))}
+    if not isinstance(value, dict) or "additionalProperties" in schema:
+        return set()
+    known = {name: each for part in [schema, *schema.get("allOf", [])]
+             for name, each in resolve(part).get("properties", {}).items()}
+    return set(value) - set(known) | {f"{name}.{inner}" for name in known if name in value
+                                      for inner in undescribed(value[name], known[name])}
 
 
 def routes_in_source() -> dict[tuple[str, str], set[str]]:
@@ -95,6 +113,8 @@ def check(method: str, path: str, response: Response, succeeds: bool) -> None:
     values = ([json.loads(line) for line in response.body.splitlines()] if "ndjson" in kind else
               [json.loads(response.body)] if kind.endswith("json") else [])
     assert all(fits(value, schema) for value in values), (method, path, response)
+    names = undescribed(values, {"items": schema})
+    assert not names or path in OF_OPERATORS, (method, path, names)
 
 
 def request_and_reply() -> dict[str, Response]:
@@ -159,8 +179,8 @@ def main() -> None:
         ctl("group", "resume", "orders", "g")
         published = call("POST", "/v1/streams/orders/records", LINES, lines_of(2))
         check("POST", "/v1/streams/{stream}/records", published, True)
-        if path != "/v1/openapi.json":
-            url = path.format_map(NAMES | {"address": "a"})
+        if description["paths"][path][method.lower()].get("security") != []:
+            url = path.format_map(NAMES | {"address": "a", "id": "a"})
             check(method, path, call(method, url + "?unknown=1"), False)
         check(method, path, succeed(method, path), True)
 

@@ -31,9 +31,8 @@ def viewers() -> None:
     def view(source: str) -> Wire:
         return Wire(source=source).follow(RECORDS)
     crowd = [view("127.0.0.3") for _ in range(3)]
-    for path, headers in ((RECORDS, EVENTS), (RECORDS + "?wait=1m", {}), ("/v1/topics/t", {}),
-                          ("/v1/socket", {})):
-        refusal = Wire(source="127.0.0.3").ask("GET", path, headers)
+    for path in (RECORDS, RECORDS + "?wait=1m", "/v1/topics/t", "/v1/socket"):
+        refusal = Wire(source="127.0.0.3").ask("GET", path, EVENTS if path == RECORDS else None)
         assert refusal.problem(429, "QUOTA") and refusal.headers["Retry-After"]
     crowd += [view(f"127.0.0.{n}") for n in (4, 4, 4, 5, 5, 5)]
     Wire(source="127.0.0.6").ask("GET", RECORDS, EVENTS).problem(503, "OVERLOADED")
