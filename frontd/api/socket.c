@@ -60,6 +60,7 @@ static void outlet_send_batch(struct session *session, uint32_t channel, uint64_
 {
     uint8_t tag[PB_TAG_SIZE_MAX + PB_LENGTH_SIZE_MAX];
     uint8_t *end = pb_put_varint(pb_put_tag(tag, DELIVER__BATCH, PB_BYTES), batch->bytes.size);
+    conn_allow_records(session->conn, batch->bytes.size);
     send_frame(session, &(struct frame_view){channel, corr, type, meta},
                span_make(tag, (size_t) (end - tag)), batch);
 }

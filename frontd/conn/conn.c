@@ -521,6 +521,14 @@ void conn_allow_outbound(struct conn *self, uint64_t bytes)
     self->allowed_bytes = bytes;
 }
 
+void conn_allow_records(struct conn *self, uint64_t bytes)
+{
+    uint64_t usual = self->set->options.outbound_bytes_max;
+    if (bytes > usual / 4 && self->out.bytes + bytes + usual > self->allowed_bytes) {
+        self->allowed_bytes = self->out.bytes + bytes + usual;
+    }
+}
+
 uint64_t conn_outbound_bytes(const struct conn *self)
 {
     return self->out.bytes;

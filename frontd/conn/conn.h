@@ -143,6 +143,9 @@ void conn_send(struct conn *self, const struct span *parts, size_t part_count,
                const struct slice *tail);
 /* Allow this much output, if that is more than outbound_bytes_max. */
 void conn_allow_outbound(struct conn *self, uint64_t bytes);
+/* Call it before records are sent that were asked for while there was room. Several may be far
+ * larger than expected, and a client that reads must get them. The total limit still applies. */
+void conn_allow_records(struct conn *self, uint64_t bytes);
 uint64_t conn_outbound_bytes(const struct conn *self);
 /* Call on_room when less than half of the allowed output is queued. */
 void conn_want_room(struct conn *self);

@@ -290,6 +290,7 @@ static void frames_send_batch(struct session *session, uint32_t channel, uint64_
         meta,
         span_make(tag, tag_size),
     };
+    conn_allow_records(session->conn, batch_size);
     conn_send(session->conn, parts, 3, batch);
 }
 

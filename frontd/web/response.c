@@ -9,16 +9,6 @@
 
 enum { SKIPPED_BYTES_MAX = 64 << 10 }; /* of a body that is not wanted; more ends the connection */
 
-/* As JSON, one record can be larger than the limit of output. A client that reads must get it. */
-static void allow_large(struct web_call *call, struct span bytes)
-{
-    struct conn *conn = client_of(call)->conn;
-    uint64_t bytes_max = call->frontd->settings->outbound_bytes_max;
-    if (bytes.size > bytes_max && conn_outbound_bytes(conn) <= bytes_max) {
-        conn_allow_outbound(conn, bytes.size + 2 * bytes_max);
-    }
-}
-
 static void send_bytes(struct web_client *self, struct span bytes)
 {
     conn_send(self->conn, &bytes, 1, NULL);
@@ -113,7 +103,7 @@ void web_respond(struct web_call *call, unsigned status, const char *type, struc
     web_response_done(self); /* first, because sending may end the connection */
     web_send_head(self, status, type, length);
     if (!self->now.is_head && body.size != 0) {
-        allow_large(call, body);
+        conn_allow_records(self->conn, body.size);
         send_bytes(self, body);
     }
 }
@@ -162,7 +152,7 @@ void web_write(struct web_call *call, struct span bytes)
     if (!is_streaming(self) || bytes.size == 0) {
         return;
     }
-    allow_large(call, bytes);
+    conn_allow_records(self->conn, bytes.size);
     if (self->now.is_old) {
         send_bytes(self, bytes);
         return;

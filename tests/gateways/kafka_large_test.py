@@ -1,6 +1,7 @@
 """What Kafka stores is stored: large records, headers and batches. Other clients read them, too."""
 
 import random
+import socket
 import subprocess
 import time
 from functools import partial
@@ -94,6 +95,25 @@ def test_http_sends_a_record_whose_json_is_larger_than_the_limit_of_output(node:
     assert Client(node).produce("zeros", zeros(8 * MIB)) == (0, 0)
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     assert len(get(address, "/v1/streams/zeros/records")) > 48 * MIB
+
+
+def test_a_slow_reader_gets_several_large_records_at_once(node: Node) -> None:
+    def frame(body: bytes) -> bytes:
+        return len(body).to_bytes(4, "little") + body
+
+    def receive() -> int:
+        return len(file.read(int.from_bytes(file.read(4), "little")))
+
+    node.adminctl("stream", "ensure", "s")
+    assert Client(node).produce("s", zeros(12 * MIB)) == (0, 0)
+    host, _, port = (node.dir / "run/frontd-0.address").read_text().strip().rpartition(":")
+    with socket.create_connection((host, int(port)), PATIENCE) as raw, raw.makefile("rb") as file:
+        raw.sendall(frame(b"\x10\1\x82\1\0"))  # Hello
+        receive()
+        reads = [frame(b"\x10%c\xc2\1\7\n\1s\x12\2\x08\1" % corr) for corr in range(2, 8)]
+        raw.sendall(b"".join(reads))
+        node.adminctl("read", "s")  # its answer comes after the others
+        assert all(receive() > 12 * MIB for _ in reads)
 
 
 def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> None:
