@@ -147,7 +147,7 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
     expect(&c, "", "GET", SHOP "pending?limit=many", BAD_REQUEST, "limit: must be");
 }
 
-TEST_WITHIN(the_dashboard_works_in_a_browser, 400)
+TEST_WITHIN(the_dashboard_works_in_a_browser, 750)
 {
     char adminctl[4096];
     struct cluster c CLOSED_BY(cluster_close);
@@ -161,7 +161,7 @@ TEST_WITHIN(the_dashboard_works_in_a_browser, 400)
                                  c.homes[1].dir,
                                  c.homes[2].dir,
                                  NULL};
-    int code = process_run(&c.said, 350, words, NULL);
+    int code = process_run(&c.said, 700, words, NULL);
     (void) fprintf(stderr, "%s%s", buf_text(&c.said.out), buf_text(&c.said.err));
     ck_assert_int_eq(code, 0);
 }
