@@ -283,6 +283,10 @@ void push_update(struct push *self, struct target *target)
     bool differs = has_moved || strcmp(old->secret, entry->secret) != 0 ||
                    strcmp(old->headers != NULL ? old->headers : "",
                           entry->headers != NULL ? entry->headers : "") != 0;
+    if (has_moved && self->post != NULL && batch_count(&self->batch) == 0) {
+        post_cancel(&self->post); /* the old receiver may hang, and its answer does not matter */
+        push_try_again(self, 0);
+    }
     self->bytes_max = has_moved ? 0 : self->bytes_max;
     self->has_changed = self->has_changed || (differs && self->epoch != 0 && self->is_failing);
     target_release(&self->target);

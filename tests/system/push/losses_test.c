@@ -2,8 +2,11 @@
 #include "tests/system/push/site.h"
 
 /* The receiver has the offsets 1 to 6. The restored stream shares 1 to 3, and has grown to 9. */
-TEST_WITH(site, after_a_restore_a_push_takes_only_a_position_that_both_streams_share)
+TEST_WITHIN(after_a_restore_a_push_takes_only_a_position_that_both_streams_share, 120)
 {
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
     RUN("$A pub orders one; push");
     TAKE(1, 2, 1);
     site_answer(site, "200", "");
@@ -82,8 +85,11 @@ TEST_WITH(site, records_that_a_push_has_lost_are_reported_until_the_loss_is_acce
         "$A push info orders shop > $D/info; ends 1 grep removed $D/info");
 }
 
-TEST_WITH(site, the_failure_of_a_push_and_the_reason_for_its_pause_outlive_restarts)
+TEST_WITHIN(the_failure_of_a_push_and_the_reason_for_its_pause_outlive_restarts, 120)
 {
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
     RUN("$A pub orders one; $A push ensure orders shop --url $URL --backoff 1h");
     TAKE(1, 2, 1);
     site_answer(site, "500", "no disk");

@@ -1,4 +1,8 @@
 /* What receivers that exist already need: headers, smaller batches, fewer requests. */
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
 #include "tests/system/push/site.h"
 
 #define API "API=http://127.0.0.1:$(cat $D/run/frontd-0.port)/v1/streams/orders; "
@@ -28,8 +32,11 @@ TEST_WITH(site, a_single_payload_has_its_key_and_headers_but_they_set_no_header_
     ck_assert(site_got(site, "Content-Type: application/x-www-form-urlencoded\r"));
 }
 
-TEST_WITH(site, secret_headers_go_only_to_the_url_for_which_they_were_given)
+TEST_WITHIN(secret_headers_go_only_to_the_url_for_which_they_were_given, 120)
 {
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
     RUN("printf 'Authorization: Bearer t0p/s3cr3t\\r\\nX-Two: 22222222\\n' > $D/headers; "
         "echo 'Host: t0p/s3cr3t' | ends 2 push --headers-file - 2> $D/shown; "
         "$A pub orders one; "
@@ -134,4 +141,40 @@ TEST_WITH(site, a_pushd_that_cannot_connect_in_time_soon_lets_the_next_one_try)
         "$A push ensure orders shop --url https://127.0.0.1:$PORT/ --backoff 10ms,1h");
     WAIT_INFO("\"failing\"");
     RUN("until $A push info orders shop -o json | grep '\"epoch\": [2-9]'; do :; done");
+}
+
+/* Only a new connection looks the name up. The receiver would keep this one for ever. */
+TEST_WITHIN(a_push_replaces_a_busy_connection_so_that_it_follows_dns, 120)
+{
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
+    static const char answer[] = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+    char bytes[4096];
+    ssize_t size = 0;
+    site_restart(site, "push.idle_interval=1s");
+    RUN("push");
+    site_accept(site);
+    for (time_t end = time(NULL) + 60; (size = read(site->connection, bytes, sizeof(bytes))) > 0;) {
+        ck_assert_msg(time(NULL) < end, "the connection is still in use");
+        if (bytes[size - 1] == '}') {
+            (void) send(site->connection, answer, strlen(answer), MSG_NOSIGNAL); /* or it ends */
+        }
+    }
+    site_answer(site, NULL, NULL);
+    TAKE(1, 1, 0);
+}
+
+TEST_WITH(site, an_empty_batch_that_hangs_does_not_keep_a_push_from_its_new_url)
+{
+    site_restart(site, "push.timeout=10m");
+    site_restart(site, "push.idle_interval=100ms");
+    RUN("push");
+    site_take(site);
+    int hanging = site->connection;
+    site->connection = -1;
+    RUN("$A group set orders shop push.url=${URL}new");
+    site_take(site);
+    ck_assert(site_got(site, "POST /new "));
+    (void) close(hanging);
 }
