@@ -19,6 +19,7 @@ enum {
     STEP_ASKS = 128,
     STEP_MS = 25,
     PAUSE_MS = 1000,     /* between two walks, and 1 ms more for each request */
+    HURRY = 16,          /* so much shorter is the pause while groups come and go */
     MEMBERS_MS = 600000, /* between two walks that name the groups with members */
 };
 
@@ -26,8 +27,10 @@ struct kafka_room {
     struct frontd *frontd;
     struct wheel_timer timer;
     size_t cursor;
+    size_t groups;       /* of the cluster, after the last walk */
     uint64_t asks;       /* in this walk */
     uint64_t members_ms; /* when the last walk began that has named them */
+    uint64_t hurries_until_ms;
     bool names_members;
     struct hash64 *used; /* by the hash of a namespace: its groups when the walk began */
 };
@@ -125,10 +128,17 @@ static void step(struct wheel_timer *timer, void *ud)
             visit(self, stream, group);
         }
     }
-    loop_timer_start(frontd->loop, timer, goes_on ? STEP_MS : PAUSE_MS + self->asks);
+    uint64_t pause_ms = STEP_MS;
     if (!goes_on) {
+        size_t groups = catalog_group_count(frontd->catalog);
+        uint64_t now_ms = loop_now_ms(frontd->loop);
+        self->hurries_until_ms =
+            groups != self->groups ? now_ms + PAUSE_MS : self->hurries_until_ms;
+        pause_ms = (PAUSE_MS + self->asks) / (now_ms < self->hurries_until_ms ? HURRY : 1);
+        self->groups = groups;
         self->cursor = self->asks = 0;
     }
+    loop_timer_start(frontd->loop, timer, pause_ms);
 }
 
 struct kafka_room *kafka_room_new(struct frontd *frontd)
