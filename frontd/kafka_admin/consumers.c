@@ -10,8 +10,7 @@
 #include "frontd/kafka_admin/pattern.h"
 
 enum {
-    INTERVAL_MS = 2000,          /* of heartbeats; librdkafka also waits only so long for a reply */
-    PATTERN_WORK_MAX = 30000000, /* steps for all topics */
+    INTERVAL_MS = 2000, /* of heartbeats; librdkafka also waits only so long for a reply */
 };
 
 struct heartbeat {

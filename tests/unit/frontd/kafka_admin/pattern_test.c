@@ -31,6 +31,8 @@ TEST(a_pattern_must_match_the_whole_name)
         {"\\Qa.(\\E?b", "a.b", "axb"},
         {"[[:digit:][:upper:]x-]{2,3}?", "A-1", "A-1x"},
         {"[\\d-z]+", "1-z", "a"},
+        {"a\\b.\\pL\\x41", "a.bA", "abbA"},
+        {"a|ab", "ab", "abc"},
         {"\\Aa{2,}\\z", "aaa", "a"},
         {"a{,2}", "a{,2}", "a"},
         {"[]a]|", "]", "b"},
@@ -44,9 +46,17 @@ TEST(a_pattern_must_match_the_whole_name)
 
 TEST(a_pattern_that_is_malformed_or_too_large_is_refused)
 {
-    static const char *const texts[] = {
-        "(",      "a)",    "[a",    "*a",       "a**",    "a|+", "\\",      "(a)\\1",       "(?=a)",
-        "(?<!a)", "[z-a]", "(?x)a", "[[:no:]]", "a{3,2}", "\\b", "a{1001}", "(a{999}){999}"};
+    static const char *const texts[] = {"(",
+                                        "a)",
+                                        "[a",
+                                        "*a",
+                                        "a|+",
+                                        "\\",
+                                        "(a)\\1",
+                                        "[z-a]",
+                                        "[[:no:]]",
+                                        "a{3,2}",
+                                        "((a|b){999}){999}"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         ck_assert_msg(pattern_new(span_of(texts[i])) == NULL, "%s", texts[i]);
     }
@@ -63,6 +73,15 @@ TEST(a_match_does_not_backtrack)
     struct pattern *pattern = pattern_new(span_of("((a+)+|(.*)*)*b"));
     ck_assert(!pattern_matches(pattern, span_make(name, sizeof(name)), &work));
     ck_assert_uint_lt(work, 20 * sizeof(name));
+    pattern_destroy(&pattern);
+}
+
+TEST(a_match_ends_when_its_work_is_used_up)
+{
+    uint64_t work = PATTERN_WORK_MAX - 1;
+    struct pattern *pattern = pattern_new(span_of("(a|b)*"));
+    ck_assert(!pattern_matches(pattern, span_of("abab"), &work));
+    ck_assert_uint_eq(work, PATTERN_WORK_MAX + 1);
     pattern_destroy(&pattern);
 }
 
