@@ -161,7 +161,7 @@ partitions: ## let links, daemons, disks and clocks of three nodes fail while pr
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
 	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
 	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
-kafka-storms: ## let three nodes fail under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults, from seed FIRST (1) on
+kafka-storms: ## let three nodes fail, restart and grow under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults, from seed FIRST (1) on
 	@$(BUILD_NOW) all
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; KAFKA_SEED=$$seed KAFKA_FAULTS=$(or $(FAULTS),30) \

@@ -1,8 +1,10 @@
 """librdkafka's idempotent producers and groups, while three nodes fail in turn.
 
 Nothing acknowledged may be lost, stored twice or out of order; groups may skip nothing; and all
-must go on while a majority works. KAFKA_SEED chooses the victims. With KAFKA_FAULTS=N it also
-chooses N faults, instead of the short list (`make kafka-storms`).
+must go on while a majority works. A planned change may cost no commit and repeat no record.
+KAFKA_SEED chooses the victims. With KAFKA_FAULTS=N it also chooses N faults, instead of the short
+list (`make kafka-storms`); KAFKA_PLAN names them, with commas.
+One group uses the new consumer protocol, if librdkafka has it.
 """
 
 import json
@@ -10,21 +12,29 @@ import os
 import random
 import socket
 import struct
+import sys
 import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_cluster import Cluster, enter_network
-from gateway_node import PATIENCE, Node, wait_for
+from gateway_node import HERE, PATIENCE, Node, wait_for
 
 PARTITIONS = range(4)
-GROUPS = {"eager": "range", "cooperative": "cooperative-sticky"}
+CLASSIC = {"session.timeout.ms": 10000, "heartbeat.interval.ms": 300}
+GROUPS: dict[str, dict[str, Any]] = {
+    "eager": CLASSIC | {"partition.assignment.strategy": "range"},
+    "cooperative": CLASSIC | {"partition.assignment.strategy": "cooperative-sticky"},
+}
+if rd.libversion()[1] >= 0x020C0000:
+    GROUPS["incremental"] = {"group.protocol": "consumer"}
 OPEN_MAX = 200  # records of one producer without a report
 SEED = int(os.environ.get("KAFKA_SEED", 1))
 SETTINGS: dict[str, Any] = {
@@ -83,33 +93,46 @@ class Load:
         self.producers = [Producer("hasty", is_hasty=True), Producer("steady")]
         self.newest: dict[tuple[str, str, int], int] = {}  # by group, producer and partition
         self.seen: dict[str, dict[tuple[int, int], bytes]] = defaultdict(dict)
-        self.members = [(group, self.member(group)) for group in [*GROUPS] * 2]
+        self.commits: dict[int, int] = defaultdict(int)  # by member
+        self.costs: list[Any] = []  # failed commits, rebalances and repeated records
+        self.members = [(group, self.member(i, group)) for i, group in enumerate([*GROUPS] * 2)]
         self.problems: list[Any] = []
         self.is_producing = self.is_running = True
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.thread.start()
 
-    def leaders(self) -> list[int]:
-        """Return the number of the leading node of each partition; nothing without the topic."""
+    def topics(self) -> dict[str, Any]:
         found: dict[str, Any] = {}
         wait_for(lambda: succeeds(lambda: found.update(self.client.list_topics(timeout=5).topics)))
+        return found
+
+    def leaders(self) -> list[int]:
+        """Return the number of the leading node of each partition; nothing without the topic."""
+        found = self.topics()
         return [each.leader for each in found["t"].partitions.values()] if "t" in found else []
 
-    @staticmethod
-    def member(group: str) -> Any:
+    def member(self, number: int, group: str) -> Any:
         """If the group's position were ever missing or out of range, it would report an error."""
-        own = {"group.id": group, "partition.assignment.strategy": GROUPS[group]}
-        times = {"session.timeout.ms": 4000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200}
-        times |= {"auto.commit.interval.ms": 300}
-        return rd.Consumer(SETTINGS | own | times | {"auto.offset.reset": "error"})
+
+        def on_commit(error: Any, partitions: list[Any]) -> None:
+            errors = [each for each in (error, *(p.error for p in partitions)) if each is not None]
+            self.commits[number] += not errors
+            self.costs += [(group, e) for e in errors if e.code() != rd.KafkaError._NO_OFFSET]
+
+        own = {"group.id": group, "auto.offset.reset": "error", "on_commit": on_commit}
+        times = {"fetch.wait.max.ms": 200, "auto.commit.interval.ms": 300}
+        return rd.Consumer(SETTINGS | GROUPS[group] | own | times)
 
     def join(self) -> None:
         beginning = [rd.TopicPartition("t", i, 0) for i in PARTITIONS]
         for _, member in self.members[: len(GROUPS)]:
             commit = partial(member.commit, offsets=beginning, asynchronous=False)
             wait_for(partial(succeeds, commit))
-        for _, member in self.members:
-            member.subscribe(["t"])
+        for group, member in self.members:
+            member.subscribe(["t"], on_revoke=partial(self.on_revoke, group))
+
+    def on_revoke(self, group: str, _: Any, partitions: list[Any]) -> None:
+        self.costs.append((group, "revoked", [each.partition for each in partitions]))
 
     def work(self) -> None:
         dice = random.Random(SEED)
@@ -132,6 +155,8 @@ class Load:
             if record.error().code() == rd.KafkaError._AUTO_OFFSET_RESET:
                 self.problems.append(record.error())
         else:
+            if where in self.seen[group]:
+                self.costs.append((group, "repeated", where))
             assert self.seen[group].setdefault(where, record.value()) == record.value(), where
             name, number = record.value().decode().split()
             self.newest[group, name, record.partition()] = int(number)
@@ -149,6 +174,31 @@ class Load:
             wait_for(lambda: not missing())
         finally:
             print(*missing(), end="")
+
+    def wait_until_calm(self) -> None:
+        """Return when each member has committed three times, and nothing has cost anything."""
+
+        def is_calm() -> bool:
+            self.costs = []
+            goals = {i: self.commits[i] + 3 for i in range(len(self.members))}
+            wait_for(lambda: self.costs or all(self.commits[i] >= goals[i] for i in goals))
+            self.wait_for_progress()
+            return not self.costs
+
+        wait_for(is_calm)
+
+    def start_something_new(self, name: str) -> None:
+        """Create a topic, and let new groups find out that they have no position in it."""
+        topic = admin.NewTopic(name, 2, 3)
+        client = admin.AdminClient(SETTINGS)
+        wait_for(
+            lambda: succeeds(client.create_topics([topic], request_timeout=5)[name].result)
+            or name in self.topics()
+        )
+        for i in range(4):
+            reader = rd.Consumer(SETTINGS | {"group.id": f"{name}-{i}"})
+            wait_for(partial(succeeds, partial(reader.committed, [rd.TopicPartition(name, 1)], 5)))
+            reader.close()
 
     def check(self, node: Node) -> None:
         self.is_producing = False
@@ -184,12 +234,12 @@ def coordinator(dice: random.Random) -> int:
     request = struct.pack(">hhihh", 10, 0, 1, -1, len(group)) + group
     with socket.create_connection(("10.9.0.1", 9092), PATIENCE) as connection:
         connection.sendall(struct.pack(">i", len(request)) + request)
-        return int(connection.makefile("rb").read(14)[-1]) - 1
+        return min(int(connection.makefile("rb").read(14)[-1]) - 1, 2)
 
 
 def storm(cluster: Cluster, load: Load) -> None:
     def leader() -> int:
-        return max(dice.choice(load.leaders()) - 1, 0)
+        return min(max(dice.choice(load.leaders()) - 1, 0), 2)
 
     def others(victim: int) -> list[int]:
         return dice.sample([i for i in range(3) if i != victim], 2)
@@ -202,30 +252,44 @@ def storm(cluster: Cluster, load: Load) -> None:
         return ExitStack()
 
     dice = random.Random(SEED)
-    faults: dict[str, Callable[[int], Any]] = {
+    planned: dict[str, Callable[[int], Any]] = {
+        "drain and restart": cluster.restart,
+        "restart the gateway": cluster.restart_gateway,
+        "add and remove a node": lambda _: cluster.grow(),
+    }
+    faults: dict[str, Callable[[int], Any]] = planned | {
         "kill": cluster.kill,
         "hang": cluster.hang,
         "cut off": lambda victim: cluster.cut(victim, *others(victim)),
         "cut a link": lambda victim: cluster.cut(victim, others(victim)[0]),
         "outage": outage,
     }
-    for daemon in "frontd-15", "logd", "raftd", "routerd":
+    for daemon in "frontd-15", "frontd", "logd", "raftd", "routerd":
         faults[f"hang {daemon}"] = partial(cluster.hang, daemon=daemon)
-    plan = ["kill", "hang frontd-15", "cut off", "outage"]
+    plan = ["drain and restart", "hang raftd", "kill", "hang frontd-15", "cut off", "outage"]
     if "KAFKA_FAULTS" in os.environ:
         plan = dice.choices(list(faults), k=int(os.environ["KAFKA_FAULTS"]))
+    if "KAFKA_PLAN" in os.environ:
+        plan = os.environ["KAFKA_PLAN"].split(",")
     load.wait_for_progress()
     for i, name in enumerate(plan):
         victim, start = leader() if i % 2 else coordinator(dice), time.monotonic()
         print(f"{name}, node {victim + 1}:", end=" ", flush=True)
         load.producers.append(Producer(f"new{i}"))
+        if name in planned:
+            load.wait_until_calm()
         with faults[name](victim):
             load.wait_for_progress()
+            if name.startswith("hang "):
+                load.start_something_new(f"new{i}")
             print(f"all goes on after {time.monotonic() - start:.1f} s", flush=True)
             until = start + dice.uniform(0, 12 if "KAFKA_FAULTS" in os.environ else 0)
             while time.monotonic() < until:
                 load.wait_for_progress()
         cluster.wait_until_healthy()
+        if name in planned:
+            load.wait_for_progress()
+            assert not load.costs, load.costs[:10]
     load.wait_for_progress()
     load.check(cluster.nodes[0])
 
@@ -244,5 +308,15 @@ def main() -> None:
     print("1 passed, 0 failed")
 
 
+def use_newest_client() -> None:
+    """Start again with the Python that has the new consumer protocol, if that was installed."""
+    python = Path(os.environ.get("KAFKA_CONDA") or HERE.parents[1] / "build/conda") / "bin/python"
+    if "incremental" not in GROUPS and python.exists() and not python.samefile(sys.executable):
+        os.execv(python, [python, "-B", *sys.argv])
+
+
 if __name__ == "__main__" and enter_network():
+    use_newest_client()
+    if "incremental" not in GROUPS:
+        print("skipped the new consumer protocol: this librdkafka lacks it")
     main()
