@@ -4,7 +4,6 @@
 #include "frontd/conn/listener.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <linux/filter.h>
@@ -28,20 +27,20 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/conn/advertise.h"
+#include "frontd/conn/run_files.h"
 
 enum {
     ACCEPTS_PER_TURN = 8, /* few, because the clients that are connected have to wait */
     BACKLOG = 4096,
     PAUSE_MS = 10, /* pause after accept failed for lack of resources */
     LOG_LINES_PER_SECOND = 2,
-    INSTANCES_MAX = 64, /* the largest value of the key `instance` */
 };
 
 struct listener {
     struct frontd *frontd;
     listener_accepted_fn *on_accepted; /* NULL: see `gateway` */
     struct listener_gateway gateway;
-    char prefix[16]; /* of its keys and files: "nats."; "" for native clients */
+    struct run_files files;
     uint64_t wanted_port;
     int fd;
     struct loop_fd *watch;
@@ -89,83 +88,6 @@ static bool port_is_taken(const union address *address, socklen_t size)
     return is_taken;
 }
 
-/* Does this file, written by a frontd, contain our port? Its text is the port, or ends with
- * ":PORT". */
-static bool file_names_port(const struct listener *self, uint64_t instance, const char *kind)
-{
-    const struct settings *settings = self->frontd->settings;
-    char text[ADDRESS_TEXT_SIZE + 1];
-    uint64_t port = 0;
-    struct buf path = {0};
-    buf_printf(&path, "%s/frontd-%" PRIu64 ".%s%s", settings->daemon.run_dir, instance,
-               self->prefix, kind);
-    FILE *file = fopen(buf_text(&path), "re");
-    bool is_ours = false;
-    if (file != NULL && fgets(text, sizeof(text), file) != NULL) {
-        const char *colon = strrchr(text, ':');
-        const char *digits = colon != NULL ? colon + 1 : text;
-        is_ours = str_to_u64(span_make(digits, strcspn(digits, "\n")), &port) == 0 &&
-                  port == self->wanted_port;
-    }
-    if (file != NULL) {
-        (void) fclose(file);
-    }
-    buf_release(&path);
-    return is_ours;
-}
-
-/* Does another frontd of this node listen at our port? Older versions write only the port file. */
-static bool port_is_ours(const struct listener *self)
-{
-    bool is_ours = false;
-    for (uint64_t i = 0; i < INSTANCES_MAX && !is_ours; i++) {
-        is_ours = i != self->frontd->settings->daemon.instance &&
-                  (file_names_port(self, i, "address") || file_names_port(self, i, "port"));
-    }
-    return is_ours;
-}
-
-static void run_file_path(const struct listener *self, const char *kind, struct buf *out)
-{
-    buf_printf(out, "%s/%s.%s%s", self->frontd->settings->daemon.run_dir, self->frontd->name,
-               self->prefix, kind);
-}
-
-/* Write a file of one line in the run directory, atomically. */
-static int run_file_write(const struct listener *self, const char *kind, const char *text)
-{
-    struct buf path = {0};
-    struct buf temporary = {0};
-    ssize_t size = (ssize_t) strlen(text);
-    int result = 0;
-    run_file_path(self, kind, &path);
-    buf_printf(&temporary, "%s.new", buf_text(&path));
-    int fd =
-        open(buf_text(&temporary), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0640);
-    if (fd < 0 || write(fd, text, (size_t) size) != size) {
-        result = err_from_errno(errno);
-    }
-    if (fd >= 0 && close(fd) < 0) {
-        result = err_from_errno(errno);
-    }
-    if (result == 0 && rename(buf_text(&temporary), buf_text(&path)) < 0) {
-        result = err_from_errno(errno);
-    }
-    buf_release(&temporary);
-    buf_release(&path);
-    return result;
-}
-
-/* Write the file that tells other programs the address for clients on this host. */
-static int address_file_write(const struct listener *self, const union address *address)
-{
-    char text[ADDRESS_TEXT_SIZE];
-    char line[ADDRESS_TEXT_SIZE + 1];
-    address_format(address, text, sizeof(text));
-    (void) snprintf(line, sizeof(line), "%s\n", text);
-    return run_file_write(self, "address", line);
-}
-
 /* Choose the address for connection strings. `local` is the one for clients on this host. */
 static void address_choose(struct listener *self, const union address *local)
 {
@@ -186,27 +108,6 @@ static void address_choose(struct listener *self, const union address *local)
     } else {
         address_format(local, self->address, sizeof(self->address));
     }
-}
-
-/* Write the port file. Programs wait for it before they connect. */
-static int port_file_write(const struct listener *self)
-{
-    char line[16];
-    (void) snprintf(line, sizeof(line), "%u\n", self->port);
-    return run_file_write(self, "port", line);
-}
-
-static void run_files_remove(const struct listener *self)
-{
-    static const char *const kinds[] = {"port", "address"};
-    struct buf path = {0};
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
-        buf_reset(&path);
-        run_file_path(self, kinds[i], &path);
-        /* if the old file cannot be removed, the next start replaces it */
-        (void) unlink(buf_text(&path));
-    }
-    buf_release(&path);
 }
 
 /* --- accepting --- */
@@ -348,7 +249,7 @@ static void twin_open(struct listener *self, const union address *address)
     if (size == 0) {
         return;
     }
-    if (port_is_taken(&other, size) && !port_is_ours(self)) {
+    if (port_is_taken(&other, size) && !run_files_share_port(&self->files, self->wanted_port)) {
         char text[ADDRESS_TEXT_SIZE];
         address_format(&other, text, sizeof(text));
         log_warn("another program has this port at the other address of localhost",
@@ -456,6 +357,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     union address address = {0};
     socklen_t size = 0;
     self->frontd = frontd;
+    self->files.frontd = frontd;
     self->fd = -1;
     wheel_timer_init(&self->pause_timer, listener_resume, self);
 
@@ -468,7 +370,8 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     /* SO_REUSEPORT is meant for the frontds of one node. Another node's frontd would silently share
      * the port, and chance would decide which node a client reaches. */
     bool may_share = name == NULL || strcmp(name, "kafka") != 0; /* a node is one broker */
-    if (port_is_taken(&address, size) && !(may_share && port_is_ours(self))) {
+    if (port_is_taken(&address, size) &&
+        !(may_share && run_files_share_port(&self->files, self->wanted_port))) {
         log_error("the port is in use",
                   "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
                   "port: adminctl up --%s%sport, or %s.port\"",
@@ -487,15 +390,15 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         address_make_local(&address);
         address_choose(self, &address);
         /* Write the file before listening. If another frontd finds the port in use, it reads this
-         * file (port_is_ours). */
-        result = address_file_write(self, &address);
+         * file (run_files_share_port). */
+        result = run_files_write_address(&self->files, &address);
     }
     if (result == 0 && listen(self->fd, BACKLOG) < 0) {
         result = err_from_errno(errno);
     }
     if (result == 0) {
         twin_open(self, &bound);
-        result = port_file_write(self);
+        result = run_files_write_port(&self->files, self->port);
     }
     if (result == 0) {
         self->watch = loop_fd_add(frontd->loop, self->fd, LOOP_READ, listener_readable, self);
@@ -532,7 +435,7 @@ int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *
     struct listener *self = MEM_NEW(struct listener);
     self->gateway = *gateway;
     self->wanted_port = gateway->settings->port;
-    (void) snprintf(self->prefix, sizeof(self->prefix), "%s.", gateway->name);
+    (void) snprintf(self->files.prefix, sizeof(self->files.prefix), "%s.", gateway->name);
     return listener_start(self, frontd, ret_listener);
 }
 
@@ -601,7 +504,7 @@ void listener_close(struct listener **self)
         (void) close(listener->fd); /* no data was written, so an error does no harm */
     }
     if (listener->port != 0) {
-        run_files_remove(listener);
+        run_files_remove(&listener->files);
     }
     if (listener->path != NULL) {
         (void) unlink(listener->path); /* if this fails, the next start replaces the file */

@@ -1,5 +1,5 @@
-/* private: the inside of a connection, shared by conn.c (life cycle, output, deadlines), read.c
- * (input) and encrypted.c (TLS). */
+/* private: the inside of a connection, shared by conn.c (life cycle, output, deadlines), set.c
+ * (all connections), read.c (input) and encrypted.c (TLS). */
 #ifndef FRONTD_CONN_PRIVATE_H
 #define FRONTD_CONN_PRIVATE_H
 
@@ -90,6 +90,11 @@ static inline uint64_t conn_now_ms(const struct conn *self)
     return loop_now_ms(self->set->loop);
 }
 
+static inline bool conn_is_open(const struct conn *self)
+{
+    return self->sm.state != CONN_CLOSED;
+}
+
 static inline bool conn_takes_frames(const struct conn *self)
 {
     return self->sm.state != CONN_CLOSED && self->sm.state != CONN_CLOSING;
@@ -103,8 +108,15 @@ void conn_close(struct conn *self);
 void conn_update_watch(struct conn *self, bool is_full);
 /* Look at this connection at the end of the turn: it has output or needs a check. */
 void conn_touch(struct conn *self);
+void conn_write(struct conn *self);
+
+/* --- set.c --- */
+
 /* Pass the waiting frames to the session in the next turn. */
 void conn_resume_soon(struct conn *self);
+void conn_unblock(struct conn *self);
+/* Free the connections of this set that are closed. */
+void conn_set_bury(void *ud);
 
 /* --- read.c --- */
 

@@ -40,7 +40,7 @@ static bool read_address(struct span item, char text[ADDRESS_TEXT_SIZE], struct 
 
 /* Each proxy appends the address that it sees. So the client is the last one that is no trusted
  * proxy, and may have invented those before it. Without one, the request is the proxy's own. */
-static struct limits_use find_client(struct web_client *self)
+struct limits_use web_find_client(struct web_client *self)
 {
     struct session *session = self->call.session;
     const struct limits_use own = {.client = session->address};
@@ -80,7 +80,7 @@ static bool count(struct web_client *self)
     struct web_call *call = &self->call;
     struct session *session = call->session;
     unsigned flags = self->now.route->flags;
-    struct limits_use use = find_client(self);
+    struct limits_use use = web_find_client(self);
     int error = session->address.refusal;
     if ((flags & WEB_PUBLIC) != 0 && error != ERR_OVERLOADED) {
         return true; /* a health check is about the node, not about its sender */

@@ -1,6 +1,6 @@
 /* private: the inside of the HTTP server, shared by server.c (routes), client.c (a connection and
- * its session), request.c (parsing), admit.c (limits and logins), origin.c (web sites), response.c
- * and problem.c. */
+ * its session), intake.c (head and body), request.c (parsing), admit.c (limits and logins),
+ * origin.c (web sites), response.c and problem.c. */
 #ifndef FRONTD_WEB_PRIVATE_H
 #define FRONTD_WEB_PRIVATE_H
 
@@ -95,6 +95,16 @@ static inline struct web_client *client_of(struct web_call *call)
     return (struct web_client *) (void *) call;
 }
 
+static inline uint64_t web_now_ms(const struct web_client *self)
+{
+    return loop_now_ms(self->call.frontd->loop);
+}
+
+static inline bool web_starts_early(const struct web_client *self)
+{
+    return (self->now.route->flags & WEB_BODY_IN_PIECES) != 0;
+}
+
 /* --- server.c --- */
 
 /* Find the route of the request, and decode its parameters. Returns false if the request was
@@ -107,6 +117,14 @@ bool web_find_route(struct web_client *self);
 void web_client_begin(void *web, struct conn *conn);
 /* Go on with the connection soon. */
 void web_client_wake(struct web_client *self);
+
+/* --- intake.c --- */
+
+/* Take the front of *input, which is not empty. */
+void web_take_input(struct web_client *self, struct span *input);
+/* Take a piece of a compressed body. Call it while gzip_has_more. */
+void web_expand(struct web_client *self);
+void web_restart_body_clock(struct web_client *self);
 
 /* --- request.c --- */
 
@@ -122,6 +140,8 @@ bool web_decode(struct buf *out, struct span text, bool is_query);
 
 /* --- admit.c --- */
 
+/* For whom the request counts. Also sets the session's `address_text`. */
+struct limits_use web_find_client(struct web_client *self);
 /* The route is known. These three lead to `is_admitted`, or refuse the request. */
 void web_admit(struct web_client *self);
 void web_use_credential(struct web_client *self); /* `token` is set */

@@ -1,14 +1,34 @@
 /* http_fuzz: any bytes as an HTTP request. What the parser accepts must be the same wherever reads
  * split it, and no header may contain a line end. The first byte is the size of the reads. Each
- * piece of the body is also expanded as gzip. */
+ * piece of the body is also expanded as gzip. The request comes from a trusted proxy, its
+ * conditions are checked, and the value of each header is also read as a position or time. */
 #include "common/base/invariant.h"
+#include "common/show/position.h"
 
 #include "frontd/web/private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static void note_client(struct web_client *client, struct buf *out)
+{
+    static struct frontd frontd;
+    struct session session = {.frontd = &frontd, .is_proxy = true};
+    frontd.limits = limits_new(1, 1, 1);
+    limits_trust(frontd.limits, "10.0.0.0/8, fd00::/8");
+    client->call.session = &session;
+    struct limits_use use = web_find_client(client);
+    INVARIANT(use.is_forwarded == (session.address_text[0] != 0));
+    INVARIANT(strpbrk(session.address_text, "\" ,") == NULL); /* it goes into the audit log */
+    buf_append_text(out, session.address_text);
+    client->call.session = NULL;
+    limits_destroy(&frontd.limits);
+}
+
 static void note_head(struct web_client *client, struct buf *out)
 {
+    const struct web_route route = {.method = http_method_str(client->parser.method),
+                                    .path = "/v1/streams/{stream}/records"};
+    struct position position;
     const char *name = NULL;
     const char *value = NULL;
     client->now.reading = READING_BODY;
@@ -17,7 +37,13 @@ static void note_head(struct web_client *client, struct buf *out)
     for (size_t at = 0; web_next_header(&client->call, &at, &name, &value);) {
         INVARIANT(at <= client->head.size && strpbrk(value, "\r\n") == NULL);
         buf_printf(out, "%s: %s\n", name, value);
+        buf_append_byte(out, position_parse(value, &position) == 0);
     }
+    client->now.route = &route;
+    buf_append_byte(out, web_head_problem(client) == NULL);
+    buf_append_byte(out, web_condition_problem(client) == NULL);
+    client->now.route = NULL;
+    note_client(client, out);
     buf_append_byte(out, web_header_has(&client->call, "Accept", WEB_EVENTS));
 }
 

@@ -1,0 +1,113 @@
+/* run_files: see the header. Must never let a reader see half of a file. */
+#include "frontd/conn/run_files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/buf.h"
+#include "common/base/err.h"
+#include "common/base/str.h"
+
+enum { INSTANCES_MAX = 64 }; /* the largest value of the key `instance` */
+
+/* Does this file, written by a frontd, contain our port? Its text is the port, or ends with
+ * ":PORT". */
+static bool file_names_port(const struct run_files *self, uint64_t instance, const char *kind,
+                            uint64_t wanted)
+{
+    const struct settings *settings = self->frontd->settings;
+    char text[ADDRESS_TEXT_SIZE + 1];
+    uint64_t port = 0;
+    struct buf path = {0};
+    buf_printf(&path, "%s/frontd-%" PRIu64 ".%s%s", settings->daemon.run_dir, instance,
+               self->prefix, kind);
+    FILE *file = fopen(buf_text(&path), "re");
+    bool is_ours = false;
+    if (file != NULL && fgets(text, sizeof(text), file) != NULL) {
+        const char *colon = strrchr(text, ':');
+        const char *digits = colon != NULL ? colon + 1 : text;
+        is_ours =
+            str_to_u64(span_make(digits, strcspn(digits, "\n")), &port) == 0 && port == wanted;
+    }
+    if (file != NULL) {
+        (void) fclose(file);
+    }
+    buf_release(&path);
+    return is_ours;
+}
+
+/* Older versions write only the port file. */
+bool run_files_share_port(const struct run_files *self, uint64_t port)
+{
+    bool is_ours = false;
+    for (uint64_t i = 0; i < INSTANCES_MAX && !is_ours; i++) {
+        is_ours =
+            i != self->frontd->settings->daemon.instance &&
+            (file_names_port(self, i, "address", port) || file_names_port(self, i, "port", port));
+    }
+    return is_ours;
+}
+
+static void run_file_path(const struct run_files *self, const char *kind, struct buf *out)
+{
+    buf_printf(out, "%s/%s.%s%s", self->frontd->settings->daemon.run_dir, self->frontd->name,
+               self->prefix, kind);
+}
+
+/* Write a file of one line in the run directory, atomically. */
+static int run_file_write(const struct run_files *self, const char *kind, const char *text)
+{
+    struct buf path = {0};
+    struct buf temporary = {0};
+    ssize_t size = (ssize_t) strlen(text);
+    int result = 0;
+    run_file_path(self, kind, &path);
+    buf_printf(&temporary, "%s.new", buf_text(&path));
+    int fd =
+        open(buf_text(&temporary), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0640);
+    if (fd < 0 || write(fd, text, (size_t) size) != size) {
+        result = err_from_errno(errno);
+    }
+    if (fd >= 0 && close(fd) < 0) {
+        result = err_from_errno(errno);
+    }
+    if (result == 0 && rename(buf_text(&temporary), buf_text(&path)) < 0) {
+        result = err_from_errno(errno);
+    }
+    buf_release(&temporary);
+    buf_release(&path);
+    return result;
+}
+
+int run_files_write_address(const struct run_files *self, const union address *address)
+{
+    char text[ADDRESS_TEXT_SIZE];
+    char line[ADDRESS_TEXT_SIZE + 1];
+    address_format(address, text, sizeof(text));
+    (void) snprintf(line, sizeof(line), "%s\n", text);
+    return run_file_write(self, "address", line);
+}
+
+int run_files_write_port(const struct run_files *self, unsigned port)
+{
+    char line[16];
+    (void) snprintf(line, sizeof(line), "%u\n", port);
+    return run_file_write(self, "port", line);
+}
+
+void run_files_remove(const struct run_files *self)
+{
+    static const char *const kinds[] = {"port", "address"};
+    struct buf path = {0};
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        buf_reset(&path);
+        run_file_path(self, kinds[i], &path);
+        /* if the old file cannot be removed, the next start replaces it */
+        (void) unlink(buf_text(&path));
+    }
+    buf_release(&path);
+}

@@ -1,0 +1,201 @@
+/* set: all connections of a frontd, and which of them write, go on or are freed in a turn. Must
+ * never free a connection before the end of the turn in which it was closed. */
+#include "frontd/base/frontd.h"
+#include "frontd/conn/private.h"
+
+#include "common/base/mem.h"
+
+static void set_turn_end(void *ud)
+{
+    struct conn_set *self = ud;
+    struct list due;
+    wheel_cancel(loop_wheel(self->loop), &self->write_timer);
+    list_take_all(&due, &self->dirty);
+    struct list *node = NULL;
+    while ((node = list_pop_front(&due)) != NULL) {
+        conn_write(LIST_ENTRY(node, struct conn, of_dirty));
+    }
+}
+
+void conn_set_bury(void *ud)
+{
+    struct conn_set *self = ud;
+    struct list *node = NULL;
+    while ((node = list_pop_front(&self->dead)) != NULL) {
+        struct conn *conn = LIST_ENTRY(node, struct conn, of_dead);
+        list_remove(&conn->of_all);
+        if (conn->protocol != NULL) {
+            conn->protocol->on_closed(conn->protocol_ud);
+            conn->protocol = NULL; /* the session still uses the connection while it closes */
+        }
+        conn->events->on_closed(conn->ud);
+        mem_free(conn);
+    }
+}
+
+static void set_resume_fire(struct wheel_timer *timer, void *ud)
+{
+    struct conn_set *self = ud;
+    struct list due;
+    (void) timer;
+    list_take_all(&due, &self->resume);
+    struct list *node = NULL;
+    while ((node = list_pop_front(&due)) != NULL) {
+        conn_show_pending(LIST_ENTRY(node, struct conn, of_stop));
+    }
+}
+
+/* Does nothing: the timer only starts another turn. At its end, the write hook writes output that
+ * was queued too late for the previous turn. */
+static void set_write_fire(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    (void) ud;
+}
+
+struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *options)
+{
+    struct conn_set *self = MEM_NEW(struct conn_set);
+    self->loop = loop;
+    self->options = *options;
+    self->chunks = chunks_new();
+    self->pool = outq_pool_new();
+    list_init(&self->all);
+    list_init(&self->dirty);
+    list_init(&self->blocked);
+    list_init(&self->resume);
+    list_init(&self->dead);
+    list_init(&self->handshakes);
+    list_init(&self->strangers);
+    wheel_timer_init(&self->handshake_timer, conn_set_shake, self);
+    wheel_timer_init(&self->resume_timer, set_resume_fire, self);
+    wheel_timer_init(&self->write_timer, set_write_fire, self);
+    loop_on_turn_end(loop, set_turn_end, self);
+    return self;
+}
+
+void conn_set_destroy(struct conn_set **self)
+{
+    struct conn_set *set = *self;
+    *self = NULL;
+    if (set == NULL) {
+        return;
+    }
+    LIST_FOREACH (&set->all, node) {
+        conn_close(LIST_ENTRY(node, struct conn, of_all));
+    }
+    loop_defer_cancel(set->loop, conn_set_bury, set);
+    conn_set_bury(set);
+    wheel_cancel(loop_wheel(set->loop), &set->resume_timer);
+    wheel_cancel(loop_wheel(set->loop), &set->write_timer);
+    wheel_cancel(loop_wheel(set->loop), &set->handshake_timer);
+    outq_pool_destroy(&set->pool);
+    chunks_destroy(&set->chunks);
+    mem_free(set);
+}
+
+void conn_set_use_tls(struct conn_set *self, struct tls_context *tls)
+{
+    self->tls = tls;
+}
+
+void conn_set_use_http(struct conn_set *self, conn_visit_fn *begin, void *ud)
+{
+    self->begin_http = begin;
+    self->http_ud = ud;
+}
+
+const struct conn_counts *conn_set_counts(const struct conn_set *self)
+{
+    return &self->counts;
+}
+
+size_t conn_set_count(const struct conn_set *self)
+{
+    return self->count;
+}
+
+uint64_t conn_set_outbound_bytes(const struct conn_set *self)
+{
+    return outq_pool_bytes(self->pool);
+}
+
+uint64_t conn_set_inbound_bytes(const struct conn_set *self)
+{
+    return self->inbound_bytes;
+}
+
+size_t conn_set_blocked_count(const struct conn_set *self)
+{
+    return self->blocked_count;
+}
+
+void conn_set_each(struct conn_set *self, conn_visit_fn *visit, void *ud)
+{
+    LIST_FOREACH (&self->all, node) {
+        struct conn *conn = LIST_ENTRY(node, struct conn, of_all);
+        if (conn_is_open(conn)) {
+            visit(ud, conn);
+        }
+    }
+}
+
+void conn_resume_soon(struct conn *self)
+{
+    if (!list_is_linked(&self->of_stop)) {
+        list_push_back(&self->set->resume, &self->of_stop);
+    }
+    if (!wheel_timer_is_running(&self->set->resume_timer)) {
+        loop_timer_start(self->set->loop, &self->set->resume_timer, 0);
+    }
+}
+
+void conn_unblock(struct conn *self)
+{
+    if (self->is_blocked) {
+        self->is_blocked = false;
+        self->set->blocked_count--;
+        list_remove(&self->of_stop);
+        /* The peer does not count as silent: it was this frontd that did not read. */
+        self->received_ms = conn_now_ms(self);
+        self->partial_since_ms = self->received_ms;
+    }
+}
+
+void conn_retry(struct conn *self)
+{
+    if (self->is_blocked) {
+        conn_unblock(self);
+        conn_resume_soon(self);
+    }
+}
+
+void conn_block(struct conn *self)
+{
+    if (!list_is_linked(&self->of_stop) && conn_takes_frames(self)) {
+        self->is_blocked = true;
+        self->set->blocked_count++;
+        list_push_back(&self->set->blocked, &self->of_stop);
+    }
+}
+
+void conn_wake(struct conn *self)
+{
+    if (conn_takes_frames(self)) {
+        conn_unblock(self);
+        conn_resume_soon(self);
+    }
+}
+
+void conn_set_retry(struct conn_set *self)
+{
+    LIST_FOREACH (&self->blocked, node) {
+        conn_retry(LIST_ENTRY(node, struct conn, of_stop));
+    }
+}
+
+void frontd_retry(void *self)
+{
+    struct frontd *frontd = self;
+    conn_set_retry(frontd->conns);
+}
