@@ -35,6 +35,9 @@ GROUPS: dict[str, dict[str, Any]] = {
 }
 if rd.libversion()[1] >= 0x020C0000:
     GROUPS["incremental"] = {"group.protocol": "consumer"}
+# No broker has seen these commits: nothing was new, or librdkafka has given up an automatic commit
+# while it changed its connection to the coordinator.
+UNSENT = rd.KafkaError._NO_OFFSET, rd.KafkaError._WAIT_COORD
 OPEN_MAX = 200  # records of one producer without a report
 SEED = int(os.environ.get("KAFKA_SEED", 1))
 SETTINGS: dict[str, Any] = {
@@ -117,7 +120,7 @@ class Load:
         def on_commit(error: Any, partitions: list[Any]) -> None:
             errors = [each for each in (error, *(p.error for p in partitions)) if each is not None]
             self.commits[number] += not errors
-            self.costs += [(group, e) for e in errors if e.code() != rd.KafkaError._NO_OFFSET]
+            self.costs += [(group, e) for e in errors if e.code() not in UNSENT]
 
         own = {"group.id": group, "auto.offset.reset": "error", "on_commit": on_commit}
         times = {"fetch.wait.max.ms": 200, "auto.commit.interval.ms": 300}
