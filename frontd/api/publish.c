@@ -98,6 +98,12 @@ bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf
     return true;
 }
 
+static const struct catalog_stream *stream_of(const struct web_call *call)
+{
+    return catalog_find_stream(call->frontd->catalog, call->session->namespace_,
+                               span_of(web_param(call, "stream")));
+}
+
 /* Returns false after web_fail. */
 static bool read_conditions(struct publish *self)
 {
@@ -195,11 +201,31 @@ static void keep_headers(struct publish *self, struct span body)
     }
 }
 
+static bool message_fits(const struct publish *self)
+{
+    const struct catalog_stream *stream = stream_of(self->call);
+    uint64_t most =
+        stream != NULL ? pb_find_varint(stream->spec, STREAM_SPEC__RECORD_MAX_BYTES) : 0;
+    struct batch_limits limits = batch_limits_default();
+    struct batch_summary summary;
+    uint32_t wrong = 0;
+    limits.batch_bytes_max = self->call->frontd->settings->batch_bytes_max;
+    limits.record_bytes_max =
+        min_u64(self->call->frontd->settings->record_bytes_max, most != 0 ? most : UINT64_MAX);
+    return batch_check(buf_span(&self->message), &limits, &summary, &wrong) == 0;
+}
+
 static void one_body(struct web_call *call, struct span body)
 {
     struct publish *self = call->ud;
+    size_t given = self->headers.size;
     keep_headers(self, body);
     batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
+    if (self->headers.size != given && !message_fits(self)) { /* clients send them unasked */
+        self->headers.size = given;
+        buf_reset(&self->message);
+        batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
+    }
     send_batch(self);
 }
 
@@ -383,9 +409,7 @@ static void count_stored(struct publish *self, struct span ok)
 /* Later batches must not go to another stream of this name. */
 static void pin_stream(struct publish *self)
 {
-    const struct web_call *call = self->call;
-    const struct catalog_stream *stream = catalog_find_stream(
-        call->frontd->catalog, call->session->namespace_, span_of(web_param(call, "stream")));
+    const struct catalog_stream *stream = stream_of(self->call);
     if (stream != NULL && uuid_is_nil(&self->stream_id)) {
         self->stream_id = stream->id;
     }

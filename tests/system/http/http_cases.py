@@ -98,6 +98,13 @@ def records() -> None:
     assert "jq -c" in ask("POST", RECORDS, LINES, b'{"item": 1}').json(400)["detail"]
     ask("POST", "/v1/streams/none/records", body=b"x").problem(404, "ENSURE_FIRST")
     ask("POST", "/v1/streams/none/records", LINES, b"").problem(404, "NOT_FOUND")
+    ask("PUT", "/v1/streams/small", body=b'{"record_max_bytes": 100}').json(201)
+    typed = {"Content-Type": "application/octet-stream"}
+    many = {f"Railgun-Header-{n}": "a" for n in range(32)}
+    for path, headers, size in ((RECORDS, {}, 1_048_572), (RECORDS, many, 1),
+                                ("/v1/streams/small/records", {}, 98)):
+        ask("POST", path, typed | headers, bytes(size)).json()  # it fits only without its type
+        assert len(ask("GET", path + "?from=-1").records()[0].get("headers", [])) == len(headers)
 
 
 def repeats() -> None:
