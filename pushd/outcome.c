@@ -226,6 +226,13 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
     give_back(self, max_u64(offset, batch->first), (struct rg_nack){.uncounted = true});
 }
 
+void push_limit_bytes(struct push *self, uint64_t bytes_max)
+{
+    self->bytes_max = bytes_max;
+    memory_put(self->context->memory, self->member.group_id, bytes_max);
+    memory_save(self->context->memory);
+}
+
 /* Only a record that has failed alone counts as failed, on its way to being a dead letter. */
 static void failed(struct push *self, bool is_too_large)
 {
@@ -238,7 +245,7 @@ static void failed(struct push *self, bool is_too_large)
     }
     if (count > 1 && is_too_large) {
         uint64_t half = self->batch.body.size / 2;
-        self->bytes_max = self->bytes_max != 0 ? min_u64(self->bytes_max, half) : half;
+        push_limit_bytes(self, self->bytes_max != 0 ? min_u64(self->bytes_max, half) : half);
         self->records_max = count / 2;
         push_try_again(self, 0);
         return;

@@ -78,6 +78,8 @@ void push_try_again(struct push *self, uint64_t delay_ms);
 /* Start a call that stores the push's state, or one that reads what an earlier pushd has stored. */
 void push_report(struct push *self);
 void push_recall(struct push *self);
+/* Set `bytes_max`, also for the next process. */
+void push_limit_bytes(struct push *self, uint64_t bytes_max);
 /* The highest position of the receiver that may be taken. */
 uint64_t push_limit(const struct push *self);
 

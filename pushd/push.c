@@ -265,6 +265,7 @@ struct push *push_new(struct push_context *context, struct target *target)
     self->context = context;
     self->target = *target;
     self->records_max = MEMBER_BATCH_RECORDS_MAX;
+    self->bytes_max = memory_get(context->memory, target->entry->group_id);
     self->trust.is_foreign = target->has_predecessor;
     task_init(&self->task, context->workers, step, self);
     self->task.key = hash_bytes(span_of(target->stream_id), 0);
@@ -287,7 +288,10 @@ void push_update(struct push *self, struct target *target)
         post_cancel(&self->post); /* the old receiver may hang, and its answer does not matter */
         push_try_again(self, 0);
     }
-    self->bytes_max = has_moved ? 0 : self->bytes_max;
+    if (has_moved) {
+        push_limit_bytes(self, 0);
+        self->trust.is_foreign = self->trust.is_foreign || target->has_predecessor;
+    }
     self->has_changed = self->has_changed || (differs && self->epoch != 0 && self->is_failing);
     target_release(&self->target);
     self->target = *target;

@@ -4,6 +4,7 @@
 #define PUSHD_PUSH_H
 
 #include "pushd/clients.h"
+#include "pushd/memory.h"
 #include "pushd/posts.h"
 #include "pushd/target.h"
 #include "pushd/workers.h"
@@ -15,6 +16,7 @@ struct push_context {
     struct workers *workers;
     struct clients *clients;
     struct posts *posts;
+    struct memory *memory;
     struct list pushes; /* all that exist, also those that are closing */
     bool is_draining;   /* no new request begins */
     uint64_t *requests_total;

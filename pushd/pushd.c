@@ -1,6 +1,6 @@
 /* pushd: posts the records of pushes to their receivers. This file has the configuration, the
  * metrics and the main function; push.h is one push. pushd is a client of its node's frontd, and
- * stores nothing. */
+ * stores only what memory.h describes. */
 #include <stddef.h>
 
 #include "common/base/err.h"
@@ -117,6 +117,7 @@ static void pushd_stop(void *ud)
     roster_destroy(&self->roster);
     push_free_all(context);
     posts_destroy(&context->posts);
+    memory_destroy(&context->memory);
     workers_destroy(&context->workers);
     mem_free(self);
 }
@@ -139,6 +140,7 @@ static int pushd_start(struct daemon_context *daemon, void **ret_self)
                                           .settings = settings,
                                           .workers = workers,
                                           .clients = clients_new(settings->daemon.run_dir),
+                                          .memory = memory_open(settings->daemon.data_dir),
                                           .posts = posts_new(loop, settings)};
     list_init(&self->context.pushes);
     wheel_timer_init(&self->drain_timer, pushd_on_drain_timer, self);

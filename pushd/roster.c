@@ -8,7 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-enum { ASK_MS = 500, SERVED_MAX = 100000 };
+enum { ASK_MS = 500 };
 
 struct roster {
     struct push_context *context;
@@ -17,7 +17,6 @@ struct roster {
     struct task task;
     struct wheel_timer timer;
     struct hash64 *pushes; /* by the ID of the group */
-    struct hash64 *served; /* by a hash of namespace, stream and URL: a hash of the stream's ID */
     uint64_t revision;     /* of the catalogue that they come from; 0: ask for all */
 
     /* used by the worker: */
@@ -74,18 +73,18 @@ static void ask_work(void *ud)
 }
 
 /* The catalogue forgets a deleted stream, but the receiver still has its position in it. */
-static void find_predecessor(struct roster *self, struct target *target)
+static void find_predecessor(struct memory *memory, struct target *target)
 {
     const Railgun__PushEntry *entry = target->entry;
     uint64_t key = hash_bytes(span_of(entry->namespace_), 0);
     key = hash_bytes(span_of(entry->spec->push->url), hash_bytes(span_of(entry->stream), key));
-    /* NOLINTNEXTLINE(performance-no-int-to-ptr): it is only compared */
-    void *id = (void *) (uintptr_t) (hash_bytes(span_of(target->stream_id), 0) | 1);
-    const void *before = hash64_remove(self->served, key);
-    target->has_predecessor = before != NULL && before != id;
-    if (hash64_count(self->served) < SERVED_MAX) {
-        (void) hash64_put(self->served, key, id); /* it was removed */
-    }
+    uint64_t id = hash_bytes(span_of(target->stream_id), 0);
+    uint64_t before = memory_get(memory, key);
+    /* pushd may restart before the push has reported that it has one */
+    uint64_t mark = hash_bytes(span_of(target->stream_id), key + entry->group_id);
+    target->has_predecessor = (before != 0 && before != id) || memory_get(memory, mark) != 0;
+    memory_put(memory, key, id);
+    memory_put(memory, mark, target->has_predecessor);
 }
 
 static void take_pages(struct roster *self)
@@ -100,7 +99,7 @@ static void take_pages(struct roster *self)
             continue; /* it is shown as unserved */
         }
         uint64_t id = target.entry->group_id;
-        find_predecessor(self, &target);
+        find_predecessor(self->context->memory, &target);
         push = hash64_remove(before, id);
         if (push != NULL) {
             push_update(push, &target);
@@ -113,6 +112,7 @@ static void take_pages(struct roster *self)
         push_close(&push);
     }
     hash64_destroy(&before);
+    memory_save(self->context->memory);
 }
 
 static void on_asked(void *ud)
@@ -145,7 +145,6 @@ struct roster *roster_new(struct push_context *context, roster_problem_fn *on_pr
     self->on_problem = on_problem;
     self->ud = ud;
     self->pushes = hash64_new();
-    self->served = hash64_new();
     task_init(&self->task, context->workers, on_asked, self);
     wheel_timer_init(&self->timer, on_timer, self);
     loop_timer_start(context->loop, &self->timer, 0);
@@ -159,7 +158,6 @@ void roster_destroy(struct roster **self)
         wheel_cancel(loop_wheel(roster->context->loop), &roster->timer);
         task_release(&roster->task);
         hash64_destroy(&roster->pushes);
-        hash64_destroy(&roster->served);
         buf_release(&roster->problem);
         buf_erase(&roster->pages);
     }

@@ -38,8 +38,14 @@ TEST_WITH(site, a_push_of_a_stream_that_was_made_again_takes_no_position_of_the_
     RUN("seq 2 | $A pub orders; push");
     TAKE(1, 3, 2);
     site_answer(site, "200", "");
+    node_kill(site->node, NODE_PUSHD);
     RUN("$A stream delete orders --now --yes orders; $A stream ensure orders; "
         "seq 5 | $A pub orders; push");
+    node_restart(site->node, NODE_PUSHD);
+    TAKE(1, 1, 0);
+    node_kill(site->node, NODE_PUSHD); /* it has reported nothing yet */
+    site_answer(site, NULL, NULL);
+    node_restart(site->node, NODE_PUSHD);
     TAKE(1, 1, 0);
     site_answer(site, "409", "{\"expected\": 3}");
     WAIT_INFO("Set the receiver's position to 1");

@@ -115,6 +115,15 @@ TEST_WITH(site, a_push_keeps_a_smaller_batch_after_413)
         site_answer(site, fits ? "200" : "413", "");
     }
     ck_assert_uint_le(refused, 5);
+    WAIT_INFO("\"floor\": 200");
+    node_kill(site->node, NODE_PUSHD);
+    RUN("seq 1000 1199 | $A pub orders");
+    node_restart(site->node, NODE_PUSHD);
+    do {
+        site_take(site);
+        ck_assert_uint_le(site->count, 16);
+        site_answer(site, "200", "");
+    } while (site->next < 401);
 }
 
 TEST_WITH(site, the_attempts_of_a_push_are_those_that_were_sent)
