@@ -66,26 +66,21 @@ static void note_beyond(struct kafka_call *call, struct kafka_partition *partiti
     }
 }
 
-/* For a client without epochs, its connection remembers the epoch and the end that it has last seen
- * of each partition. They are the halves of one number. */
-static uint64_t seen_key(const struct kafka_partition *partition)
-{
-    return hash_bytes(partition->topic, (uint64_t) partition->index);
-}
-
 /* Is the offset one that this connection has seen before a restore, and that is now used again?
- * The client is told only once. */
-static bool is_reused(struct kafka_call *call, const struct kafka_partition *partition,
+ * The client is told only once. Even one that sends epochs may never ask where its own has ended.
+ * The connection has the last epoch and end of each stream, as the halves of one number. */
+static bool is_reused(struct kafka_call *call, struct kafka_partition *partition,
                       const struct catalog_stream *stream)
 {
     struct kafka_client *client = open_call_of(call)->client;
-    uint64_t seen = (uintptr_t) hash64_get(client->seen, seen_key(partition));
-    if (partition->client_epoch > 0 || (int32_t) (seen - (uint64_t) partition->offset) < 0 ||
+    partition->seen_key = hash_bytes(stream->name, 0); /* a restore changes the topic's ID */
+    uint64_t seen = (uintptr_t) hash64_get(client->seen, partition->seen_key);
+    if ((int32_t) (seen - (uint64_t) partition->offset) < 0 ||
         partition->offset <= kafka_epoch_end(call, stream, (int64_t) (seen >> 32)) ||
         kafka_continued_at(stream) < 0) {
         return false;
     }
-    (void) hash64_remove(client->seen, seen_key(partition));
+    (void) hash64_remove(client->seen, partition->seen_key);
     (void) hash64_put(client->beyond, stream->log_group, call->kafka);
     return true;
 }
@@ -101,9 +96,9 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->error = kafka_error_of(answer->error);
     partition->first_offset = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
     partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
-    if (answer->error == 0 && partition->client_epoch <= 0 && partition->epoch > 0) {
+    if (answer->error == 0 && partition->epoch > 0) {
         uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
-        (void) hash64_put(open_call_of(call)->client->seen, seen_key(partition), (void *) seen);
+        (void) hash64_put(open_call_of(call)->client->seen, partition->seen_key, (void *) seen);
     }
     if (self->is_full || (at != 0 && at + answer->batch.size > self->bytes_max)) {
         self->is_full = true;

@@ -31,6 +31,7 @@ struct kafka_partition {
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;
+    uint64_t seen_key; /* in the connection's `seen` */
     size_t records_at; /* in the records of the whole reply */
     bool is_read;      /* it had no records, and nothing says that it has some now */
     struct kafka_waiter waiter;

@@ -87,10 +87,11 @@ def test_no_records_are_deleted_from_a_topic_that_is_only_compacted(node: Node) 
 
 
 def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> None:
-    def fetch(epoch: int, offset: int) -> int:
+    def fetch(epoch: int, offset: int, other: Client | None = None) -> int:
+        sender = other or client
         head = struct.pack(">iiiibii", -1, 0, 0, 1000, 0, 0, -1) + partition_of("back")
-        client.send_bytes(1, 9, head + struct.pack(">iqqii", epoch, offset, -1, 1000, 0))
-        return int(struct.unpack_from(">h", client.receive_bytes(), 28)[0])
+        sender.send_bytes(1, 9, head + struct.pack(">iqqii", epoch, offset, -1, 1000, 0))
+        return int(struct.unpack_from(">h", sender.receive_bytes(), 28)[0])
 
     def end_of(epoch: int) -> Any:
         return ask(client, 23, 2, partition_of("back") + struct.pack(">ii", -1, epoch), ">hiiq")
@@ -106,7 +107,8 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert client.produce("back", batch(*[b"lost"] * 5)) == (0, 5)
     old = find(client, "back", -1)[3]
     assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
-    stays = Client(node)
+    stays, trusts = Client(node), Client(node)
+    assert fetch(old, 10, trusts) == 0
     assert stays.ask_records(0, back=10).records() == [(0, 10, [])]
 
     def is_restored() -> bool:  # epochs count seconds
@@ -127,6 +129,9 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert [client.position(group, "back")[0] for group in ("alone", "members")] == [5, 5]
     new = find(client, "back", -1)[3]
     assert [fetch(old, 10), fetch(old, 5), fetch(new, 10)] == [FENCED_EPOCH, 0, 0]
+    # sarama takes the new epoch, and does not ask where the old one has ended
+    assert [fetch(old, 10, trusts), fetch(new, 10, trusts)] == [FENCED_EPOCH, OUT_OF_RANGE]
+    assert find(trusts, "back", -1)[2] == 5
     assert (end_of(old), end_of(new)) == ((0, 0, old, 5), (0, 0, new, 17))
 
 
