@@ -234,13 +234,13 @@ static void tell_gateway(const char *dir, struct output *out)
     }
 }
 
-/* Say what the gateway lacks with the data of version 0.1.0. */
-static void tell_level(struct ctl *ctl, const char *dir)
+/* Say what the gateway lacks with the data of an earlier version. */
+static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
 {
     Railgun__ClusterOk *answer = NULL;
     ctl->is_quiet = true;
-    bool is_old = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level &&
-                  answer->level < CLUSTER_LEVEL_GROUPS;
+    bool has_level = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level;
+    bool is_old = has_level && answer->level < CLUSTER_LEVEL_GROUPS;
     ctl->is_quiet = false;
     if (is_old && answer->n_nodes > 1) {
         ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
@@ -249,6 +249,11 @@ static void tell_level(struct ctl *ctl, const char *dir)
     } else if (is_old) {
         ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
                  "it; afterwards you cannot go back to version 0.1.0");
+    } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_JOBS) {
+        ctl_note("the data have level 3, so Kafka has no SCRAM and no large records, and its "
+                 "groups lose their members in a restart. When all nodes have this version and "
+                 "need not go back, run: adminctl --dir '%s' cluster upgrade",
+                 dir);
     }
     SCAN_FREE(&answer);
 }
@@ -301,7 +306,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
         return result;
     }
     if (scale_has_gateway(&options->scale)) {
-        tell_level(ctl, dir);
+        tell_level(ctl, dir, options->scale.gateway[1][0] != '\0');
     }
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);

@@ -102,8 +102,8 @@ static void on_hello(struct kafka_call *call, void *ud, const struct kafka_answe
     } else if (scram != NULL) {
         refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
                         "the password must be a token (rgt1...) of this user; it is wrong, expired "
-                        "or revoked, or it came without TLS. If it is older than level 4 of the "
-                        "cluster, make a new token for SCRAM");
+                        "or revoked, or it came without TLS. After an upgrade from 0.2.0, run "
+                        "`adminctl cluster upgrade`, then make a new token for SCRAM");
     } else {
         refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
                         "the password must be a token (rgt1...); this one is wrong, expired or "

@@ -189,13 +189,13 @@ static void group_head(struct buf *out, const struct catalog_stream *stream,
     locked_append(out, GROUP_INFO__LOCKED, group->message, CATALOG_GROUP__LOCKED);
 }
 
-/* The members of the Kafka group of this name that read the stream's topic, or nothing at all. */
-static void kafka_members_append(struct buf *out, const struct frontd *frontd,
-                                 const struct catalog_stream *stream, struct span group)
+uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
+                                struct span stream, struct span group, struct buf *out)
 {
     uint8_t room[NAME_PATH_SIZE_MAX];
-    const struct roster *roster = hash_get(catalog_rosters(frontd->catalog)->by_key,
-                                           name_path(stream->namespace_, group, room));
+    uint64_t count = 0;
+    const struct roster *roster =
+        hash_get(catalog_rosters(frontd->catalog)->by_key, name_path(namespace_, group, room));
     struct span rest = roster != NULL ? buf_span(&roster->message) : span_of("");
     struct span member;
     for (uint64_t number = 1; pb_next_bytes(&rest, CATALOG_ROSTER__MEMBERS, &member); number++) {
@@ -206,15 +206,16 @@ static void kafka_members_append(struct buf *out, const struct frontd *frontd,
             struct span name = pb_find_bytes(topic, ROSTER_TOPIC__NAME);
             struct span its = pb_find_bytes(topic, ROSTER_TOPIC__PARTITIONS);
             is_idle &= its.size == 0;
-            if (span_begins_with(stream->name, name) &&
-                (name.size == stream->name.size ||
-                 span_begins_with(
-                     span_make(stream->name.data + name.size, stream->name.size - name.size),
-                     span_of("._p")))) {
+            if (span_begins_with(stream, name) &&
+                (name.size == stream.size ||
+                 span_begins_with(span_make(stream.data + name.size, stream.size - name.size),
+                                  span_of("._p")))) {
                 partitions = its;
             }
         }
-        if (is_idle || partitions.size != 0) {
+        bool is_shown = is_idle || partitions.size != 0;
+        count += is_shown;
+        if (is_shown && out != NULL) {
             size_t info = pb_begin(out, GROUP_INFO__MEMBERS);
             pb_append_varint(out, MEMBER_INFO__MEMBER, number);
             pb_append_bytes(out, MEMBER_INFO__CONSUMER,
@@ -224,6 +225,7 @@ static void kafka_members_append(struct buf *out, const struct frontd *frontd,
             pb_end(out, info);
         }
     }
+    return count;
 }
 
 /* Find a group in the catalogue. *ret_group is NULL for a group that may be in memory only. Returns
@@ -279,7 +281,8 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         group_head(&request->keep, stream, group);
         pushes_append_info(frontd, stream, group, &request->keep);
         if (frontd->ports == NULL) { /* gateways ask in order to find native consumers */
-            kafka_members_append(&request->keep, frontd, stream, name);
+            (void) describe_kafka_members(frontd, stream->namespace_, stream->name, name,
+                                          &request->keep);
         }
     } else {
         request->number = DESCRIBE_OK__STREAM;

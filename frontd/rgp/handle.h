@@ -45,6 +45,11 @@ session_handler_fn handle_txn;
 #define TXN_NEEDS_LEVEL                                                                            \
     "transactions need level 3. When all nodes have this version, run `adminctl cluster upgrade`"
 
+/* Count the members of the Kafka group of this name that read the stream's topic, or nothing at
+ * all. Append them to the GroupInfo `out`, unless it is NULL. */
+uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
+                                struct span stream, struct span group, struct buf *out);
+
 /* Returns the logd of this node; NULL if there is no session with it. */
 struct upstream *verify_find_logd(const struct frontd *frontd, uint64_t node);
 

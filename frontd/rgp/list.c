@@ -156,6 +156,13 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
         pb_append_fixed64(out, LIST_ITEM__CREATED_US, group->created_us);
         item_append_description(out, group->spec, GROUP_SPEC__DESCRIPTION);
         pushes_append_item(self->frontd, namespace_of(self, list), group, out);
+        uint64_t members = list->counts
+                               ? describe_kafka_members(self->frontd, namespace_of(self, list),
+                                                        group->stream, group->name, NULL)
+                               : 0;
+        if (members != 0) {
+            pb_append_varint(out, LIST_ITEM__MEMBERS, members);
+        }
         pb_end(out, item);
         count_append(counts, group->log_group, group->group_id);
     }
@@ -241,15 +248,21 @@ static void counts_answer(struct request *asker, struct span parts)
         }
         size_t item = pb_begin(&body, LIST_OK__ITEMS);
         size_t start = body.size;
+        uint64_t kafka_members = pb_find_varint(field.bytes, LIST_ITEM__MEMBERS);
+        uint64_t members = kafka_members;
         buf_append(&body, field.bytes);
         for (size_t i = 0; i < count; i++) {
             struct pb_field more;
             if (pb_next(&answers[i], &more) == 1 && more.number == LIST_OK__ITEMS &&
                 more.type == PB_BYTES) {
                 buf_append(&body, more.bytes);
+                members += pb_find_varint(more.bytes, LIST_ITEM__MEMBERS);
             }
         }
         pushes_finish_item(field.bytes, start, &body);
+        if (kafka_members != 0) { /* the last value of a field counts */
+            pb_append_varint(&body, LIST_ITEM__MEMBERS, members);
+        }
         pb_end(&body, item);
     }
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_LIST_OK,

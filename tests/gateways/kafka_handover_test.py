@@ -85,6 +85,10 @@ def shown(node: Node) -> Any:
     return [(each["address"], each["kafka_partitions"]) for each in info["members"]]
 
 
+def counted(node: Node) -> set[int]:
+    return {each["members"] for each in json.loads(node.adminctl("group", "ls", "t", "-o", "json"))}
+
+
 def main() -> None:
     def start(*joining: str) -> Node:
         node = Node("--kafka-port", "0", "--cluster-port", str(23000 + 100 * len(nodes)), *joining)
@@ -129,6 +133,7 @@ def main() -> None:
         first.adminctl("cluster", "status", "--wait")
         work()
         assert shown(first) == [("127.0.0.1", "0")]
+        wait_for(lambda: counted(first) == {1})
 
         second.signal_all(signal.SIGKILL)
         work()

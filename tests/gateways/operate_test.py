@@ -235,6 +235,8 @@ def test_a_lone_node_with_old_data_raises_its_level_only_when_a_client_needs_it(
         assert level(node) == 2
         kcat(node, "-P", "-t", "old", "-X", "retries=0", stdin="b\n")
         assert level(node) == 3 and node.adminctl("read", "old") == "a\nb\n"
+        node.adminctl("down")
+        assert "no SCRAM" in attempt(node, "up", "--detach")[1] and level(node) == 3
     with with_old_data() as node:
         assert nats(node, "core", "ann@example:80") == "x" and level(node) == 2
 
