@@ -100,7 +100,7 @@ class Cluster:
         with self.make_node(4, "--join", first.adminctl("cluster", "token").strip()):
             self.wait_until_healthy()
             yield
-            nodes = json.loads(first.adminctl("node", "ls", "-o", "json"))["nodes"]
+            nodes = json.loads(first.adminctl("node", "ls", "-o", "json"))
             first.adminctl("node", "remove", str(max(each["node"] for each in nodes)))
 
     @contextmanager
