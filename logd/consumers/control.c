@@ -123,9 +123,9 @@ static void control_empty_note(struct hosted *hosted)
 {
     struct buf note = {0};
     const struct group_state *state = group_replicated(hosted->group);
-    if (state->note.size != 0 && !state->limits.is_push) {
+    if (group_note(hosted->group).size != 0 && !state->limits.is_push) {
         pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
-        groups_keep(hosted->groups, hosted, 0, &note);
+        groups_keep(hosted->groups, 0, &note);
         group_set_note(hosted->group, buf_span(&note));
     }
     buf_release(&note);
@@ -155,7 +155,7 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
-    groups_keep(self, hosted, control->keep_ms, &note);
+    groups_keep(self, control->keep_ms, &note);
     group_set_note(hosted->group, buf_span(&note));
     buf_release(&note);
     groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */

@@ -211,7 +211,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
-    info_append_note(meta, buf_span(&state->note), numbers.floor - state->gap_records);
+    info_append_note(meta, group_note(hosted->group), numbers.floor - state->gap_records);
     push_report_append_info(hosted->group, meta);
 }
 

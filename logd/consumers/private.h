@@ -71,8 +71,6 @@ struct hosted {
     uint64_t kept_until_ms; /* until when the group is kept for consumers whose server was lost */
     bool is_expiring;       /* the catalogue was asked to delete it: no member may join */
     uint64_t
-        noted_until_us; /* of the last note set here; UINT64_MAX: for ever; 0: there was none */
-    uint64_t
         unsure_from; /* recovery has missed an entry: seek back to this offset; 0: it has not */
     struct group_changes changes; /* used while an entry is built */
 };
@@ -285,7 +283,7 @@ void groups_expire_again(struct groups *self);
 
 /* --- room.c --- */
 /* Call it for each new note. If `keep_ms` is not 0, it appends the last field of the note. */
-void groups_keep(struct groups *self, struct hosted *hosted, uint64_t keep_ms, struct buf *note);
+void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note);
 /* `says` is a LogGroupControl.Kafka. */
 void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t says);
 

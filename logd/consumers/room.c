@@ -19,12 +19,11 @@
 
 #define DAY_US UINT64_C(86400000000)
 
-void groups_keep(struct groups *self, struct hosted *hosted, uint64_t keep_ms, struct buf *note)
+void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note)
 {
-    hosted->noted_until_us = UINT64_MAX;
     if (keep_ms != 0 && keep_ms < INT64_MAX / 1000) {
-        hosted->noted_until_us = stream_steady_us(self->stream) + keep_ms * 1000;
-        pb_append_fixed64(note, GROUP_NOTE__KEPT_UNTIL_US, hosted->noted_until_us);
+        pb_append_fixed64(note, GROUP_NOTE__KEPT_UNTIL_US,
+                          stream_steady_us(self->stream) + keep_ms * 1000);
     }
 }
 
@@ -49,11 +48,10 @@ void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t sa
     uint64_t now_us = stream_steady_us(self->stream);
     uint64_t until_us = 0;
     uint64_t settled = UINT64_MAX;
-    struct span note = buf_span(&state->note);
+    struct span note = group_note(hosted->group);
     (void) PB_READ(note, PB_TO(GROUP_NOTE__KEPT_UNTIL_US, &until_us),
                    PB_TO(GROUP_NOTE__SETTLED, &settled)); /* this program has written it */
-    bool is_changing = hosted->noted_until_us != 0 && hosted->noted_until_us != until_us;
-    if (until_us == 0 || is_changing || hosted->is_expiring) {
+    if (until_us == 0 || hosted->is_expiring) {
         return;
     }
     if (says == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS && until_us < now_us + 7 * DAY_US) {
@@ -61,7 +59,7 @@ void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t sa
         /* The time is the last field: a tag and 8 bytes. With the eighth day, one write a day is
          * enough. */
         buf_append(&longer, span_make(note.data, note.size - 1 - sizeof(until_us)));
-        groups_keep(self, hosted, 8 * DAY_US / 1000, &longer);
+        groups_keep(self, 8 * DAY_US / 1000, &longer);
         group_set_note(hosted->group, buf_span(&longer));
         groups_touched(self, hosted);
         buf_release(&longer);

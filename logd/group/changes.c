@@ -11,14 +11,14 @@ bool group_has_changes(const struct group *self)
     return self->is_started &&
            (group_changes_count(self) > 0 || self->cursor - 1 > self->delivered_proposed ||
             self->seek_new != 0 || self->paused_new || self->deaths.news.size > 0 ||
-            self->note_new.size > 0);
+            self->is_note_new);
 }
 
 bool group_changes_can_wait(const struct group *self)
 {
     return ranges_count(self->acked_new) == 0 && ranges_count(self->delayed_new) == 0 &&
            self->seek_new == 0 && !self->paused_new && !self->exclusive.is_to_propose &&
-           self->deaths.news.size == 0 && self->note_new.size == 0;
+           self->deaths.news.size == 0 && !self->is_note_new;
 }
 
 static size_t keys_count(const struct group_keys *keys)
@@ -116,8 +116,8 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED, self->paused);
         changes.is_empty = false;
     }
-    if (self->note_new.size > 0) {
-        pb_append_bytes(out, ENTRY_ACKS__OF_GROUP__NOTE, buf_span(&self->note_new));
+    if (self->is_note_new) {
+        pb_append_bytes(out, ENTRY_ACKS__OF_GROUP__NOTE, buf_span(&self->note));
         changes.is_empty = false;
     }
     if (self->exclusive.is_to_propose) {
@@ -165,7 +165,7 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     }
     self->seek_new = 0;
     self->paused_new = false;
-    buf_release(&self->note_new);
+    self->is_note_new = false;
     self->proposed++;
 }
 

@@ -80,8 +80,14 @@ void group_seek(struct group *self, uint64_t floor)
 void group_set_note(struct group *self, struct span note)
 {
     group_start(self);
-    buf_reset(&self->note_new);
-    buf_append(&self->note_new, note);
+    buf_reset(&self->note);
+    buf_append(&self->note, note);
+    self->is_note_new = note.size != 0;
+}
+
+struct span group_note(const struct group *self)
+{
+    return buf_span(self->note.size != 0 ? &self->note : &self->state.note);
 }
 
 uint64_t group_release_range(struct group *self, uint64_t number, uint64_t first, uint64_t last)

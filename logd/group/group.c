@@ -32,7 +32,8 @@ static void group_stop(struct group *self)
     ranges_destroy(&self->delayed);
     ranges_destroy(&self->delayed_new);
     ranges_destroy(&self->resumed_new);
-    buf_release(&self->note_new);
+    buf_release(&self->note);
+    self->is_note_new = false;
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
     deaths_release(self);

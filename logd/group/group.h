@@ -257,6 +257,8 @@ enum group_reopened { GROUP_REOPENED, GROUP_REOPENED_BY_SEEK, GROUP_REOPEN_LATER
 enum group_reopened group_reopen(struct group *self, struct ranges *offsets);
 /* Replace the note by this encoded GroupNote. */
 void group_set_note(struct group *self, struct span note);
+/* The note that belongs to the floor of group_numbers. Both may not be replicated yet. */
+struct span group_note(const struct group *self);
 /* Make messages in [first, last] ready without counting a failure: those held by `member`, or all
  * that are held or delayed if `member` is 0. Returns how many. */
 uint64_t group_release_range(struct group *self, uint64_t member, uint64_t first, uint64_t last);

@@ -109,6 +109,20 @@ static void commit(struct group *group)
     group_changes_applied(group);
 }
 
+TEST(the_note_belongs_to_the_floor_before_both_are_replicated)
+{
+    struct group *group = group_make(0, 0, 0);
+    group_seek(group, 5);
+    group_set_note(group, span_of("\n\1a"));
+    commit(group);
+    group_seek(group, 7);
+    group_set_note(group, span_of("\n\1b"));
+    ck_assert(span_is(group_note(group), "\n\1b"));
+    group_follow(group);
+    ck_assert(span_is(group_note(group), "\n\1a"));
+    group_destroy(&group);
+}
+
 TEST(nothing_is_delivered_without_credit)
 {
     struct group *group CLOSED_BY(leave_all) = group_make(0, 0, 0);
