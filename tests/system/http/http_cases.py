@@ -87,8 +87,10 @@ def records() -> None:
         assert (answer["stored"], answer["records"], answer["ignored"]) == (4, 2, "colour")
         assert ask("GET", RECORDS + "?from=-2").payloads() == ["\u20ac", "b"]
     assert ask("GET", RECORDS + "?from=@-1h&limit=2").headers["Railgun-Next-Offset"] == "3"
+    for early in ("1970-01-01T00:00:00Z", "1970-01-01T00:00:00%2B02:00", "0001-01-01T00:00:00Z"):
+        assert ask("GET", f"{RECORDS}?from=@{early}&limit=1").records()[0]["offset"] == 1
     assert ask("GET", RECORDS + "?from=99").problem(416, "OUT_OF_RANGE")["next_offset"] == 11
-    for query in ("from=0", "limit=-1", "wait=1y", "colour=a"):
+    for query in ("from=0", "from=@26-11-20", "limit=-1", "wait=1y", "colour=a"):
         ask("GET", f"{RECORDS}?{query}").problem(400, "BAD_REQUEST")
     assert ask("GET", RECORDS + "?from=latest&wait=10ms").records() == []
     waiting = Wire().begin("GET", RECORDS + "?from=11&wait=100s")
