@@ -173,7 +173,7 @@ uint64_t push_limit(const struct push *self)
     return position_limit(&self->trust, self->target.entry, self->batch.from);
 }
 
-static void refuse_position(struct push *self, uint64_t offset)
+static void refuse_position(struct push *self, uint64_t offset, uint64_t limit)
 {
     char text[ANSWER_TEXT_SIZE];
     (void) snprintf(
@@ -182,7 +182,7 @@ static void refuse_position(struct push *self, uint64_t offset)
         "one was restored, repaired or made again, and may have other records from %" PRIu64
         " on. Set the receiver's position to %" PRIu64 ", or skip to it with "
         "`adminctl group seek`; then resume the push",
-        offset, push_limit(self), push_limit(self));
+        offset, limit, limit);
     pause_because(self, text);
 }
 
@@ -190,8 +190,12 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
 {
     const struct batch *batch = &self->batch;
     bool is_outside = offset < batch->from || offset > batch->next;
-    if (!is_taken && offset > push_limit(self) && offset != batch->from) {
-        refuse_position(self, offset);
+    /* Some receivers answer 200 to every empty batch. But `next` may be the answer to a request
+     * that libcurl has repeated by itself. */
+    bool is_doubted = batch->from == self->asked_from && offset != batch->next;
+    uint64_t limit = min_u64(push_limit(self), is_doubted ? self->asked_limit : POSITION_ANY);
+    if (!is_taken && offset > limit && offset != batch->from) {
+        refuse_position(self, offset, limit);
         return;
     }
     if (is_outside && is_taken) { /* perhaps a count: going there would repeat or skip records */
@@ -218,8 +222,11 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
         (void) rg_ack(self->member.consumer, batch->first, offset - 1);
         *self->context->records_total += batch_count_below(batch, offset);
     }
-    if (is_taken && !batch->is_single && position_agree(&self->trust, self->target.entry)) {
+    if (is_taken && !batch->is_single && (batch->from != batch->next || limit == POSITION_ANY) &&
+        position_agree(&self->trust, self->target.entry)) {
         self->must_report = true;
+        self->asked_from = batch->is_question ? batch->from : 0;
+        self->asked_limit = limit;
     }
     self->moves = is_taken && batch->from >= self->refused ? 0 : self->moves;
     note_success(self);
@@ -262,6 +269,9 @@ void push_take_answer(struct push *self, const struct answer *answer)
     const struct batch *batch = &self->batch;
     uint64_t wait_ms = answer->value;
     self->batch.is_sent = !answer->is_unsent && !batch->is_question;
+    if (batch->is_sent && batch->from != batch->next && answer->kind != ANSWER_EXPECTS) {
+        self->asked_from = 0;
+    }
     memcpy(self->quote, answer->quote, sizeof(self->quote));
     self->probe_at_ms = now_ms(self) + self->context->settings->idle_interval_ms;
     if (self->member.epoch != self->batch.epoch &&

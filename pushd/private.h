@@ -40,6 +40,10 @@ struct push {
     uint64_t probe_at_ms;   /* when an empty batch is due */
     uint64_t wait_until_ms; /* the next records are given back until then, not sent */
 
+    /* The receiver has agreed to this position only by an empty batch, and cannot have taken
+     * records since; 0: none. The limit from before that still applies. */
+    uint64_t asked_from;
+    uint64_t asked_limit;
     struct position_trust trust;
     struct uuid stream_id;      /* for the call that fills `stored` */
     Railgun__PushReport stored; /* what a call sends or gets */

@@ -289,3 +289,36 @@ TEST_WITH(site, receivers_that_hang_flood_or_redirect_harm_no_other_push)
     RUN("$A pub orders two");
     WAIT_INFO("timed out");
 }
+
+/* The restored stream shares offset 1 with the lost one, in which the receiver is at 4. */
+TEST_WITHIN(a_receiver_that_ignores_empty_batches_does_not_make_a_restored_push_skip, 120)
+{
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
+    RUN("$A pub orders one; push --from latest; $A stream backup orders $D/orders.tar; "
+        "$A stream delete orders --now --yes orders; $A stream restore $D/orders.tar; "
+        "$A push rotate orders shop");
+    site_restart(site, "push.idle_interval=100ms");
+    TAKE(2, 2, 0);
+    site_answer(site, "200", "");
+    TAKE(2, 2, 0);
+    RUN("$A push pause orders shop; seq 6 | $A pub orders");
+    site_restart(site, "push.idle_interval=1h");
+    site_answer(site, NULL, NULL);
+    RUN("$A push resume orders shop");
+    TAKE(2, 2, 0);
+    site_answer(site, "200", "");
+    for (int i = 0; i < 2; i++) {
+        TAKE(2, 8, 6);
+        site_answer(site, "409", "{\"expected\": 4}");
+        WAIT_INFO("\"paused\"");
+        ck_assert(process_said(&site->said, "Set the receiver's position to 2"));
+        RUN("$A push resume orders shop");
+    }
+    TAKE(2, 8, 6);
+    site_answer(site, "500", ""); /* it may have taken some */
+    TAKE(2, 8, 6);
+    site_answer(site, "409", "{\"expected\": 4}");
+    TAKE(4, 8, 4);
+}
