@@ -222,7 +222,8 @@ void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message
 
 static void conclude(struct web_call *call, bool is_valid, struct span token)
 {
-    struct span rest = span_of(web_param(call, "ticket"));
+    char *ticket = mem_strdup(web_param(call, "ticket")); /* web_redeemed moves the parameters */
+    struct span rest = span_of(ticket);
     (void) str_take(&rest, '.');
     (void) str_take(&rest, '.');
     if (is_valid) {
@@ -230,6 +231,7 @@ static void conclude(struct web_call *call, bool is_valid, struct span token)
     } else {
         web_fail(call, ERR_AUTH_FAILED, "the ticket is wrong, used or expired");
     }
+    mem_free(ticket);
 }
 
 static void ask_done(struct request *request, enum bus_outcome outcome,

@@ -185,3 +185,19 @@ TEST(a_ticket_stands_for_its_user_once_at_every_frontd_of_the_node)
     node_expect(node, "[ $(ls $D/run/tickets | wc -l) = 1 ] && $A user delete page --yes page", OK);
     EXPECT(&page, path, NULL, 401, "AUTH_FAILED");
 }
+
+TEST(a_ticket_keeps_its_namespace_in_urls_of_any_length)
+{
+    /* glibc then overwrites all memory that is freed */
+    ck_assert_int_eq(
+        setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0:glibc.malloc.perturb=1", 1), 0);
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct caller owner CLOSED_BY(caller_release) = caller_of(node, NODE_FRONTD);
+    struct caller page CLOSED_BY(caller_release) = caller_of(node, NODE_FRONTD);
+    char start[256];
+    char path[1024];
+    for (int size = 1; size < 200; size += 11) {
+        (void) snprintf(start, sizeof(start), "streams/%0*d", size, 0);
+        EXPECT(&page, with_ticket(&owner, start, path), NULL, 404, "NOT_FOUND");
+    }
+}
