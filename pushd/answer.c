@@ -46,14 +46,19 @@ static bool find_offset(struct span body, const char *name, uint64_t *ret_offset
     return is_found && parser.problem == NULL;
 }
 
-/* Retry-After has seconds or a date. */
+/* Retry-After has seconds or a date. Some services send a fraction, which is rounded up. */
 static bool read_wait(const struct answer_source *source, uint64_t *ret_ms)
 {
     uint64_t seconds = 0;
+    uint64_t fraction = 0;
     if (source->retry_after == NULL) {
         return false;
     }
-    if (str_to_u64(text_trim(span_of(source->retry_after)), &seconds) != 0) {
+    struct span rest = text_trim(span_of(source->retry_after));
+    if (str_to_u64(str_take(&rest, '.'), &seconds) == 0 &&
+        (rest.size == 0 || str_to_u64(rest, &fraction) == 0)) {
+        seconds = min_u64(seconds, WAIT_S_MAX) + (fraction != 0);
+    } else {
         time_t date = curl_getdate(source->retry_after, NULL);
         if (date < 0) {
             return false;

@@ -66,6 +66,8 @@ TEST(each_answer_has_its_meaning)
         {409, "{\"expected\": -1}", NULL, ANSWER_FAILED, 0},
         {409, "{\"expected\": 12", NULL, ANSWER_FAILED, 0},
         {429, "", "2", ANSWER_WAIT, 2000},
+        {429, "", "2.0", ANSWER_WAIT, 2000},
+        {503, "", " 0.25", ANSWER_WAIT, 1000},
         {429, "", "0", ANSWER_WAIT, 100},
         {503, "", "Thu, 01 Jan 1970 00:01:45 GMT", ANSWER_WAIT, 5000},
         {503, "", "18446744073709551615", ANSWER_WAIT, 604800000},
