@@ -15,9 +15,6 @@ TYPES: dict[str, tuple[type, ...]] = {
     "number": (int, float), "boolean": (bool,), "null": (type(None),)}
 NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k"}
 GROUP = "/v1/streams/{stream}/groups/{group}"
-# Their answers are whole messages of the protocol, with members that are of no use there.
-OF_OPERATORS = {path for file in Path("frontd/dashboard").glob("*.json")
-                for path in json.loads(file.read_text("utf-8"))["paths"]}
 description = ask("GET", "/v1/openapi.json").json()
 
 
@@ -53,7 +50,8 @@ def fits(value: Any, schema: Any) -> bool:
             and all(fits(members[name], each)
                     for name, each in schema.get("properties", {}).items() if name in members)
             and (not isinstance(value, list)
-                 or all(fits(each, schema.get("items", {})) for each in value)))
+                 or (len(value) <= schema.get("maxItems", len(value))
+                     and all(fits(each, schema.get("items", {})) for each in value))))
 
 
 def undescribed(value: Any, schema: Any) -> set[str]:
@@ -114,7 +112,7 @@ def check(method: str, path: str, response: Response, succeeds: bool) -> None:
               [json.loads(response.body)] if kind.endswith("json") else [])
     assert all(fits(value, schema) for value in values), (method, path, response)
     names = undescribed(values, {"items": schema})
-    assert not names or path in OF_OPERATORS, (method, path, names)
+    assert not names, (method, path, names)
 
 
 def request_and_reply() -> dict[str, Response]:
