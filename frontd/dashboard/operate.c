@@ -354,7 +354,7 @@ static const struct web_route routes[] = {
     {"GET", "/v1/namespaces", get_namespaces, "after limit", 0},
     {"GET", "/v1/whoami", get_whoami, NULL, 0},
     {"GET", "/v1/users", get_users, "after", 0},
-    {"GET", "/v1/events", get_events, "stream group", 0},
+    {"GET", "/v1/events", get_events, "stream group", WEB_VIEWER},
     {"POST", "/v1/streams/{stream}/purge", post_purge, "before stream_id", 0},
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},

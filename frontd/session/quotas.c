@@ -88,7 +88,8 @@ int quotas_enter(struct quotas *self, struct session *session)
     session->quota = quota;
     quota->connections++;
     const Railgun__Quota *limits = quota_limits(quota);
-    if (limits != NULL && limits->connections != 0 && quota->connections > limits->connections) {
+    if ((limits != NULL && limits->connections != 0 && quota->connections > limits->connections) ||
+        (session->use.is_viewer && !quotas_allow_viewer(session))) {
         quotas_leave(session);
         return ERR_QUOTA;
     }

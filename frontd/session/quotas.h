@@ -14,7 +14,7 @@ struct quotas *quotas_new(struct frontd *frontd);
 void quotas_destroy(struct quotas **self); /* Call it when all sessions are closed. */
 
 /* Call it when the client and its namespace are known. Returns 0, or ERR_QUOTA if the namespace has
- * too many connections. */
+ * too many connections, or no room for this viewer. */
 int quotas_enter(struct quotas *self, struct session *session);
 void quotas_leave(struct session *session);
 /* May this session wait for messages over HTTP? The last quarter of the connections may not. */

@@ -24,11 +24,13 @@ static bool read_address(struct span item, char text[ADDRESS_TEXT_SIZE], struct 
 {
     union address address;
     socklen_t size = 0;
+    struct span rest = item;
+    struct span host = str_take(&rest, ':'); /* of IPv4; IPv6 has no dot before its first colon */
     if (span_begins_with(item, span_of("["))) {
         (void) str_take(&item, '[');
         item = str_take(&item, ']');
-    } else if (item.size != 0 && item.data[0] != ':' && memchr(item.data, '.', item.size) != NULL) {
-        item = str_take(&item, ':');
+    } else if (host.size != 0 && memchr(host.data, '.', host.size) != NULL) {
+        item = host;
     }
     if (str_copy(text, ADDRESS_TEXT_SIZE, item) != 0 ||
         address_parse(text, 0, &address, &size) != 0) {
@@ -85,10 +87,8 @@ static bool count(struct web_client *self)
     if ((flags & WEB_PUBLIC) != 0 && error != ERR_OVERLOADED) {
         return true; /* a health check is about the node, not about its sender */
     }
-    use.is_viewer =
-        (flags & WEB_VIEWER) != 0 ||
-        (self->parser.method == HTTP_GET &&
-         (web_param(call, "wait") != NULL || web_header_has(call, "Accept", WEB_EVENTS)));
+    use.is_viewer = (flags & WEB_VIEWER) != 0 || web_param(call, "wait") != NULL ||
+                    (self->parser.method == HTTP_GET && web_header_has(call, "Accept", WEB_EVENTS));
     error = error != 0 ? error : limits_begin_use(call->frontd->limits, use, &session->use);
     if (error == ERR_QUOTA) {
         refuse(self, error,

@@ -108,6 +108,14 @@ void web_respond(struct web_call *call, unsigned status, const char *type, struc
     }
 }
 
+/* nginx asks in HTTP/1.0, and with TLS it takes even a reset for the end of the body. But it reads
+ * chunks. Other clients of HTTP/1.0 have no reason to say that the connection closes. */
+static bool is_old_proxy(struct web_client *self)
+{
+    return self->now.is_old && conn_is_encrypted(self->conn) &&
+           (self->call.session->is_proxy || web_header_has(&self->call, "Connection", "close"));
+}
+
 void web_begin(struct web_call *call, const char *type)
 {
     struct web_client *self = client_of(call);
@@ -117,7 +125,10 @@ void web_begin(struct web_call *call, const char *type)
     bool is_events = strcmp(type, WEB_EVENTS) == 0;
     self->now.writing = is_events ? WRITING_EVENTS : WRITING_PIECES;
     self->web->event_streams += is_events;
-    if (self->now.is_old) { /* the end of the connection is that of the body */
+    if (!is_events && is_old_proxy(self)) {
+        self->is_last = true;
+        self->now.is_old = false;
+    } else if (self->now.is_old) { /* the end of the connection is that of the body */
         self->is_last = true;
         conn_end_means_whole(self->conn, self->now.is_head);
     }

@@ -24,6 +24,9 @@ from http_wire import (
 PROXY = "127.0.0.2"
 GZIP = {"Content-Encoding": "gzip"}
 STREAM = "/v1/streams/orders"
+FETCH = f"{STREAM}/groups/g/fetch?wait=1s"
+UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
+           "Sec-WebSocket-Key": "A" * 22 + "=="}
 
 
 def viewers() -> None:
@@ -34,6 +37,7 @@ def viewers() -> None:
     for path in (RECORDS, RECORDS + "?wait=1m", "/v1/topics/t", "/v1/socket"):
         refusal = Wire(source="127.0.0.3").ask("GET", path, EVENTS if path == RECORDS else None)
         assert refusal.problem(429, "QUOTA") and refusal.headers["Retry-After"]
+    Wire(source="127.0.0.3").ask("POST", FETCH).problem(429, "QUOTA")
     crowd += [view(f"127.0.0.{n}") for n in (4, 4, 4, 5, 5, 5)]
     Wire(source="127.0.0.6").ask("GET", RECORDS, EVENTS).problem(503, "OVERLOADED")
 
@@ -56,11 +60,18 @@ def viewers() -> None:
 
 
 def viewers_in_quota() -> None:
-    user = bearer("site", "--role", "write,read")
+    user = bearer("site", "--role", "write,read,consume")
     ctl("quota", "set", "default", "--connections", "4")
     crowd = [Wire().follow(RECORDS, user) for _ in range(3)]
     ask("GET", RECORDS, user | EVENTS).problem(429, "QUOTA")
+    ask("POST", FETCH, user).problem(429, "QUOTA")
+    ask("GET", "/v1/events", user).problem(429, "QUOTA")
     wait_for(lambda: ask("POST", RECORDS, user, b"news").status == 200)
+    socket = Wire().begin("GET", "/v1/socket", user | UPGRADE)
+    assert socket.head().status == 101
+    hello = bytes.fromhex("09000000 1001 820104 0801 1001")  # a frame with Hello, for version 1
+    socket.send(b"\x82\x8d\0\0\0\0" + hello)
+    assert b"quota" in socket.input.read(socket.input.read(2)[1])
     assert all(viewer.until("news") for viewer in crowd)
 
 
@@ -87,6 +98,7 @@ def trusted() -> None:
     wire = Wire(source=PROXY)
     logs = list(Path(os.environ["NODE"]).glob("**/frontd*"))
     for client, chain, shown in ((wire, "192.0.2.5, [2001:db8::1]:80", "2001:db8::1 "),
+                                 (wire, "64:ff9b::192.0.2.8", "64:ff9b::192.0.2.8 "),
                                  (wire, "192.0.2.6, unknown", f"{PROXY}:"),
                                  (Wire(source="127.0.0.4"), "192.0.2.7", "127.0.0.4:")):
         client.ask("DELETE", STREAM, of(chain)).problem(403, "DENIED")
@@ -111,6 +123,10 @@ def old_protocol() -> None:
             return True
         return False
     assert len(begin().input.read().splitlines()) == 400
+    nginx = Wire(tls=ssl.create_default_context(cadata=ctl("cert", "ca")))  # it ignores a reset
+    nginx.send(b"GET %b HTTP/1.0\r\nConnection: close\r\n\r\n" % RECORDS.encode())
+    answer = nginx.response()
+    assert answer.headers["Transfer-Encoding"] == "chunked" and len(answer.records()) == 400
     wire = begin()
     ctl("stream", "delete", "orders", "--yes", "orders")
     assert breaks(wire)
