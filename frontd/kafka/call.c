@@ -269,6 +269,7 @@ void kafka_call_free(struct open_call *self)
         mem_free(memory);
     }
     wheel_cancel(loop_wheel(self->call.frontd->loop), &self->timer);
+    kafka_hold_large(&self->call, 0);
     list_remove(&self->of_client);
     client->call_count--;
     client->kept_bytes -= self->request.size + self->call.kept_bytes;
@@ -305,6 +306,19 @@ void kafka_call_count(struct kafka_call *call, size_t bytes)
 {
     call->kept_bytes += bytes;
     open_call_of(call)->client->kept_bytes += bytes;
+}
+
+bool kafka_has_room_for_large(const struct kafka_call *call)
+{
+    return call->kafka->large_bytes < call->frontd->settings->inbound_total_bytes_max / 4;
+}
+
+void kafka_hold_large(struct kafka_call *call, size_t bytes)
+{
+    struct open_call *self = open_call_of(call);
+    call->kafka->large_bytes -= self->large_bytes;
+    self->large_bytes = bytes > KAFKA_LARGE_BYTES ? bytes : 0;
+    call->kafka->large_bytes += self->large_bytes;
 }
 
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)

@@ -30,6 +30,7 @@ struct kafka {
     uint64_t awake_ms;        /* when the process was last known to run */
     uint64_t pauses;
     uint64_t connections;
+    uint64_t large_bytes; /* of all calls */
     struct log_limit unknown_log;
     uint64_t *requests;
     uint64_t *produced;
@@ -82,6 +83,7 @@ struct open_call {
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
     struct wheel_timer timer; /* runs while frames wait for leaders */
+    size_t large_bytes;       /* see kafka_hold_large */
     enum reply reply;
     bool is_produce;
     bool lets_next_begin; /* a Produce that has sent all its frames */
@@ -99,6 +101,11 @@ struct open_call *kafka_call_new(struct kafka_client *client);
 void kafka_call_free(struct open_call *self);
 /* The call holds so much more memory until it ends. It counts in limits.inbound_total. */
 void kafka_call_count(struct kafka_call *call, size_t bytes);
+/* A short request may unpack to, or fetch, 30 MiB. So calls take turns with such sizes. */
+enum { KAFKA_LARGE_BYTES = 2 << 20 };
+bool kafka_has_room_for_large(const struct kafka_call *call);
+/* The call has so many bytes of records now. They count until it ends, if they are large. */
+void kafka_hold_large(struct kafka_call *call, size_t bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
 void kafka_call_end(struct kafka_call *call, enum reply reply);
 /* Queue a frame. Without a call, nobody gets the answer. Returns NULL if memory is short. */

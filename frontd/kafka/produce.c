@@ -21,6 +21,7 @@ enum {
     /* After so many bytes of records, a request goes on only when they are stored. So compression
      * cannot make a small request use much memory, or much time in one turn. */
     STEP_BYTES = 8 << 20,
+    RETRY_MS = 20, /* while there is no room for a large batch */
 };
 
 struct produce {
@@ -29,6 +30,8 @@ struct produce {
     int64_t acks;
     uint64_t keyless;
     bool must_close;
+    bool waits; /* the next batch is large, and has found no room */
+    struct wheel_timer timer;
 };
 
 /* --- idempotent producers --- */
@@ -136,7 +139,7 @@ static bool has_keys(struct kafka_call *call, struct kafka_partition *partition,
 /* Returns how many bytes it has worked on. */
 static size_t publish(struct kafka_call *call, struct kafka_partition *partition)
 {
-    const struct produce *self = call->state;
+    struct produce *self = call->state;
     struct kafka *kafka = call->kafka;
     struct buf *body = &kafka->scratch;
     struct kafka_batch batch;
@@ -146,6 +149,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     }
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
     size_t size_max = kafka_unpacked_bytes_max(call->frontd, stream, partition);
+    bool is_short = size_max > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call);
     bool exists = stream != NULL;
     if (!exists && partition->error != KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
         return 0;
@@ -158,7 +162,11 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     size_t begin = pb_begin(body, PUBLISH__BATCH);
     bool is_old = call->in.version < 3 && kafka_records_are_old(partition->records);
     enum kafka_error error = (is_old ? kafka_old_records_read : kafka_records_read)(
-        partition->records, size_max, &kafka->plain, body, &batch);
+        partition->records, is_short ? KAFKA_LARGE_BYTES : size_max, &kafka->plain, body, &batch);
+    self->waits = is_short && error == KAFKA_MESSAGE_TOO_LARGE;
+    if (self->waits) {
+        return 0;
+    }
     bool is_idempotent = (batch.producer | batch.epoch | batch.sequence) >= 0 && batch.count > 0;
     bool is_oldest = is_idempotent && open_batch(call, partition, &batch);
     if (error != KAFKA_OK) {
@@ -211,8 +219,12 @@ static void produce_step(struct kafka_call *call)
 {
     struct produce *self = call->state;
     size_t count = call->in.is_bad ? 0 : self->partitions.count;
-    for (size_t bytes = 0; self->next < count && bytes < STEP_BYTES; self->next++) {
+    size_t bytes = 0;
+    kafka_hold_large(call, 0); /* the last step is stored */
+    self->waits = self->waits && !kafka_has_room_for_large(call);
+    while (self->next < count && bytes < STEP_BYTES && !self->waits) {
         bytes += publish(call, &self->partitions.all[self->next]);
+        self->next += !self->waits;
         if (self->must_close) {
             kafka_call_end(call, REPLY_CLOSE);
             return;
@@ -222,8 +234,19 @@ static void produce_step(struct kafka_call *call)
         buf_release(&call->kafka->plain);
         buf_release(&call->kafka->scratch);
     }
+    kafka_hold_large(call, bytes);
+    if (self->waits) {
+        loop_timer_start(call->frontd->loop, &self->timer, RETRY_MS);
+        return;
+    }
     open_call_of(call)->lets_next_begin = self->next == count && !call->in.is_bad;
     kafka_then(call, self->next == count ? produce_reply : produce_step);
+}
+
+static void produce_again(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    kafka_then(ud, produce_step);
 }
 
 static void read_partition(struct kafka_call *call, struct kafka_partition *partition)
@@ -234,12 +257,14 @@ static void read_partition(struct kafka_call *call, struct kafka_partition *part
 static void produce_end(struct kafka_call *call)
 {
     struct produce *self = call->state;
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
     mem_free(self->partitions.all);
 }
 
 void kafka_produce(struct kafka_call *call)
 {
     struct produce *self = call->state = KAFKA_NEW(call, 1, struct produce);
+    wheel_timer_init(&self->timer, produce_again, call);
     call->on_end = produce_end;
     open_call_of(call)->is_produce = true;
     KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 3), GET(I16, &self->acks), SKIP(I32));

@@ -1,6 +1,7 @@
 """What Kafka stores is stored: large records, headers and batches. Other clients read them, too."""
 
 import random
+import signal
 import socket
 import subprocess
 import time
@@ -10,6 +11,7 @@ from typing import Any
 import zstandard
 from gateway_node import PATIENCE, Node, main, wait_for
 from kafka import admin, errors  # type: ignore[import]
+from kafka.protocol import produce  # type: ignore[import]
 from kafka.record import default_records, memory_records  # type: ignore[import]
 from kafka_groups_test import administrator, refused
 from kafka_scram_test import begin, finish, last_message
@@ -114,6 +116,27 @@ def test_a_slow_reader_gets_several_large_records_at_once(node: Node) -> None:
         raw.sendall(b"".join(reads))
         node.adminctl("read", "s")  # its answer comes after the others
         assert all(receive() > 12 * MIB for _ in reads)
+
+
+def test_batches_that_unpack_to_much_take_turns(_: Node) -> None:
+    with Node("--kafka-port", "0", env={"RAILGUN_FRONTD_LIMITS_INBOUND_TOTAL": "8M"}) as node:
+        create(node, "t", 1, {})
+        clients = [Client(node) for _ in range(6)]
+        assert all(each.produce("t", batch(b"small"))[0] == 0 for each in clients)
+        request = produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, zeros(3 * MIB))])] * 2)
+        node.kill("logd", signal.SIGSTOP)
+        try:
+            for each in clients:
+                each.send(request)
+                assert Client(node).position("g", "missing")[2] == 0  # others are still served
+            page = get((node.dir / "run/frontd-15.http").read_text().strip(), "/metrics")
+            assert "\nrailgun_publishes_total 8\n" in page  # the small ones, and one request
+        finally:
+            node.kill("logd", signal.SIGCONT)
+        stored_at = [found[1:3] for each in clients for _, (found,) in each.receive().topics]
+        assert sorted(stored_at) == [(0, offset) for offset in range(6, 18)]
+        while clients := [each.ask_records(1000, t=6) for each in clients]:
+            clients = [each for each in clients if len(each.receive().topics[0][1][0][-1]) == 0]
 
 
 def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> None:
