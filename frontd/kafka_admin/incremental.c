@@ -176,7 +176,8 @@ static void reconcile(struct kafka_member *member, bool has_reported, uint64_t n
         if (share->owner == member) {
             is_changed |= share->is_revoked != (share->target != member);
             share->is_revoked = share->target != member;
-            share->owner = share->is_revoked && has_reported && !share->is_reported ? NULL : member;
+            bool is_given_up = share->is_revoked || member->epoch == EPOCH_JOINS;
+            share->owner = is_given_up && has_reported && !share->is_reported ? NULL : member;
             must_revoke |= share->is_revoked && share->owner == member;
         }
     }
@@ -307,6 +308,25 @@ int incremental_heartbeat(struct coordinator *self, const struct group_caller *w
     return 0;
 }
 
+void incremental_restart(struct coordinator *self, struct span name)
+{
+    struct kafka_group *group = hash_get(self->groups, name);
+    if (group == NULL || !group->is_incremental) {
+        coordinator_drop(self, name);
+        return;
+    }
+    LIST_FOREACH (&group->members, node) {
+        struct kafka_member *member = MEMBER_OF(node);
+        member->epoch = member->epoch == EPOCH_AWAY ? EPOCH_AWAY : EPOCH_JOINS;
+        member->previous_epoch = EPOCH_JOINS;
+    }
+    size_t cursor = 0;
+    for (struct group_position *each; (each = hash64_next(group->positions, &cursor)) != NULL;) {
+        each->identity = 0;
+    }
+    group->state = GROUP_PREPARING;
+}
+
 int incremental_check(struct coordinator *self, const struct group_caller *who, struct span topic,
                       int64_t index)
 {
@@ -316,7 +336,7 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
     }
     const struct kafka_member *member =
         member_find(group, &(struct group_caller){.member = who->member});
-    if (member == NULL || member->epoch == EPOCH_AWAY) {
+    if (member == NULL || member->epoch <= EPOCH_JOINS) {
         return KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation == member->epoch) {

@@ -48,6 +48,9 @@ int incremental_heartbeat(struct coordinator *self, const struct group_caller *w
  * owned since then. `topic` is an ID, or empty. A classic group is not checked. */
 int incremental_check(struct coordinator *self, const struct group_caller *who, struct span topic,
                       int64_t index);
+/* Make all members join again, and read their positions anew. Each keeps its partitions until then,
+ * because it still reads them. A classic group is dropped. */
+void incremental_restart(struct coordinator *self, struct span group);
 /* Compute the shares, the targets and the assignor if they are outdated. */
 void incremental_plan(struct coordinator *self, struct span group);
 

@@ -170,7 +170,7 @@ static void commit_try(struct kafka_call *call, struct partition *partition, uin
 static void commit_refuse(struct kafka_call *call, struct partition *partition)
 {
     const struct commit *self = call->state;
-    coordinator_drop(admin_coordinator(call), self->who.group);
+    incremental_restart(admin_coordinator(call), self->who.group);
     partition->error = KAFKA_UNKNOWN_MEMBER_ID;
 }
 

@@ -8,7 +8,7 @@ from gateway_node import HERE, Node, main, newest_kafka_python, run, wait_for
 from kafka import admin  # type: ignore[import]
 from kafka.protocol import commit, group  # type: ignore[import]
 from kafka_groups_test import administrator
-from kafka_wire_test import Client
+from kafka_wire_test import Client, batch
 
 Shares = dict[bytes, list[int]]  # partitions by topic ID
 
@@ -132,6 +132,23 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(node: Node) -> N
     assert [a.beat(2), a.beat(1), a.beat(1, b.told), a.beat(3)] == [0, 110, 110, 110]
     assert a.beat(-1) == 0 and b.partitions() == [0, 1]
     assert [a.beat(2), a.commit("moved", 1, 2), a.fetch(2)] == [25, 25, 25]
+
+
+def test_after_a_seek_a_member_keeps_its_partitions_until_it_joins_again(node: Node) -> None:
+    create(node, sought=2)
+    assert Client(node).produce("sought", batch(b"1", b"2")) == (0, 0)
+    a, b = (Member(Client(node), "seek", id_) for id_ in "ab")
+    assert a.beat(topics=["sought"]) == b.beat(topics=["sought"]) == 0
+    assert (a.partitions(), a.partitions(), b.partitions()) == ([1], [1], [0])
+    assert b.client.position("seek", "sought")[0] == -1 and b.commit("sought", 0) == 0
+    node.adminctl("group", "seek", "sought", "seek", "--to", "latest", "--yes", "seek")
+    before = b.epoch
+    assert b.commit("sought", 0) == 25 and b.beat() != 0
+    assert b.beat(0, topics=["sought"]) == 0 and b.partitions() == [0]  # a still reads the other
+    assert b.commit("sought", 0, before) == 113 and b.client.position("seek", "sought")[0] == 2
+    assert a.commit("sought", 1) == 25 and a.beat() == 110
+    assert a.beat(0, topics=["sought"]) == 0 and a.partitions() == [1]
+    assert a.commit("sought", 1) == b.commit("sought", 0) == 0
 
 
 def test_a_pattern_follows_the_topics_and_partitions(node: Node) -> None:
