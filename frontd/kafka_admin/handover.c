@@ -20,6 +20,7 @@ enum {
     GIVE_UP_MS = 5000, /* a claim, or a write for which replies wait */
     ROSTER_BYTES_MAX = 1 << 20,
     ROSTERS_BYTES_MAX = 32 << 20, /* of the cluster */
+    SMALL_BYTES = 16 << 10,       /* larger rosters leave half of that to the others */
 };
 
 struct handover {
@@ -157,7 +158,8 @@ static void held_prepare(struct held *held)
     size_t others = catalog_rosters(frontd->catalog)->bytes - (old != NULL ? old->message.size : 0);
     struct buf *out = &held->write;
     bool has_members = coordinator_save(held->handover->coordinator, buf_span(&held->name), out);
-    if (out->size > ROSTER_BYTES_MAX || others + out->size > ROSTERS_BYTES_MAX) {
+    size_t room = out->size <= SMALL_BYTES ? ROSTERS_BYTES_MAX : ROSTERS_BYTES_MAX / 2;
+    if (out->size > ROSTER_BYTES_MAX || others + out->size > room) {
         buf_release(out);
     }
     uint64_t content = has_members ? hash_bytes(buf_span(out), 0) | 1 : 0;

@@ -264,6 +264,22 @@ def test_members_outlive_the_gateway_and_a_silent_one_expires(_: Node) -> None:
         wait_for(lambda: describe(silent.client, "silent") == 69)
 
 
+def test_large_groups_leave_room_in_the_catalogue_for_small_ones(_: Node) -> None:
+    def beat(name: str, id_: str) -> int:
+        return int(client.send(group.HeartbeatRequest[0](name, 1, id_)).receive().error_code)
+
+    with Node("--kafka-port", "0") as node:
+        client, ids = Client(node), {}
+        for name, size in [*((f"g{i}", 1_000_000) for i in range(17)), ("small", 10_000)]:
+            join = group.JoinGroupRequest[0](name, 600_000, "", "c", [("", bytes(size))])
+            ids[name] = client.send(join).receive().member_id
+        node.adminctl("down")
+        node.up()
+        client = Client(node)
+        wait_for(lambda: beat("g0", ids["g0"]) == 0)
+        assert [beat(name, ids[name]) for name in ("g15", "g16", "small")] == [0, 25, 0]
+
+
 def test_librdkafka_shares_partitions_and_commits(_: Node) -> None:
     python = newest_kafka_python()
     with Node("--kafka-port", "0") as node:
