@@ -85,10 +85,18 @@ static bool is_reused(struct kafka_call *call, struct kafka_partition *partition
     return true;
 }
 
+/* A Read brings at least one record, even if the reply has no room for it. So the connection also
+ * has the size of each stream's last page, and a round asks only for what is likely to fit. */
+static uint64_t size_key(const struct kafka_partition *partition)
+{
+    return ~partition->seen_key;
+}
+
 static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
+    struct hash64 *known = open_call_of(call)->client->seen;
     size_t at = self->records.size;
     if (answer->error == ERR_OUT_OF_RANGE) {
         note_beyond(call, partition, answer);
@@ -98,7 +106,10 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
     if (answer->error == 0 && partition->epoch > 0) {
         uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
-        (void) hash64_put(open_call_of(call)->client->seen, partition->seen_key, (void *) seen);
+        (void) hash64_put(known, partition->seen_key, (void *) seen);
+    }
+    if (answer->batch.size != 0 || !self->is_full) {
+        (void) hash64_put(known, size_key(partition), (void *) (answer->batch.size + 1));
     }
     if (self->is_full || (at != 0 && at + answer->batch.size > self->bytes_max)) {
         self->is_full = true;
@@ -208,7 +219,10 @@ static void fetch_read(struct kafka_call *call)
         unread += !all[i].is_read;
     }
     uint64_t share = max_u64(self->bytes_max / max_u64(unread, 1), PAGE_BYTES_MIN);
-    for (size_t i = 0; i < self->partitions.count && reads < ROUND_READS; i++) {
+    uint64_t expected = self->records.size;
+    bool is_enough = false;
+    self->is_full |= expected != 0 && expected >= self->bytes_max;
+    for (size_t i = 0; i < self->partitions.count && !is_enough; i++) {
         const struct catalog_stream *stream =
             all[i].is_read ? NULL : kafka_partition_begin(&self->partitions, call, &all[i]);
         if (stream != NULL && all[i].offset > kafka_epoch_end(call, stream, all[i].client_epoch)) {
@@ -220,11 +234,13 @@ static void fetch_read(struct kafka_call *call)
             kafka_partition_ask(call, &all[i], self->is_full ? AT(LAST_N) : AT(OFFSET),
                                 self->is_full ? 0 : (uint64_t) all[i].offset + 1,
                                 min_u64((uint64_t) all[i].bytes_max, share), on_page);
-            reads++;
+            expected += (uintptr_t) hash64_get(open_call_of(call)->client->seen, size_key(&all[i]));
+            is_enough = ++reads == ROUND_READS ||
+                        (!self->is_full && expected > max_u64(self->bytes_max, PAGE_BYTES_MIN));
         }
         all[i].is_read = true;
     }
-    kafka_then(call, reads == ROUND_READS ? fetch_read : fetch_decide);
+    kafka_then(call, is_enough ? fetch_read : fetch_decide);
 }
 
 static void fetch_again(struct wheel_timer *timer, void *ud)

@@ -10,6 +10,7 @@ from typing import Any
 
 import kafka  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, run
+from kafka_wire_test import Client, batch
 
 LINES = "".join(f"line {i} {'x' * (i % 200)}\n" for i in range(3000))
 
@@ -156,12 +157,31 @@ def test_a_client_that_lacks_its_login_is_told_so(_: Node) -> None:
         assert "Topic authorization failed" in kcat_fails(node, "-C", "-t", "other")
 
 
+def metrics(node: Node) -> str:
+    port = (node.dir / "run/frontd-15.http").read_text().strip().rpartition(":")[2]
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as response:
+        return str(response.read().decode())
+
+
+def test_a_fetch_reads_little_more_than_its_reply_holds(node: Node) -> None:
+    def received() -> int:
+        return sum(map(int, re.findall(r"\nrailgun_bus_received_bytes\S* (\d+)", metrics(node))))
+
+    client, size = Client(node), 600_000
+    offsets = {f"wide{i}": 0 for i in range(8)}
+    for topic in offsets:
+        node.adminctl("stream", "ensure", topic)
+        assert client.produce(topic, batch(bytes(size)))[0] == 0
+    client.ask_records(0, **offsets).receive()
+    before = received()
+    found = client.ask_records(0, **offsets).records()
+    assert found == [(0, 1, [bytes(size)])] + [(0, 1, [])] * 7
+    assert size < received() - before < 3 * size
+
+
 def test_metrics_count_the_records(node: Node) -> None:
     def counts() -> list[int]:
-        port = (node.dir / "run/frontd-15.http").read_text().strip().rpartition(":")[2]
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as response:
-            text = response.read().decode()
-        found = dict(re.findall(r"\nrailgun_kafka_(\w+)_records_total\S* (\d+)", text))
+        found = dict(re.findall(r"\nrailgun_kafka_(\w+)_records_total\S* (\d+)", metrics(node)))
         return [int(found["produced"]), int(found["fetched"])]
 
     before = counts()
