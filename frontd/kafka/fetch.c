@@ -21,7 +21,7 @@ enum {
     MANY_PARTITIONS = 8,
     ROUND_READS = 256, /* then the reply may be full */
     WAIT_MS_MAX = 60000,
-    RETRY_MS = 100, /* after the waiting has failed */
+    RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
 };
 
 struct fetch {
@@ -30,6 +30,7 @@ struct fetch {
     uint64_t bytes_max;
     uint64_t until_ms;
     bool is_full;
+    bool lacks_room;
     struct wheel_timer timer;
 };
 
@@ -115,6 +116,10 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
         self->is_full = true;
         return; /* the next Fetch gets them */
     }
+    if (answer->batch.size > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call)) {
+        self->lacks_room = true;
+        return;
+    }
     struct kafka_page page =
         kafka_page_make(answer->body, answer->batch, partition->has_append_time);
     page.epoch = partition->epoch;
@@ -126,6 +131,7 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->records_at = at;
     partition->records.size = self->records.size - at;
     kafka_call_count(call, partition->records.size);
+    kafka_hold_large(call, self->records.size);
 }
 
 static void write_page(struct kafka_call *call, struct kafka_partition *partition)
@@ -167,6 +173,10 @@ static void fetch_decide(struct kafka_call *call)
     struct loop *loop = call->frontd->loop;
     bool waits = self->records.size == 0 && loop_now_ms(loop) < self->until_ms &&
                  conn_state(call->session->conn) == CONN_READY;
+    if (waits && self->lacks_room) { /* or the client would ask again at once */
+        loop_timer_start(loop, &self->timer, RETRY_MS);
+        return;
+    }
     wheel_add(loop_wheel(loop), &self->timer, self->until_ms);
     for (size_t i = 0; i < self->partitions.count; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
@@ -245,8 +255,13 @@ static void fetch_read(struct kafka_call *call)
 
 static void fetch_again(struct wheel_timer *timer, void *ud)
 {
+    struct kafka_call *call = ud;
     (void) timer;
-    fetch_read(ud);
+    if (((const struct fetch *) call->state)->lacks_room) {
+        fetch_reply(call, KAFKA_OK);
+    } else {
+        fetch_read(call);
+    }
 }
 
 static void read_position(struct kafka_call *call, struct kafka_partition *partition)
