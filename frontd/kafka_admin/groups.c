@@ -173,11 +173,16 @@ static struct known_group *known_add(struct kafka_call *call, struct hash *known
     return group;
 }
 
-/* Load the groups of this broker whose members have not come here yet. */
+/* Load the groups of this broker whose members have not come here yet, and forget those whose
+ * roster is gone. So groups_check frees no group of this broker later in the same step. */
 static void rosters_take(struct kafka_call *call)
 {
     const struct hash *rosters = catalog_rosters(call->frontd->catalog)->by_key;
+    const struct kafka_group *group = NULL;
     size_t cursor = 0;
+    for (size_t at = 0; (group = coordinator_walk(admin_coordinator(call), &at)) != NULL;) {
+        (void) handover_is_claimed(admin_handover(call), buf_span(&group->name));
+    }
     for (const struct roster *each; (each = hash_next(rosters, &cursor)) != NULL;) {
         struct buf name = {0};
         foreign_name_decode(&name, name_path_name(each->key));

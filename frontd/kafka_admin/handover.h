@@ -46,7 +46,7 @@ uint32_t handover_node(const struct frontd *frontd, struct span namespace_, stru
 void handover_take(struct handover *self, struct span group);
 /* Another node coordinates the group: forget it. */
 void handover_drop(struct handover *self, struct span group);
-/* Has this node claimed the group, or are there no rosters? */
+/* Has this node claimed the group, or are there no rosters? Forgets a group that it has lost. */
 bool handover_is_claimed(struct handover *self, struct span group);
 /* Store a change of the group now. Not for a waiter's `done`. */
 void handover_hurry(struct handover *self, struct span group);

@@ -148,10 +148,17 @@ static struct group_caller caller_read(struct kafka_in *in)
     return who;
 }
 
+/* In SyncGroup and Heartbeat, Java does not expect COORDINATOR_LOAD_IN_PROGRESS. */
+static int caller_check(struct kafka_call *call, const struct group_caller *who)
+{
+    struct span native;
+    int error = groups_check_caller(call, who, &native);
+    return error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ? KAFKA_COORDINATOR_NOT_AVAILABLE : error;
+}
+
 static void sync_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
-    struct span native;
     int64_t count = 0;
     KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 5), SKIP(NULLABLE, .since = 5),
                GET(ARRAY, &count));
@@ -162,7 +169,7 @@ static void sync_begin(struct kafka_call *call)
     }
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = sync_done;
-    int error = groups_check_caller(call, &who, &native);
+    int error = caller_check(call, &who);
     if (error != 0) {
         sync_done(waiter, error, NULL);
     } else {
@@ -181,8 +188,7 @@ void admin_sync_group(struct kafka_call *call)
 static void heartbeat_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
-    struct span native;
-    int error = groups_check_caller(call, &who, &native);
+    int error = caller_check(call, &who);
     if (error == 0) {
         error = coordinator_heartbeat(admin_coordinator(call), &who, now_of(call));
     }

@@ -22,7 +22,7 @@
 #include "tests/lib/test.h"
 
 enum { GATEWAYS = 3, CLIENTS = 4, EVENTS_MAX = 256, LOG_MAX = 4096, SESSION_MS = 10000 };
-enum key { COMMIT = 8, FETCH = 9, JOIN = 11, HEARTBEAT = 12, SYNC = 14 };
+enum key { COMMIT = 8, FETCH = 9, JOIN = 11, HEARTBEAT = 12, SYNC = 14, DESCRIBE = 15 };
 
 struct gateway {
     struct frontd frontd; /* must come first */
@@ -345,7 +345,8 @@ static void request_write(struct client *self, struct kafka_out *out)
 {
     struct span instance = self->instance != NULL ? span_of(self->instance) : (struct span){0};
     char note[32];
-    KAFKA_WRITE(out, PUT_BYTES(STRING, span_of("a group")));
+    KAFKA_WRITE(out, PUT(ARRAY, 1, .since = self->key == DESCRIBE ? 0 : INT16_MAX),
+                PUT_BYTES(STRING, span_of("a group")));
     if (self->key == JOIN) {
         KAFKA_WRITE(out, PUT(I32, SESSION_MS), PUT(I32, SESSION_MS));
     } else if (self->key != FETCH) {
@@ -375,7 +376,7 @@ static void request_write(struct client *self, struct kafka_out *out)
 static void call_begin(struct client *self)
 {
     static const int16_t versions[] = {
-        [COMMIT] = 7, [FETCH] = 2, [JOIN] = 5, [HEARTBEAT] = 3, [SYNC] = 3};
+        [COMMIT] = 7, [FETCH] = 2, [JOIN] = 5, [HEARTBEAT] = 3, [SYNC] = 3, [DESCRIBE] = 0};
     struct kafka_out out = {.version = versions[self->key]};
     const struct kafka_api *api = self->gateway->part->apis;
     request_write(self, &out);
@@ -751,5 +752,38 @@ TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
         world_step();
     }
     ck_assert_uint_eq(world.rosters.bytes, 0);
+    world_end();
+}
+
+TEST(a_group_that_has_just_ended_on_another_gateway_is_described_as_dead)
+{
+    world_begin(2);
+    world_settle();
+    struct client *client = world.clients;
+    const struct roster *roster = hash_next(world.rosters.by_key, &(size_t){0});
+    struct buf *entry = log_add();
+    size_t item = pb_begin(entry, CATALOG_CHANGES__ROSTERS);
+    pb_append_bytes(entry, CATALOG_ROSTER__KEY, roster->key);
+    pb_end(entry, item);
+    gateway_catch_up(client->gateway, world.log_size);
+    call_end(client);
+    client->key = DESCRIBE;
+    call_begin(client);
+    ck_assert(memmem(client->call.out.bytes.data, client->call.out.bytes.size, "Dead", 4) != NULL);
+    world_end();
+}
+
+TEST(without_the_catalogue_a_member_gets_only_errors_that_java_retries)
+{
+    world_begin(1);
+    struct client *client = world.clients;
+    catalog_destroy(&client->gateway->frontd.catalog);
+    client->gateway->frontd.catalog = catalog_new();
+    gateway_see(client->gateway, 0);
+    for (client->key = HEARTBEAT; client->key <= SYNC; client->key += SYNC - HEARTBEAT) {
+        call_begin(client);
+        ck_assert_int_eq(reply_read(client), KAFKA_COORDINATOR_NOT_AVAILABLE);
+        call_end(client);
+    }
     world_end();
 }
