@@ -19,3 +19,14 @@ bool plan_chunk(const struct extents *extents, uint64_t due, uint64_t most, stru
     } while (item <= last && ret_plan->bytes + item->own_bytes <= most);
     return true;
 }
+
+uint64_t plan_bytes_below(const struct extents *extents, uint64_t position)
+{
+    const struct extent *item = extents_find_offset(extents, extents->first_offset);
+    uint64_t bytes = 0;
+    for (; item != NULL && item < extents->items + extents->count && item->position < position;
+         item++) {
+        bytes += item->own_bytes;
+    }
+    return bytes;
+}

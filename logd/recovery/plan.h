@@ -24,5 +24,7 @@ struct plan {
 /* `due`: the journal should be released up to this position. `most`: the largest size, but a larger
  * batch is planned alone. Returns false if the stream has no record there that is needed. */
 bool plan_chunk(const struct extents *extents, uint64_t due, uint64_t most, struct plan *ret_plan);
+/* The size of the needed records that are in the journal before this position. */
+uint64_t plan_bytes_below(const struct extents *extents, uint64_t position);
 
 #endif

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/store/fs.h"
 #include "common/wire/batch.h"
 #include "logd/chunk/chunks.h"
@@ -50,6 +51,7 @@ struct sealer {
     uint64_t pause_until_ms; /* after an error; 0: none */
     bool has_told;           /* about the error */
     bool was_full;           /* the disk, at the end of the last round */
+    bool unpins;             /* this round is that of find_pins */
 };
 
 struct sealer *sealer_new(struct logd *logd)
@@ -131,7 +133,7 @@ static bool has_room(struct sealer *self)
     uint64_t free_bytes = 0;
     self->reserve = chunks_reserve(logd->chunks);
     self->most = PLAN_BYTES;
-    if (logd->needs_room && fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
+    if ((logd->needs_room || self->unpins) && fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
         uint64_t least = logd->options.journal.disk_free_min;
         self->reserve = journal_is_full(logd->journal) ? least / 2 : least + LEAST_BYTES;
         uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;
@@ -140,14 +142,39 @@ static bool has_room(struct sealer *self)
     return self->most >= LEAST_BYTES;
 }
 
-void sealer_look(struct sealer *self)
+/* A full disk has no room for the usual copies, so a few old records would keep a journal that is
+ * mostly removed. Then the records of the oldest file that has any are due, and no others. */
+static void find_pins(struct sealer *self)
 {
     struct logd *logd = self->logd;
-    if (!logd->options.seals || self->job != NULL || logd->failed || logd->draining ||
-        loop_now_ms(logd->loop) < self->pause_until_ms || !has_room(self)) {
-        return; /* if there is no room, the next upload makes some */
+    struct journal_stats stats;
+    struct stream *stream;
+    uint64_t last = journal_durable_upto(logd->journal) >> 32;
+    uint64_t oldest = last;
+    uint64_t live = 0;
+    journal_stats_read(logd->journal, &stats);
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        const struct extent *item =
+            extents_find_offset(&stream->extents, stream->extents.first_offset);
+        if (item != NULL && can_seal(stream)) {
+            oldest = min_u64(oldest, item->position >> 32);
+            live += extents_live_bytes(&stream->extents);
+        }
     }
-    self->pause_until_ms = 0;
+    if (oldest == last || live > journal_file_bytes(logd->journal, stats.first_seq, last - 1) / 2) {
+        return;
+    }
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        uint64_t bytes = plan_bytes_below(&stream->extents, (oldest + 1) << 32);
+        if (bytes != 0 && can_seal(stream)) {
+            add_due(self, (struct due){stream, bytes, 0, 0});
+        }
+    }
+}
+
+static void find_due(struct sealer *self)
+{
+    struct logd *logd = self->logd;
     uint64_t position = due_position(logd);
     size_t cursor = 0;
     struct stream *stream;
@@ -159,6 +186,27 @@ void sealer_look(struct sealer *self)
         }
     }
     chunks_find_rests(logd->chunks, trim_stored_below, on_rest, logd);
+}
+
+void sealer_look(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    if (!logd->options.seals || self->job != NULL || logd->failed || logd->draining ||
+        loop_now_ms(logd->loop) < self->pause_until_ms) {
+        return;
+    }
+    self->unpins = !logd->needs_room && journal_is_full(logd->journal);
+    if (self->unpins && has_room(self)) {
+        find_pins(self);
+    }
+    self->unpins = self->count != 0;
+    if (!self->unpins && !has_room(self)) {
+        return; /* the next upload makes room */
+    }
+    self->pause_until_ms = 0;
+    if (!self->unpins) {
+        find_due(self);
+    }
     if (self->count != 0) {
         qsort(self->due, self->count, sizeof(*self->due), compare);
         self->begin = 0;
@@ -189,7 +237,8 @@ static bool begin_stream(struct sealer *self)
     struct plan plan = {.first = due->first, .end = due->end};
     if (due->end == 0 && can_seal(stream)) {
         /* else there is nothing to read */
-        (void) plan_chunk(&stream->extents, UINT64_MAX, self->most, &plan);
+        (void) plan_chunk(&stream->extents, UINT64_MAX,
+                          self->unpins ? min_u64(due->bytes, self->most) : self->most, &plan);
     }
     self->offset = plan.first;
     self->end = plan.end;

@@ -4,7 +4,9 @@
  * When the journal is larger than options.seal_above, or than a tenth of the disk, its oldest files
  * are due, except the newest two. Each stream that has records there gets a chunk. The loop reads
  * the records, and a thread compresses and stores them (chunk/job.h). Streams with many records get
- * files of their own, others share one. Then trim_extents decides what the journal may release. */
+ * files of their own, others share one. Then trim_extents decides what the journal may release.
+ *
+ * If the disk is full and most of the journal is removed, copies may use half of disk_free. */
 #ifndef LOGD_RECOVERY_SEAL_H
 #define LOGD_RECOVERY_SEAL_H
 

@@ -181,6 +181,44 @@ TEST_WITHIN(a_full_disk_refuses_publishes_and_recovers_by_itself, 120)
     node_down(&node);
 }
 
+TEST_WITHIN(an_old_record_of_another_stream_does_not_keep_the_space_of_a_deleted_one, 120)
+{
+    struct node *node = node_on_small_disk();
+    struct raw_page page = {0};
+    int code = 0;
+    if (node == NULL) {
+        return;
+    }
+    ballast_put(node, 1, BALLAST_MIB * MIB);
+    node_start_all(node);
+    struct raw *raw = raw_open(node);
+    char *payload = payload_new();
+    raw_ensure(raw, "old", "workers", 0);
+    raw_ensure(raw, "orders", "workers", 0);
+    ck_assert_uint_eq(raw_publish(raw, "old", "first", &code), 1);
+    (void) publish_until_full(raw, payload);
+    raw_close(&raw);
+
+    /* Less stays free than the tenth of the disk that chunks usually leave. */
+    node_kill(node, NODE_LOGD);
+    ballast_put(node, 2, 0);
+    ballast_take(node, 1);
+    ballast_put(node, 3, BALLAST_MIB * MIB - 7 * MIB / 2);
+    node_set(node, NODE_LOGD, "history.seal=true");
+    node_restart(node, NODE_LOGD);
+    node_expect(node, "$A stream delete orders --now --yes orders", OK);
+    raw = raw_open(node);
+    for (uint64_t offset = 2; offset < 100; offset++) { /* more than a file of the journal */
+        ck_assert(WAIT_FOR(raw_publish(raw, "old", payload, &code) == offset, LONG));
+    }
+    raw_read(raw, "old", 1, &page);
+    ck_assert(page.code == 0 && page.base == 1);
+    buf_release(&page.batch);
+    raw_close(&raw);
+    mem_free(payload);
+    node_down(&node);
+}
+
 /* Restart logd when it ends, as a supervisor does. */
 static void keep_running(struct node *node)
 {
