@@ -14,7 +14,7 @@ static const char *problem_of(const struct frontd *frontd)
 {
     static const struct session remote;
     if (frontd->is_draining || !frontd->is_ready) {
-        return frontd->is_draining ? "this node drains" : "this node is starting";
+        return frontd->is_draining ? "this node is stopping" : "this node is starting";
     }
     if (to_logd_is_cut_off(frontd->logd)) {
         return "this node does not reach most nodes";

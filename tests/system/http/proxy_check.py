@@ -97,8 +97,10 @@ def health_of(node: int) -> int:
 def check_requests(name: str, user: Headers) -> None:
     ask("GET", RECORDS, {}).problem(401, "AUTH_FAILED")
     page = {"Host": "site:443", "Origin": "https://site:443"}
-    ask("POST", RECORDS + "?key=a//b%23", user | page, name.encode()).json()
-    assert ask("GET", "/v1/streams/orders/keys/a%2F%2Fb%23", user).json()["payload"] == name
+    own = {"Railgun-Header-user_id": "7", "Railgun-Header-app.name": "shop"}
+    ask("POST", RECORDS + "?key=a//b%23", user | page | own, name.encode()).json()
+    record = ask("GET", "/v1/streams/orders/keys/a%2F%2Fb%23", user).json()
+    assert record["payload"] == name and len(record.get("headers", [])) == len(own), record
     large = lines_of(2000, size=1000)  # more than nginx takes by default
     assert ask("POST", RECORDS, user | LINES, large).json()["stored"] == 2000
     packed = user | LINES | {"Content-Encoding": "gzip"}
