@@ -13,7 +13,8 @@ const SILENCE_MS = 45000; // the server sends comments on an idle event stream m
 export class Refusal extends Error {
   /** @param {number} status @param {{title?: string, detail?: string, remedy?: string}} problem */
   constructor(status, { title, detail, remedy }) {
-    super([detail || title || `status ${status}`, remedy ?? ""].filter(Boolean)
+    const advice = remedy?.startsWith("see the detail") ? "" : remedy ?? ""; // it is shown here
+    super([detail || title || `status ${status}`, advice].filter(Boolean)
       .map((text) => text[0].toUpperCase() + text.slice(1).replace(/\.$/, "")).join(". "));
     this.status = status;
     this.detail = detail ?? "";
@@ -33,9 +34,10 @@ export const login = {
   isOperator: () => ["operator", "root"].some((role) => login.user?.roles.includes(role)),
   /**
    * Could the user do this with any stream? It only hides buttons: the node decides.
-   * @param {"ensure" | "manage"} verb @returns {boolean}
+   * @param {"pub" | "ensure" | "manage"} verb @returns {boolean}
    */
-  may: (verb) => login.isOperator() || Boolean(login.user?.roles.includes("admin") ||
+  may: (verb) => login.isOperator() || Boolean(
+    login.user?.roles.includes(verb === "pub" ? "write" : "admin") ||
     login.user?.rules.some((rule) => rule.startsWith("allow") && rule.includes(verb))),
 };
 

@@ -155,7 +155,8 @@ function pushProblem({ push_state = "", push_error, paused, next_due }) {
     paused: paused === "receiver" ? last : "",
     unserved: "No pushd serves this push. Start pushd.",
     denied: "The user who made this push may no longer read the stream.",
-    no_secret: "The push has no secret. Make one with adminctl push rotate.",
+    no_secret: "The push has no secret. If it was restored, give its secret headers again. " +
+      "Then run adminctl push rotate.",
   }[push_state];
 }
 

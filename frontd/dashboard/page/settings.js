@@ -81,7 +81,7 @@ function inputsFor(settings, spec) {
   });
   const url = inputs.find(({ name }) => name === "push.url")?.input;
   const headers = h("textarea", { name: "headers", rows: 2, spellcheck: "false",
-    placeholder: "Authorization=Bearer …" });
+    placeholder: "Authorization: Bearer …" });
   const others = h("textarea", { name: "others", rows: 2, spellcheck: "false",
     placeholder: "name=value" });
   const wanted = () => {
@@ -93,7 +93,9 @@ function inputsFor(settings, spec) {
       body[name.replace(/_ms$/, "")] =
         input.value.trim() || (typeof stored[name] === "number" ? "0" : "");
     }
-    const secret = pairsOf(headers.value).map(({ name, value }) => [name, value.trim()]);
+    // As in HTTP, a colon may end the name. The value often has "=".
+    const secret = pairsOf(headers.value.replace(/^([^=:\n]*):/gm, "$1="))
+      .map(({ name, value }) => [name, value.trim()]);
     if (secret.length > 0) body.push = { headers: Object.fromEntries(secret) };
     if (url && Object.keys(body).some((name) => name.startsWith("push"))) {
       body["push.url"] = url.value.trim();

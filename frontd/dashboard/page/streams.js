@@ -81,7 +81,7 @@ export function streamHeading(name, tab) {
   const names = ["streams", name];
   return [
     heading([link("Streams", ["streams"])], name, h("div", { class: "actions" },
-      button("Publish…", () => publish(name)),
+      login.may("pub") && button("Publish…", () => publish(name)),
       login.may("ensure") && opener("Change…", () => change(names)),
       login.may("manage") && button("Purge…", () => purge(names)),
       login.may("manage") && opener("Delete…", () => deleteStream(names)))),

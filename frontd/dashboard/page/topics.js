@@ -1,6 +1,6 @@
 // Topics: the numbers of an exchange, and its messages as they arrive.
 import { go } from "./address.js";
-import { get, list, post } from "./api.js";
+import { get, list, login, post } from "./api.js";
 import { Chart, recall, record, UNITS } from "./chart.js";
 import {
   button, card, columns, field, form, h, heading, note, patch, select, tile,
@@ -96,7 +96,7 @@ export function topics({ names, query, signal }) {
     watched !== null && button("Stop", () => go(names, { exchange })));
   controls.className = "controls";
   return [
-    heading([], "Topics", choice, button("Publish…", () => publish(exchange))),
+    heading([], "Topics", choice, login.may("pub") && button("Publish…", () => publish(exchange))),
     numbers(exchange, signal),
     card("Watch", controls, watched === null
       ? note("* stands for one word, and # for any number of words: orders.*.paid, sensors.#")

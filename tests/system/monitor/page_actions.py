@@ -157,7 +157,8 @@ def a_push_is_created_retried_and_deleted(page: Browser, cluster: Cluster) -> No
     with other_site(Receiver) as url:
         page.open(f"{cluster.url}/#/groups")
         page.click("New push…")
-        fill(page, headers="Authorization=Bearer sesame", name="hook", stream="jobs", push__url=url)
+        secret = "Basic c2VzYW1lOg=="
+        fill(page, headers=f"Authorization: {secret}", name="hook", stream="jobs", push__url=url)
         plan_has(page, url, "(secret)")
         page.click("Create")
         page.shows("whsec_", within=TOP)
@@ -169,7 +170,7 @@ def a_push_is_created_retried_and_deleted(page: Browser, cluster: Cluster) -> No
         page.click("Retry")
         done(page, "The push tries again")
         page.shows("none", within="[data-label='Lag in time']")
-        assert set(Receiver.seen) == {"Bearer sesame"}, Receiver.seen
+        assert set(Receiver.seen) == {secret}, Receiver.seen
         page.click("Delete…")
         plan_has(page, "done up to offset 5", "its secret is lost")
         fill(page, confirm="hook")
@@ -248,7 +249,7 @@ def a_user_gets_only_what_its_rights_allow(page: Browser, cluster: Cluster) -> N
     log_in(page, cluster.token("clerk", *rules))
     page.shows("clerk", within=".bar")
     page.click("Delete…")
-    assert not page.run("!!labelled('Change…')")
+    assert not page.run("!!(labelled('Change…') || labelled('Publish…'))")
     fill(page, confirm="jobs")
     page.shows("rule", within=".problem")
     assert logged(cluster, "request denied", "user=clerk", "verb=manage")
