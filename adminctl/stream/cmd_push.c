@@ -386,7 +386,8 @@ static void remedy_append(struct buf *out, const Railgun__GroupInfo *info)
         {"paused", "if the receiver has paused it, mend what the last error says; then", "resume"},
         {"denied", "let its maker read the stream; or check its URL, and become its maker",
          "rotate"},
-        {"no_secret", "check its URL; then", "rotate"},
+        {"no_secret", "check its URL, and give its secret headers again if it had any; then",
+         "rotate"},
     };
     if (span_is(text_of(info->push_state), "unserved")) {
         buf_append_text(out, "start pushd on a node; if it runs, read its log");
