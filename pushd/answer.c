@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/buf.h"
+#include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -93,10 +94,19 @@ static void put_quote(char quote[ANSWER_QUOTE_SIZE], const struct answer_source 
     struct span body = text_trim(source->body);
     size_t size = min_u64(body.size, ANSWER_QUOTE_SIZE - 1);
     for (size_t i = 0; i < size; i++) {
-        quote[i] = (char) (body.data[i] < ' ' ? ' ' : body.data[i] > '~' ? '?' : body.data[i]);
+        quote[i] = (char) (body.data[i] < ' ' ? ' ' : body.data[i]);
     }
     for (struct span rest = source->secrets; rest.size != 0;) {
         hide(quote, size, body, str_take(&rest, ' '));
+    }
+    for (size_t i = 0; i < size;) { /* the cut and the stars may have split a character */
+        uint8_t *at = (uint8_t *) quote + i;
+        size_t step = utf8_size(span_make(at, size - i));
+        if (step == 0 || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) { /* or a control */
+            at[0] = '?';
+            step = 1;
+        }
+        i += step;
     }
 }
 

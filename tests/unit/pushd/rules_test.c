@@ -95,6 +95,9 @@ TEST(the_quote_of_an_answer_is_short_printable_and_without_secrets)
     source.body = span_of(" no\r\n\x1b\xff pin, 234567\n");
     answer_read(&source, &answer);
     ck_assert_str_eq(answer.quote, "no   ? ***, ******");
+    source.body = span_of("Gr\xc3\xbcn \xc2\x9b \xe2\x82\xac \xe2\x82");
+    answer_read(&source, &answer);
+    ck_assert_str_eq(answer.quote, "Gr\xc3\xbcn ?? \xe2\x82\xac ??");
     memset(body, '.', sizeof(body));
     memcpy(body + ANSWER_QUOTE_SIZE - 4, "0123456789", sizeof("0123456789"));
     source.body = span_make(body, sizeof(body));
