@@ -265,6 +265,20 @@ void handover_drop(struct handover *self, struct span group)
     }
 }
 
+bool handover_borrow(struct handover *self, struct span group)
+{
+    struct buf key = {0};
+    key_make(&key, self->namespace_, group);
+    const struct roster *roster = roster_of(self->frontd, &key);
+    buf_release(&key);
+    handover_drop(self, group);
+    if (roster != NULL) {
+        coordinator_load(self->coordinator, group, buf_span(&roster->message),
+                         loop_now_ms(self->frontd->loop));
+    }
+    return coordinator_find(self->coordinator, group) != NULL;
+}
+
 bool handover_is_claimed(struct handover *self, struct span group)
 {
     struct held *held = hash_get(self->held, group);

@@ -16,6 +16,8 @@
  *    coordinator's members have read or committed. After any other value is found, the catalogue is
  *    confirmed and the member is checked again (offsets.c). So a coordinator that has not noticed
  *    its successor never overwrites a position that a newer generation has moved.
+ * 7. Any broker takes the commit of a member that the roster has, always with the checks of rule 6.
+ *    It writes no roster. So a client loses no commit before it has found its new coordinator.
  *
  * A roster that is too large has only the node: its members join again after a move. Below level 4
  * there are no rosters. */
@@ -46,6 +48,9 @@ uint32_t handover_node(const struct frontd *frontd, struct span namespace_, stru
 void handover_take(struct handover *self, struct span group);
 /* Another node coordinates the group: forget it. */
 void handover_drop(struct handover *self, struct span group);
+/* Another node coordinates the group: load its roster only to look at it, until handover_drop.
+ * Returns false if it has no members. */
+bool handover_borrow(struct handover *self, struct span group);
 /* Has this node claimed the group, or are there no rosters? Forgets a group that it has lost. */
 bool handover_is_claimed(struct handover *self, struct span group);
 /* Store a change of the group now. Not for a waiter's `done`. */

@@ -68,6 +68,7 @@ struct commit {
     struct group_caller who;
     int64_t keep_ms; /* Kafka's retention time */
     struct recheck *rechecks;
+    bool is_borrowed; /* another broker coordinates the group: see handover.h, rule 7 */
 };
 
 /* A member's commit of a partition whose floor was found to be this one. See handover.h, rule 6. */
@@ -139,11 +140,16 @@ static void commit_outside(struct kafka_call *call, void *ud, const struct kafka
 
 static int commit_check(struct kafka_call *call, struct span *ret_native)
 {
-    const struct commit *self = call->state;
+    struct commit *self = call->state;
     int error = groups_check(call, self->who.group, ret_native);
-    return error != 0 ? error
-                      : coordinator_check_commit(admin_coordinator(call), &self->who,
-                                                 loop_now_ms(call->frontd->loop));
+    self->is_borrowed = error == KAFKA_NOT_COORDINATOR && self->who.member.size != 0 &&
+                        handover_borrow(admin_handover(call), self->who.group);
+    if (error != 0 && !self->is_borrowed) {
+        return error;
+    }
+    int refusal = coordinator_check_commit(admin_coordinator(call), &self->who,
+                                           loop_now_ms(call->frontd->loop));
+    return refusal != 0 && self->is_borrowed ? KAFKA_NOT_COORDINATOR : refusal;
 }
 
 /* With the new protocol, the answer may differ from partition to partition. */
@@ -152,8 +158,10 @@ static int commit_check_epoch(struct kafka_call *call, const struct partition *p
     const struct commit *self = call->state;
     const struct catalog_stream *first =
         catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
-    return incremental_check(admin_coordinator(call), &self->who,
-                             first != NULL ? uuid_span(&first->id) : span_of(""), partition->index);
+    int refusal =
+        incremental_check(admin_coordinator(call), &self->who,
+                          first != NULL ? uuid_span(&first->id) : span_of(""), partition->index);
+    return refusal != 0 && self->is_borrowed ? KAFKA_NOT_COORDINATOR : refusal;
 }
 
 static kafka_answer_fn commit_tried;
@@ -171,7 +179,7 @@ static void commit_refuse(struct kafka_call *call, struct partition *partition)
 {
     const struct commit *self = call->state;
     incremental_restart(admin_coordinator(call), self->who.group);
-    partition->error = KAFKA_UNKNOWN_MEMBER_ID;
+    partition->error = self->is_borrowed ? KAFKA_NOT_COORDINATOR : KAFKA_UNKNOWN_MEMBER_ID;
 }
 
 /* The floor is not the expected one. Commits and the removal of records may have moved it. And
@@ -281,6 +289,10 @@ static void commit_reply(struct kafka_call *call)
         kafka_confirm_catalog(call, commit_recheck);
         return;
     }
+    if (self->is_borrowed) {
+        struct span native;
+        (void) groups_check(call, self->who.group, &native); /* forgets what was borrowed */
+    }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
     partitions_write(&call->out, &self->list, partition_write_error);
     kafka_reply(call);
@@ -291,7 +303,7 @@ static void commit_all(struct kafka_call *call)
     const struct commit *self = call->state;
     struct span native = {0};
     int error = groups_check_caller(call, &self->who, &native); /* later rosters are only newer */
-    error = error != 0 ? error : commit_check(call, &native);
+    error = error != 0 && error != KAFKA_NOT_COORDINATOR ? error : commit_check(call, &native);
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;

@@ -157,12 +157,6 @@ bool kafka_is_in_cluster(const struct frontd *frontd)
     return frontd == NULL;
 }
 
-int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker *brokers,
-                         size_t count)
-{
-    return frontd != NULL && count != 0 ? brokers[0].id : -1;
-}
-
 bool kafka_is_live(const struct frontd *frontd, uint32_t node)
 {
     return frontd->node == node;

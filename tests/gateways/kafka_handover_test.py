@@ -126,6 +126,11 @@ def main() -> None:
         first.adminctl("node", "drain", "1")
         wait_for(lambda: all(set(coordinators(each)) == {2, 3} for each in nodes))
         work()
+        late, client = members[0], Client(first)  # it has not found its new coordinator yet
+        late.offset += 1
+        wait_for(lambda: client.commit(late.name, "t", late.offset, late.id).error() == 0)
+        assert client.commit(late.name, "t", 0, "stranger").error() == 16
+        wait_for(lambda: late.offset in (Client(n).position(late.name, "t")[0] for n in nodes))
         first.adminctl("down")
         work()
         first.up()
