@@ -71,7 +71,7 @@ static int date_us(const char *text, uint64_t *ret_us)
             continue;
         }
         time_t seconds = timegm(&parts) - east_s;
-        if (seconds > 0 || strspn(text, "0123456789") == strlen("1970")) { /* not 26-11-20 */
+        if (seconds > 0 || strspn(text, "0123456789") == strlen("1970")) {   /* not 26-11-20 */
             *ret_us = seconds > 0 ? (uint64_t) seconds * SECOND_US + us : 1; /* the beginning */
             return 0;
         }

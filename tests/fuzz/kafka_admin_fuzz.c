@@ -152,6 +152,16 @@ int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker 
     return frontd != NULL ? brokers[count - 1].id : -1;
 }
 
+bool kafka_has_room_for_large(const struct kafka_call *call)
+{
+    return call != NULL;
+}
+
+void kafka_hold_large(struct kafka_call *call, size_t bytes)
+{
+    INVARIANT(call != NULL && bytes != SIZE_MAX);
+}
+
 bool kafka_is_in_cluster(const struct frontd *frontd)
 {
     return frontd == NULL;

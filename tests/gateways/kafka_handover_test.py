@@ -59,7 +59,7 @@ class Member:
     def sync(self) -> None:
         assignments = [(self.id, ASSIGNMENT)]
         assert self.send(group.SyncGroupRequest[0](self.name, 1, self.id, assignments)) == 0
-        assert self.ask(lambda client: client.position(self.name, "t")[2], 14) == 0
+        assert self.ask(lambda client: int(client.position(self.name, "t")[2]), 14) == 0
 
     def work(self) -> None:
         self.offset += 1

@@ -1,5 +1,6 @@
 """What Kafka's operators rely on: exact times, and that only the right data is given up."""
 
+import io
 import json
 import re
 import struct
@@ -50,7 +51,7 @@ def events(node: Node) -> Iterator[Any]:
     """Yield a function that returns the next event of a type."""
     command = node.command("events", "--output", "json", "--for", "120s")
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watcher:
-        lines = watcher.stdout or []
+        lines = watcher.stdout or io.StringIO()
         try:
             yield lambda kind: next(json.loads(each) for each in lines if f'"{kind}"' in each)
         finally:
@@ -174,7 +175,7 @@ def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> Non
         client = Client(node)
         for name, batches in ("live", 1), ("back", 1), ("newer", 1), ("older", 9), ("empty", 0):
             node.adminctl("stream", "ensure", name)
-            for _ in range(batches):
+            for _batch in range(batches):
                 assert client.produce(name, batch(bytes(500_000)))[0] == 0
         for name in "back", "empty", "older", "newer":
             node.adminctl("stream", "delete", name, "--yes", name)

@@ -315,7 +315,7 @@ def use_newest_client() -> None:
     """Start again with the Python that has the new consumer protocol, if that was installed."""
     python = Path(os.environ.get("KAFKA_CONDA") or HERE.parents[1] / "build/conda") / "bin/python"
     if "incremental" not in GROUPS and python.exists() and not python.samefile(sys.executable):
-        os.execv(python, [python, "-B", *sys.argv])
+        os.execv(python, [str(python), "-B", *sys.argv])
 
 
 if __name__ == "__main__" and enter_network():

@@ -103,8 +103,9 @@ def records() -> None:
     ask("PUT", "/v1/streams/small", body=b'{"record_max_bytes": 100}').json(201)
     typed = {"Content-Type": "application/octet-stream"}
     many = {f"Railgun-Header-{n}": "a" for n in range(32)}
-    for path, headers, size in ((RECORDS, {}, 1_048_572), (RECORDS, many, 1),
-                                ("/v1/streams/small/records", {}, 98)):
+    none: dict[str, str] = {}
+    for path, headers, size in ((RECORDS, none, 1_048_572), (RECORDS, many, 1),
+                                ("/v1/streams/small/records", none, 98)):
         ask("POST", path, typed | headers, bytes(size)).json()  # it fits only without its type
         assert len(ask("GET", path + "?from=-1").records()[0].get("headers", [])) == len(headers)
 
