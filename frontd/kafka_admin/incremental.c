@@ -31,7 +31,7 @@ static struct share *share_find(const struct kafka_group *group, size_t count, s
                                 int64_t index)
 {
     struct share key = {.index = (int32_t) index};
-    return uuid_from_bytes(topic, &key.topic) != 0
+    return count == 0 || uuid_from_bytes(topic, &key.topic) != 0
                ? NULL
                : bsearch(&key, group->shares, count, sizeof(key), share_compare);
 }

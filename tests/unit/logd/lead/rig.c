@@ -133,6 +133,12 @@ bool replica_is_member(const struct replica *self)
     return true;
 }
 
+void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)
+{
+    (void) self;
+    *ret_voters = (struct replica_voters){0};
+}
+
 bool replica_behind(const struct replica *self, unsigned i, struct raft_id *ret_id,
                     uint64_t *ret_entries, bool *ret_is_down)
 {
