@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/bus/bundle.h"
 #include "common/bus/nodes.h"
+#include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
