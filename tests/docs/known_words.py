@@ -12,7 +12,7 @@ LISTED = re.compile(r"^  ([a-z][a-z-]*) ", re.M)
 WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|[^\s'"])+""")
 CALL = re.compile(r"""(?<![\w/.{,-])adminctl ((?:'[^']*'|"[^"]*"|[^'"|;&<>()#\n])*)""")
 KEY = re.compile(r"([a-z_]+)\.[a-z_]+")
-GROUP_FIELDS = ("push.url", "push.format")  # they look like keys of pushd
+GROUP_FIELDS = ("push.url", "push.format", "push.headers")  # they look like keys of pushd
 FILE_NAME = re.compile(r".*\.(json|txt|md|conf|h|c|crt|yml|yaml)")
 
 
