@@ -173,7 +173,9 @@ static void wrap_records(struct batch *self, const struct target *target)
                ", \"next\": %" PRIu64 ", \"records\": [",
                target->stream_id, self->epoch, self->from,
                self->is_question ? self->from : self->next);
-    buf_append(&body, self->is_question ? (struct span){0} : buf_span(&self->body));
+    if (!self->is_question) {
+        buf_append(&body, buf_span(&self->body));
+    }
     buf_append_text(&body, "]}");
     buf_release(&self->body);
     self->body = body;

@@ -140,6 +140,7 @@ static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct 
     struct buf problem = {0};
     push_secret_make(secret);
     (void) setting_put(&spec->base, "push.secret", buf_text(secret), &problem); /* any text fits */
+    buf_release(&problem);
     if (given == NULL) { /* never replace the secret of a push that was made just now */
         pb_append_varint(message, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
     }

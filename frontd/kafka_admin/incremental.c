@@ -334,8 +334,8 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
     if (group == NULL || !group->is_incremental) {
         return group == NULL && who->generation >= 0 ? KAFKA_UNKNOWN_MEMBER_ID : 0;
     }
-    const struct kafka_member *member =
-        member_find(group, &(struct group_caller){.member = who->member});
+    const struct group_caller by_id = {.member = who->member};
+    const struct kafka_member *member = member_find(group, &by_id);
     if (member == NULL || member->epoch <= EPOCH_JOINS) {
         return KAFKA_UNKNOWN_MEMBER_ID;
     }

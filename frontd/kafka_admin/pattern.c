@@ -22,7 +22,8 @@ static void escape_hyphens(struct span text, struct buf *out)
 {
     for (size_t i = 0; i < text.size;) {
         size_t size = text.data[i] == '\\' && i + 1 < text.size ? 2 : 1;
-        bool is_class = size == 2 && memchr("dDsSwW", text.data[i + 1], 6) != NULL;
+        bool is_class =
+            size == 2 && text.data[i + 1] != 0 && strchr("dDsSwW", text.data[i + 1]) != NULL;
         buf_append(out, span_make(text.data + i, size));
         i += size;
         if (is_class && i < text.size && text.data[i] == '-') {

@@ -137,12 +137,18 @@ def check_dashboard() -> None:
 
 
 def check_cut_off_node(user: Headers) -> None:
+    def is_served(method: str, path: str, body: bytes | None = None) -> bool:
+        try:
+            return all(ask(method, path, user, body).status == 200 for _ in range(6))
+        except (AssertionError, OSError):  # HAProxy closes the connections to a node that is down
+            return False
+
     for n in (1, 2):
         run(f"ip -n h3 route add blackhole 10.0.0.{n}")
         run(f"ip -n h{n} route add blackhole 10.0.0.3")
     wait_for(lambda: [health_of(n) for n in NODES] == [200, 200, 503])
-    wait_for(lambda: all(ask("GET", "/v1/health", {}).status == 200 for _ in range(6)))
-    wait_for(lambda: all(ask("POST", RECORDS, user, b"x").status == 200 for _ in range(6)))
+    wait_for(lambda: is_served("GET", "/v1/health"))
+    wait_for(lambda: is_served("POST", RECORDS, b"x"))
     for n in (1, 2):
         run(f"ip -n h3 route del blackhole 10.0.0.{n}")
         run(f"ip -n h{n} route del blackhole 10.0.0.3")
