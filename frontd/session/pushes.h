@@ -24,7 +24,7 @@ void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *en
 bool pushes_allow_member(const struct session *session, const struct catalog_stream *stream,
                          const struct catalog_group *group, const char *consumer);
 
-/* Append what the catalogue knows about a push to a GroupInfo or a ListItem. `group` may be NULL, or
+/* Append what the catalogue knows about a push to a GroupInfo or ListItem. `group` may be NULL, or
  * no push. */
 void pushes_append_info(const struct frontd *frontd, const struct catalog_stream *stream,
                         const struct catalog_group *group, struct buf *out);

@@ -6,7 +6,7 @@
  *   still wait for their targets.
  * - Those that were deleted first go first, as many as fill one journal file. Then the disk gets
  *   two more looks.
- * The catalogue removes a stream, on all nodes, only if it is still deleted by the same deletion. */
+ * The catalogue removes a stream on all nodes only if it is still deleted by the same deletion. */
 #ifndef LOGD_CATALOG_GRACE_H
 #define LOGD_CATALOG_GRACE_H
 

@@ -226,7 +226,7 @@ static void add_store_lost(struct decision *self, struct span problem)
     }
 }
 
-/* That is no reason while an upgrade is under way, whose steps wait until the cluster is healthy. */
+/* That is no reason during an upgrade, whose steps wait until the cluster is healthy. */
 static void add_push_lost(struct decision *self, struct span problem)
 {
     const struct catalog_stream *stream = stream_of(self, problem);

@@ -1,4 +1,4 @@
-/* Which positions of a receiver a push takes: a table, and a model of streams that lose their ends. */
+/* Which positions of a receiver a push takes: a table, and a model of streams that lose records. */
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "pushd/position.h"
