@@ -21,6 +21,7 @@ import keyed_groups
 import machine
 import over_http
 import pages
+import partitions
 import pushes
 import single_records
 import topics
@@ -44,6 +45,7 @@ ONE_NODE: Plan = {
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
     "gateways": ("NATS and Kafka clients", gateways.on_one_node),
+    "partitions": ("Kafka's partitions, 1 KiB", partitions.on_one_node),
     "python": ("Python", from_python.on_one_node),
     "javascript": ("JavaScript", javascript.on_one_node),
     "history": ("Old records", history.old_records),
@@ -53,6 +55,7 @@ CLUSTER: Plan = {
     "single": ("One record at a time, three replicas", single_records.on_three_nodes),
     "rate": ("At a fixed rate, three replicas", single_records.at_fixed_rate),
     "batches": ("Batches, three replicas", batches.on_three_nodes),
+    "partitions": ("Kafka's partitions, 1 KiB, three replicas", partitions.on_three_nodes),
     "idle": ("Without traffic, three nodes", idle.on_three_nodes),
 }
 ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory),

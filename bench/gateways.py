@@ -6,16 +6,36 @@ from batches import CONSUME, PUBLISH, READ
 from comparison import OTHER_BUILD, OURS, Results, Side, Step, compare
 from our_server import Railgun
 from peer_servers import Nats, nats_client
-from processes import Command, Options, Run, output_of
+from processes import Command, Options, Run, Server
 from report import Section
 from settings import Settings
 
 
-class Gateway(Railgun):
-    """A node whose clients use the protocol "nats" or "kafka"."""
+def kafka_client(settings: Settings, address: str, work: str, topic: str,
+                 options: Options) -> Command:
+    return Command([settings.tool("kafka"), work, address, topic, str(options["count"]),
+                    str(options["size"]), str(options.get("partitions", 1))])
 
-    def __init__(self, settings: Settings, programs: str, protocol: str) -> None:
-        super().__init__(settings, programs)
+
+class MockBroker(Server):
+    """librdkafka's broker in memory, which runs in the client's process."""
+
+    def __init__(self, settings: Settings) -> None:
+        super().__init__()
+        self.settings = settings
+
+    def start(self) -> None:
+        pass
+
+    def run(self, work: str, stream: str, options: Options) -> Run:
+        return self.measure(kafka_client(self.settings, "mock", work, stream, options))
+
+
+class Gateway(Railgun):
+    """Nodes whose clients use the protocol "nats" or "kafka"."""
+
+    def __init__(self, settings: Settings, programs: str, protocol: str, nodes: int = 1) -> None:
+        super().__init__(settings, programs, nodes=nodes)
         self.protocol = protocol
         self.up_options = [f"--{protocol}-port", "0"]
 
@@ -27,14 +47,13 @@ class Gateway(Railgun):
         if self.protocol == "nats":
             return self.measure(Command(nats_client(
                 self.settings, [f"nats://{self.address()}"], {}, work, stream, options)))
-        output_of([*self.ctl(), "stream", "ensure", stream])
-        return self.measure(Command([self.settings.tool("kafka"), work, self.address(), stream,
-                                     str(options["count"]), str(options["size"])]))
+        return self.measure(kafka_client(self.settings, self.address(), work, stream, options))
 
 
-def gateway_sides(settings: Settings, protocol: str, steps: list[Step]) -> list[Side]:
+def gateway_sides(settings: Settings, protocol: str, steps: list[Step],
+                  nodes: int = 1) -> list[Side]:
     builds = {OURS: settings.programs, OTHER_BUILD: settings.against}
-    return [Side(name, functools.partial(Gateway, settings, programs, protocol), steps)
+    return [Side(name, functools.partial(Gateway, settings, programs, protocol, nodes), steps)
             for name, programs in builds.items() if programs]
 
 

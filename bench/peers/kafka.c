@@ -1,14 +1,19 @@
-/* kafka: does the work of `adminctl bench publish` and `read` with librdkafka, on partition 0.
- * Usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE. Prints `begin` and `end` around the work,
- * and then one line of JSON. Payloads contain a counter, to check that all come, in order. */
+/* kafka: does the work of `adminctl bench publish` and `read` with librdkafka.
+ * Usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE PARTITIONS. The address `mock` stands for
+ * librdkafka's own broker in memory. Records go to the partitions in turn. Prints `begin` and `end`
+ * around the work, and then one line of JSON. Payloads contain a counter, to check that all come,
+ * in order. */
 #include <librdkafka/rdkafka.h>
+#include <librdkafka/rdkafka_mock.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-enum { PATIENCE_MS = 30000, AT_ONCE = 1000 };
+enum { PATIENCE_MS = 30000, AT_ONCE = 1000, PARTITIONS_MAX = 1000 };
+
+static int partitions;
 
 static double now_s(void)
 {
@@ -49,7 +54,12 @@ static rd_kafka_t *client_new(rd_kafka_type_t type, const char *address)
 {
     char problem[256];
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    set(conf, "bootstrap.servers", address);
+    if (strcmp(address, "mock") == 0) {
+        set(conf, "test.mock.num.brokers", "1");
+        set(conf, "log_level", "4");
+    } else {
+        set(conf, "bootstrap.servers", address);
+    }
     if (type == RD_KAFKA_PRODUCER) {
         set(conf, "enable.idempotence", "true");
         rd_kafka_conf_set_dr_msg_cb(conf, delivered);
@@ -64,6 +74,21 @@ static rd_kafka_t *client_new(rd_kafka_type_t type, const char *address)
     return client;
 }
 
+static void create_topic(rd_kafka_t *client, rd_kafka_queue_t *answers, const char *name)
+{
+    rd_kafka_mock_cluster_t *mock = rd_kafka_handle_mock_cluster(client);
+    if (mock != NULL) {
+        must(rd_kafka_mock_topic_create(mock, name, partitions, 1));
+        return;
+    }
+    size_t count = 0;
+    rd_kafka_NewTopic_t *topic = rd_kafka_NewTopic_new(name, partitions, -1, NULL, 0);
+    rd_kafka_CreateTopics(client, &topic, 1, NULL, answers);
+    rd_kafka_event_t *answer = rd_kafka_queue_poll(answers, -1); /* the request has a deadline */
+    must(rd_kafka_event_error(answer));
+    must(rd_kafka_topic_result_error(*rd_kafka_CreateTopics_result_topics(answer, &count)));
+}
+
 static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, uint64_t to,
                     size_t size)
 {
@@ -73,7 +98,8 @@ static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, 
     }
     for (uint64_t number = from; number < to; number++) {
         memcpy(payload, &number, sizeof(number));
-        while (rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, payload, size, NULL, 0, NULL) != 0) {
+        while (rd_kafka_produce(topic, (int) (number % partitions), RD_KAFKA_MSG_F_COPY, payload,
+                                size, NULL, 0, NULL) != 0) {
             if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) {
                 must(rd_kafka_last_error());
             }
@@ -84,20 +110,23 @@ static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, 
     free(payload);
 }
 
-/* Returns how many records were not the next one. */
-static unsigned long read_all(rd_kafka_topic_t *topic, uint64_t from, uint64_t to)
+/* Returns how many records were not the next one of their partition. */
+static unsigned long read_all(rd_kafka_queue_t *queue, uint64_t from, uint64_t to)
 {
+    static uint64_t seen[PARTITIONS_MAX];
     rd_kafka_message_t *messages[AT_ONCE];
     unsigned long wrong = 0;
     for (uint64_t next = from; next < to;) {
         size_t most = to - next < AT_ONCE ? to - next : AT_ONCE;
-        ssize_t count = rd_kafka_consume_batch(topic, 0, PATIENCE_MS, messages, most);
+        ssize_t count = rd_kafka_consume_batch_queue(queue, PATIENCE_MS, messages, most);
         if (count <= 0) {
             fail("fewer records than published");
         }
         for (ssize_t i = 0; i < count; i++, next++) {
             must(messages[i]->err);
-            wrong += memcmp(messages[i]->payload, &next, sizeof(next)) != 0;
+            int partition = messages[i]->partition;
+            uint64_t number = seen[partition]++ * partitions + partition;
+            wrong += memcmp(messages[i]->payload, &number, sizeof(number)) != 0;
             rd_kafka_message_destroy(messages[i]);
         }
     }
@@ -106,33 +135,41 @@ static unsigned long read_all(rd_kafka_topic_t *topic, uint64_t from, uint64_t t
 
 int main(int argc, char **argv)
 {
-    if (argc != 6) {
-        fail("usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE");
+    partitions = argc == 7 ? atoi(argv[6]) : 0;
+    if (partitions < 1 || partitions > PARTITIONS_MAX) {
+        fail("usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE PARTITIONS");
     }
     int is_producer = strcmp(argv[1], "publish") == 0;
     unsigned long count = strtoul(argv[4], NULL, 10);
     size_t size = strtoul(argv[5], NULL, 10);
     unsigned long wrong = 0;
     rd_kafka_t *client = client_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, argv[2]);
-    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, argv[3], NULL);
-    /* The first record is not measured: librdkafka waits up to a second before it begins. */
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     if (is_producer) {
-        publish(client, topic, 0, 1, size);
-    } else if (rd_kafka_consume_start(topic, 0, RD_KAFKA_OFFSET_BEGINNING) == 0) {
-        wrong = read_all(topic, 0, 1);
+        create_topic(client, queue, argv[3]);
+    }
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, argv[3], NULL);
+    /* The first records are not measured: librdkafka waits up to a second before it begins. */
+    if (is_producer) {
+        publish(client, topic, 0, partitions, size);
     } else {
-        must(rd_kafka_last_error());
+        for (int i = 0; i < partitions; i++) {
+            if (rd_kafka_consume_start_queue(topic, i, 0, queue) != 0) {
+                must(rd_kafka_last_error());
+            }
+        }
+        wrong = read_all(queue, 0, partitions);
     }
     (void) puts("begin");
     (void) fflush(stdout);
     double began = now_s();
     if (is_producer) {
-        publish(client, topic, 1, count, size);
+        publish(client, topic, partitions, count, size);
     } else {
-        wrong += read_all(topic, 1, count);
+        wrong += read_all(queue, partitions, count);
     }
     (void) printf("end\n{\"count\":%lu,\"msgs_per_s\":%.0f,\"lost\":0,\"out_of_order\":%lu,"
                   "\"duplicates\":0}\n",
-                  count, (double) count / (now_s() - began), wrong);
+                  count, (double) (count - partitions) / (now_s() - began), wrong);
     return 0;
 }
