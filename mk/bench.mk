@@ -1,5 +1,5 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-cluster bench-nodes bench-moves bench-raft bench-tools
+.PHONY: bench bench-cluster bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
@@ -13,6 +13,11 @@ bench-cluster: ## measure three nodes beside three NATS servers, all on this mac
 	@sh tests/lib/deps.sh bench
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) --cluster $(BENCH_ARGS)
+
+bench-scale: ## measure what many streams, groups, clients and more cost; BENCH_ARGS=--help
+	@sh tests/lib/deps.sh bench
+	@$(BUILD_NOW) BUILD=release all
+	@/usr/bin/python3 -B bench/scale.py $(BENCH_ARGS)
 
 bench-nodes: ## measure 48 nodes on this machine, also while some fail; BENCH_ARGS=--help
 	@$(BUILD_NOW) BUILD=release all
