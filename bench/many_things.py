@@ -36,6 +36,9 @@ class Node(Gateway):
         self.restart()
         self.link = self.native()
         self.link.call_all(plain.ENSURE, [{1: 1, 2: "busy"}, {1: 1, 2: "idle"}, {1: 4, 2: "e"}])
+        # The journal's first file is small. The next must not be filled with zeros during the work.
+        self.link.call(plain.ENSURE, {1: 1, 2: "filler"})
+        self.link.call_all(plain.PUBLISH, [{1: "filler", 2: {1: {1: PAYLOAD * 500}}}] * 30)
 
     def keep(self, link: Client) -> Client:
         self.cleanup.callback(link.close)
