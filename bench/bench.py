@@ -22,6 +22,7 @@ import machine
 import over_http
 import pages
 import partitions
+import production
 import pushes
 import single_records
 import topics
@@ -56,6 +57,7 @@ CLUSTER: Plan = {
     "rate": ("At a fixed rate, three replicas", single_records.at_fixed_rate),
     "batches": ("Batches, three replicas", batches.on_three_nodes),
     "partitions": ("Kafka's partitions, 1 KiB, three replicas", partitions.on_three_nodes),
+    "production": ("With a network and slow disks, three replicas", production.on_three_nodes),
     "idle": ("Without traffic, three nodes", idle.on_three_nodes),
 }
 ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory),

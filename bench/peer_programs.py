@@ -74,6 +74,20 @@ def valkey_server() -> str:
     return program if runs(program) else fall_back("valkey-server", "redis-server")
 
 
+def rabbitmq_version(folder: str) -> str:
+    packages = glob.glob("rabbitmq-server-*.json", root_dir=os.path.join(folder, "conda-meta"))
+    return packages[0].split("-")[2] if packages else ""
+
+
+def rabbitmq_folder() -> str:
+    """Empty if RabbitMQ 4 cannot be had."""
+    folder = os.path.join(FOLDER, "rabbitmq")
+    if not rabbitmq_version(folder):
+        attempt(["micromamba", "create", "-y", "-p", folder, "--override-channels",
+                 "-c", "conda-forge", "rabbitmq-server>=4"])
+    return folder if rabbitmq_version(folder) else ""
+
+
 def valkey_benchmark() -> str:
     return valkey_server().removesuffix("server") + "benchmark"
 

@@ -1,6 +1,8 @@
-"""Runs the servers of NATS, Valkey (or Redis) and Mosquitto, and their clients."""
+"""Runs the servers of NATS, RabbitMQ, Valkey (or Redis) and Mosquitto, and their clients."""
 import csv
+import json
 import os
+import sys
 
 import peer_programs
 from processes import Command, Options, Run, Server, free_port, json_run, output_of
@@ -66,6 +68,40 @@ class Nats(Server):
         urls = [f"{'tls' if self.tls else 'nats'}://127.0.0.1:{port}" for port in self.ports]
         words = nats_client(self.settings, urls, self.env, work, stream, options)
         return self.measure(Command(words, self.env))
+
+
+class RabbitMq(Server):
+    """Three nodes. They use fixed ports, so they need a network namespace of their own."""
+
+    def __init__(self, installation: str) -> None:
+        super().__init__()
+        self.installation = installation
+        self.ports = [5672, 5673, 5674]
+
+    def start(self) -> None:
+        env = ["env", f"HOME={self.folder}", f"PATH={self.installation}/lib/rabbitmq/sbin:"
+               f"{self.installation}/bin:{os.environ['PATH']}"]
+        conf = os.path.join(self.folder, "rabbitmq.conf")
+        with open(conf, "w", encoding="utf-8") as file:
+            file.write("cluster_formation.peer_discovery_backend = classic_config\n")
+            for port in self.ports:
+                file.write(f"cluster_formation.classic_config.nodes.{port} = n{port}@localhost\n")
+        with open(os.path.join(self.folder, ".erlang.cookie"), "w", encoding="ascii") as file:
+            os.fchmod(file.fileno(), 0o400)
+            file.write(os.urandom(16).hex())
+        self.serve([*env, "epmd"], 4369)  # or a node would start it, and leave it behind
+        for port in self.ports:
+            values = {"NODENAME": f"n{port}@localhost", "NODE_PORT": port, "CONFIG_FILE": conf,
+                      "MNESIA_BASE": self.folder, "LOG_BASE": self.folder,
+                      "ENABLED_PLUGINS_FILE": os.path.join(self.folder, "no-plugins")}
+            self.spawn([*env, *(f"RABBITMQ_{key}={value}" for key, value in values.items()),
+                        "rabbitmq-server"])
+        for port in self.ports:  # they wait for each other
+            self.await_port(["rabbitmq-server"], port)
+        status = output_of([*env, "rabbitmqctl", "-n", f"n{self.ports[0]}@localhost",
+                            "cluster_status", "--formatter", "json"])
+        if len(json.loads(status)["running_nodes"]) != len(self.ports):
+            sys.exit(f"the nodes of RabbitMQ have not formed a cluster: {status}")
 
 
 class Valkey(Server):

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 RUN_SECONDS_MAX = 90  # a program that takes longer ends the benchmark with an error
-START_SECONDS_MAX = 30
+START_SECONDS_MAX = 60
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 Run = dict[str, float]  # what one run has measured, with the fields of `adminctl bench`
@@ -74,6 +74,7 @@ class Command:
     """A client program. It may print the lines `begin` and `end` around the part that counts."""
     words: list[str]
     env: dict[str, str] = field(default_factory=dict)
+    seconds_max: float = RUN_SECONDS_MAX
 
 
 class Server:
@@ -119,6 +120,9 @@ class Server:
     def serve(self, command: list[str], port: int) -> None:
         """Starts a server and waits until it listens."""
         self.pids.append(self.spawn(command).pid)
+        self.await_port(command, port)
+
+    def await_port(self, command: list[str], port: int) -> None:
         end = time.monotonic() + START_SECONDS_MAX
         while time.monotonic() < end:
             with socket.socket() as probe:
@@ -145,7 +149,7 @@ class Server:
         before = os.times()
         with subprocess.Popen(command.words, env=os.environ | command.env, text=True,
                               stdout=subprocess.PIPE, start_new_session=True) as process:
-            limit = threading.Timer(RUN_SECONDS_MAX, process.kill)
+            limit = threading.Timer(command.seconds_max, process.kill)
             try:
                 limit.start()
                 for line in process.stdout or []:

@@ -9,7 +9,7 @@ bench: ## measure one node beside NATS, Valkey and Mosquitto; BENCH_ARGS=--help 
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) $(BENCH_ARGS)
 
-bench-cluster: ## measure three nodes beside three NATS servers, all on this machine
+bench-cluster: ## measure three nodes beside NATS and RabbitMQ, all on this machine
 	@sh tests/lib/deps.sh bench
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) --cluster $(BENCH_ARGS)
@@ -32,10 +32,13 @@ bench-raft: ## measure the consensus core, in memory, beside Debian's libraft
 	@$(BUILD_NOW) BUILD=release $(addprefix build/release/bench/,raft_bench raft_idle libraft)
 	@$(BENCH) --only raft
 
+BENCH_ESTATE := $(addprefix $(B)/bench/estate_,railgun nats rabbitmq)
+bench-tools: $(BENCH_ESTATE) $(B)/bench/delays
 bench-tools: $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits nats kafka redis mosquitto)
 
 # Programs that use none of our internal code. libraft has functions with the same names as ours.
 BENCH_ALONE := $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits kafka redis mosquitto libraft)
+BENCH_ALONE += $(BENCH_ESTATE) $(B)/bench/delays
 BENCH_LOAD  := bench/load/load.c bench/load/load.h
 $(B)/bench/load_railgun: bench/load/railgun.c $(BENCH_LOAD) $(B)/lib/librailgun.so
 $(B)/bench/load_keys: bench/load/keys.c $(BENCH_LOAD) $(B)/lib/librailgun.so
@@ -46,6 +49,9 @@ $(B)/bench/kafka: bench/peers/kafka.c
 $(B)/bench/redis: bench/peers/redis.c
 $(B)/bench/mosquitto: bench/peers/mosquitto.c
 $(B)/bench/libraft: bench/peers/libraft.c
+$(BENCH_ESTATE): $(B)/bench/estate_%: bench/estate/%.c bench/estate/estate.c bench/estate/estate.h
+$(B)/bench/estate_railgun: $(B)/lib/librailgun.so
+$(B)/bench/delays: bench/estate/delays.c
 BENCH_WITH_load_railgun := -Iclient -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun -lpthread -lm
 BENCH_WITH_load_keys    := $(BENCH_WITH_load_railgun)
 BENCH_WITH_load_http    := -lhttp_parser -lpthread -lm
@@ -55,6 +61,10 @@ BENCH_WITH_kafka        := -lrdkafka
 BENCH_WITH_redis        := -lhiredis
 BENCH_WITH_mosquitto    := -lmosquitto
 BENCH_WITH_libraft      := -lraft
+BENCH_WITH_delays       := -lnetfilter_queue -lnfnetlink -lpthread
+BENCH_WITH_estate_railgun  := $(BENCH_WITH_load_railgun)
+BENCH_WITH_estate_nats     := -lnats -lpthread
+BENCH_WITH_estate_rabbitmq := -lrabbitmq -lpthread
 $(BENCH_ALONE):
 	@mkdir -p $(@D)
 	$(call say,cc,$@)

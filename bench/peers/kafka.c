@@ -135,7 +135,7 @@ static unsigned long read_all(rd_kafka_queue_t *queue, uint64_t from, uint64_t t
 
 int main(int argc, char **argv)
 {
-    partitions = argc == 7 ? atoi(argv[6]) : 0;
+    partitions = argc == 7 ? (int) strtol(argv[6], NULL, 10) : 0;
     if (partitions < 1 || partitions > PARTITIONS_MAX) {
         fail("usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE PARTITIONS");
     }

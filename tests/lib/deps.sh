@@ -14,7 +14,7 @@ lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellche
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
 pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
-bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev openssl python3 python3-kafka python3-confluent-kafka" ;;
+bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 openssl python3 python3-kafka python3-confluent-kafka" ;;
 *) echo "usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.
