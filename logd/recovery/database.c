@@ -1,5 +1,5 @@
 /* state: see the header. Owns the Berkeley DB environment and the list of streams of the current
- * sweep (a pass that saves everything unsaved at its start). A stream and its groups are always
+ * sweep (a pass that saves what was unsaved at its start). A stream and its groups are always
  * saved in one transaction, with the index of the last entry applied to them. Must never hold the
  * only copy of anything: the journal can restore all of it. */
 #include "logd/recovery/database.h"
@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/store/bdb.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -26,7 +27,10 @@ enum {
     STATE_STREAMS_PER_TXN = 128,
     STATE_STREAMS_PER_SAVE = 1024,
     STATE_KEY_SIZE = 16,
-    STATE_HEAVY_BYTES = 1 << 20, /* see state_pause_ms */
+    STATE_HEAVY_BYTES = 1 << 20,  /* see state_pause */
+    STATE_LIGHT_BYTES = 1024,     /* a save of this size is always worth it */
+    STATE_LOG_PER_BYTE = 4,       /* for each further byte, the log must grow by so many */
+    STATE_PARTIAL_SWEEPS_MAX = 9, /* in a row */
 };
 
 struct state {
@@ -43,7 +47,8 @@ struct state {
     uint64_t revision_saved;
     uint64_t revision_written; /* perhaps without a checkpoint */
     bool is_sweeping;
-    bool is_hurried; /* begin a sweep even if nothing is unsaved */
+    bool is_hurried;         /* begin a sweep even if nothing is unsaved */
+    unsigned partial_sweeps; /* since the last one that has left out no stream */
     uint64_t sweeps_begun;
     uint64_t sweeps_done;
     int load_error; /* error of a visit; needed because bdb_walk does not return it */
@@ -412,20 +417,23 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
     return error;
 }
 
-/* How long to wait before the stream is saved again: one second for each STATE_HEAVY_BYTES of its
- * groups and its outbox, which can make large values. Nothing is lost: the journal has
- * everything. */
-static uint64_t state_pause_ms(const struct stream *stream)
+/* Decide when the stream, which was just saved, is saved again. Its log must grow in proportion to
+ * what was written. It also waits one second for each STATE_HEAVY_BYTES of its groups and its
+ * outbox. Nothing is lost: the journal has everything. */
+static void state_pause(const struct state *self, struct stream *stream, uint64_t now_ms)
 {
-    uint64_t bytes = stream->groups == NULL ? 0 : groups_saved_bytes(stream->groups);
-    return (bytes + stream->outbox.bytes) / STATE_HEAVY_BYTES * 1000;
+    uint64_t groups = stream->groups == NULL ? 0 : groups_saved_bytes(stream->groups);
+    uint64_t bytes = groups + self->value.size;
+    stream->save_debt = (bytes - min_u64(bytes, STATE_LIGHT_BYTES)) * STATE_LOG_PER_BYTE;
+    stream->save_at_ms = now_ms + (groups + stream->outbox.bytes) / STATE_HEAVY_BYTES * 1000;
 }
 
 /* Move the streams that must not be saved yet to `aside`. */
 static void state_set_aside(struct list *unsaved, uint64_t now_ms, struct list *aside)
 {
     LIST_FOREACH (unsaved, node) {
-        if (LIST_ENTRY(node, struct stream, unsaved_link)->save_at_ms > now_ms) {
+        const struct stream *stream = LIST_ENTRY(node, struct stream, unsaved_link);
+        if (stream->save_at_ms > now_ms || stream->save_debt != 0) {
             list_remove(node);
             list_push_back(aside, node);
         }
@@ -445,7 +453,7 @@ static int state_save_list(struct state *self, struct list *unsaved, unsigned mo
             stream->unsaved = STREAM_SAVED;
             stream->in_sweep = false;
             error = state_save_stream(self, txn, stream);
-            stream->save_at_ms = now_ms + state_pause_ms(stream);
+            state_pause(self, stream, now_ms);
             most--;
         }
         if (error == 0) {
@@ -460,20 +468,28 @@ static int state_save_list(struct state *self, struct list *unsaved, unsigned mo
     return 0;
 }
 
+/* A partial sweep leaves out the streams that are not worth saving yet, so the saved position
+ * stays. */
 static void state_begin_sweep(struct state *self)
 {
     struct list *sources[] = {&self->logd->unsaved_control, &self->logd->unsaved_offsets};
+    bool takes_all = self->is_hurried || self->partial_sweeps == STATE_PARTIAL_SWEEPS_MAX;
     self->is_sweeping = true;
     self->is_hurried = false;
     self->sweeps_begun++;
-    self->sweep_position = self->logd->applied_position;
     for (unsigned i = 0; i < 2; i++) {
-        struct list *node;
-        while ((node = list_pop_front(sources[i])) != NULL) {
-            LIST_ENTRY(node, struct stream, unsaved_link)->in_sweep = true;
-            list_push_back(&self->sweep, node);
+        LIST_FOREACH (sources[i], node) {
+            struct stream *stream = LIST_ENTRY(node, struct stream, unsaved_link);
+            if (takes_all || stream->save_debt == 0) {
+                stream->in_sweep = true;
+                list_remove(node);
+                list_push_back(&self->sweep, node);
+            }
         }
     }
+    bool is_partial = !list_is_empty(sources[0]) || !list_is_empty(sources[1]);
+    self->partial_sweeps = is_partial ? self->partial_sweeps + 1 : 0;
+    self->sweep_position = is_partial ? self->saved_position : self->logd->applied_position;
 }
 
 /* Everything below sweep_position is saved: record that and write a checkpoint. */
@@ -562,6 +578,7 @@ int state_save_all(struct state *self)
 {
     int error = self->is_sweeping ? state_save_list(self, &self->sweep, UINT32_MAX, 0) : 0;
     if (error == 0) {
+        self->is_hurried = true;
         state_begin_sweep(self);
         error = state_save_list(self, &self->sweep, UINT32_MAX, 0);
     }

@@ -418,7 +418,8 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     recovery_take_time(stream); /* a snapshot has an earlier one */
     bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
-    error = error == 0 ? recovery_replay(stream, is_member, &is_damaged) : error;
+    bool has_origins = is_member || stream->origins != NULL;
+    error = error == 0 ? recovery_replay(stream, has_origins, &is_damaged) : error;
     ret_applied->is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);

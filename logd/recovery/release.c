@@ -179,8 +179,13 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
     if (self->agreed_upto < first_seq) {
         return false;
     }
-    if (!state_has_saved(logd->state, self->agreed_save) ||
-        seq_of(state_saved_position(logd->state)) <= self->agreed_upto) {
+    if (!state_has_saved(logd->state, self->agreed_save)) {
+        return true;
+    }
+    if (seq_of(state_saved_position(logd->state)) <= self->agreed_upto) {
+        if (seq_of(logd->applied_position) > self->agreed_upto) {
+            agree(self, self->agreed_upto); /* an ordinary save may not move the position */
+        }
         return true;
     }
     release_files(self, self->agreed_upto);

@@ -165,6 +165,7 @@ struct stream {
     struct list unsaved_link;
     bool in_sweep;
     uint64_t save_at_ms;  /* until then, the stream is saved only together with all others */
+    uint64_t save_debt;   /* bytes that its log must grow by until a save is worth its cost */
     bool groups_replaced; /* the database may hold groups that no longer exist */
     /* index of the last applied entry; equals the commit index after recovery */
     uint64_t applied_index;
@@ -205,7 +206,7 @@ struct span stream_path(const struct stream *self);
  * name. */
 struct span stream_name(const struct stream *self);
 
-/* The stream has changed since it was saved. */
+/* The stream has changed since it was saved. The save does not wait for its log to grow. */
 void stream_mark_unsaved(struct stream *self, enum stream_unsaved how);
 
 /* The value of a range in `corrupt`: are its records lost, or may other replicas have them? */

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/stream/group_index.h"
@@ -423,6 +424,14 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     logd_mark_dirty(self->logd, self);
 }
 
+/* The journal has this change, so a large state need not be saved for it yet. */
+static void stream_mark_logged(struct stream *self, enum stream_unsaved how, uint32_t frame_bytes)
+{
+    uint64_t debt = self->deleted ? 0 : self->save_debt;
+    stream_mark_unsaved(self, how);
+    self->save_debt = debt - min_u64(debt, frame_bytes);
+}
+
 void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t position,
                   uint32_t frame_bytes)
 {
@@ -454,8 +463,9 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         stream_apply_batch(self, entry);
         /* Saving soon keeps restarts short, because a restart reads the origin of each unsaved
          * publish. */
-        stream_mark_unsaved(self, entry->kind != LOG_KIND_BATCH ? STREAM_UNSAVED_CONTROL
-                                                                : STREAM_UNSAVED_OFFSETS);
+        stream_mark_logged(
+            self, entry->kind != LOG_KIND_BATCH ? STREAM_UNSAVED_CONTROL : STREAM_UNSAVED_OFFSETS,
+            frame_bytes);
         return;
     }
     if (entry->index == self->wanted_index) {
@@ -472,7 +482,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
     if (self->follows && entry->ts_us != 0 && !was_restoring) {
         stream_heed_clock(self, entry->ts_us);
     }
-    stream_mark_unsaved(self, STREAM_UNSAVED_CONTROL);
+    stream_mark_logged(self, STREAM_UNSAVED_CONTROL, frame_bytes);
     /* Saving would copy the outputs, which are gone in a moment. */
     logd->unsaved_bytes += entry->kind != LOG_KIND_TXN ? frame_bytes : 0;
     if (self->retained != NULL) {
@@ -484,6 +494,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
 void stream_mark_unsaved(struct stream *self, enum stream_unsaved how)
 {
     struct logd *logd = self->logd;
+    self->save_debt = 0;
     if (self->unsaved >= how) {
         return;
     }

@@ -7,6 +7,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "logd/ids/origins.h"
+#include "logd/recovery/database.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
 
@@ -140,6 +141,58 @@ TEST_WITH(trio, each_later_leader_knows_what_was_published_before)
         trio_agree(trio);
     }
     trio_check_records(trio, 9);
+}
+
+enum { MANY = 100 };
+
+/* Leave a large state in all databases, and two publishes only in the journals. */
+static void trickle_after_many_producers(struct trio *trio)
+{
+    for (uint64_t offset = 1; offset <= MANY; offset++) {
+        ck_assert_uint_eq(publish_as(trio, 1000 + offset, offset, 1), offset);
+    }
+    trio_agree(trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        stream_mark_unsaved(node_stream(&trio->nodes[i].node, TRIO_STREAM), STREAM_UNSAVED_CONTROL);
+        trio_save(trio, i);
+    }
+    ck_assert_uint_eq(publish(trio, MANY + 1, 1), MANY + 1);
+    ck_assert_uint_eq(publish(trio, MANY + 2, 1), MANY + 2);
+    trio_agree(trio);
+}
+
+TEST_WITH(trio, a_trickle_does_not_save_many_producers_and_a_crash_forgets_none)
+{
+    trickle_after_many_producers(trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        struct node *node = &trio->nodes[i].node;
+        ck_assert_int_eq(state_save(node->logd->state, loop_now_ms(node->loop) + 3600000), 0);
+        ck_assert_int_ne(node_stream(node, TRIO_STREAM)->unsaved, STREAM_SAVED);
+        ck_assert_uint_lt(state_saved_position(node->logd->state), node->logd->applied_position);
+        trio_kill(trio, i, 0);
+    }
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio_start(trio, i);
+    }
+    ck_assert_uint_eq(publish_as(trio, 1001, 1, 1), 1);
+    for (uint64_t number = MANY + 1; number <= MANY + 3; number++) {
+        ck_assert_uint_eq(publish(trio, number, 1), number);
+    }
+    trio_check_records(trio, MANY + 4);
+}
+
+TEST_WITH(trio, a_large_state_is_saved_for_a_release_at_a_stop_and_at_the_tenth_checkpoint)
+{
+    trickle_after_many_producers(trio);
+    trio_save(trio, 0);
+    ck_assert_int_eq(state_save_all(trio->nodes[1].node.logd->state), 0);
+    struct node *node = &trio->nodes[2].node;
+    for (uint64_t i = 1; i <= 10; i++) {
+        ck_assert_int_eq(state_save(node->logd->state, loop_now_ms(node->loop) + i * 3600000), 0);
+    }
+    for (unsigned i = 0; i < TRIO; i++) {
+        ck_assert_int_eq(node_stream(&trio->nodes[i].node, TRIO_STREAM)->unsaved, STREAM_SAVED);
+    }
 }
 
 static uint64_t wrong_by_us;
