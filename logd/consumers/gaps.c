@@ -96,7 +96,10 @@ static void gather_read(struct gathering *self, const struct stream_page *read)
     while (!self->is_full && page_walk_next(&walk)) {
         if (walk.offset > run.last && !wanted_next(self, walk.offset, &run)) {
             self->is_full = true;
-        } else if (walk.offset < run.first || gather_record(self, &walk)) {
+        } else if (walk.offset < run.first) {
+            page_walk_skip(&walk, run.first);
+            self->at = read->base_offset + walk.done;
+        } else if (gather_record(self, &walk)) {
             self->at = walk.offset + 1;
             self->is_full = self->pick.page.count == records_max;
         } else {

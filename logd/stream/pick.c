@@ -32,6 +32,20 @@ bool page_walk_next(struct page_walk *self)
     return true;
 }
 
+void page_walk_skip(struct page_walk *self, uint64_t offset)
+{
+    uint64_t before = offset - self->page->base_offset;
+    struct span passed;
+    uint32_t count;
+    if (before >= self->page->count) {
+        self->done = self->page->count;
+    } else if (before > self->done && batch_slice(self->rest, 0, (uint32_t) before - self->done,
+                                                  UINT64_MAX, &passed, &count) == 0) {
+        self->rest = span_make(passed.data + passed.size, self->rest.size - passed.size);
+        self->done += count;
+    }
+}
+
 bool pick_add(struct pick *self, const struct page_walk *record)
 {
     struct stream_page *page = &self->page;

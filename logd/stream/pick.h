@@ -21,6 +21,8 @@ struct page_walk {
 struct page_walk page_walk_begin(const struct stream_page *page);
 /* Go to the next record. Returns false at the end. */
 bool page_walk_next(struct page_walk *self);
+/* Leave out the records before `offset`, without reading their keys. */
+void page_walk_skip(struct page_walk *self, uint64_t offset);
 
 /* A zeroed pick is empty. It keeps its memory until pick_release, so use it again. */
 struct pick {
