@@ -15,8 +15,9 @@
 #include "frontd/stream/channel.h"
 
 enum {
-    PULL_WAIT_MS = 10000, /* each new Pull costs logd a look at the groups of the stream */
+    PULL_WAIT_MS = 10000,
     LOOK_MS = 1000,
+    BEAT_MS = 200,
     PULL_MESSAGES = 4096,
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
@@ -35,6 +36,12 @@ enum {
 static uint64_t now_of(const struct jet_member *self)
 {
     return loop_now_ms(self->jet->frontd->loop);
+}
+
+/* Shorten a wait, so that idle members wake the daemons together, and not one by one. */
+static uint64_t to_beat(const struct jet_member *self, uint64_t wait_ms)
+{
+    return wait_ms - now_of(self) % BEAT_MS;
 }
 
 void jet_member_wake(struct jet_member *self)
@@ -497,7 +504,8 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     jet_acks_flush(self);
     pb_append_varint(&body, PULL__MESSAGES, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1));
     pb_append_varint(&body, PULL__BYTES, bytes);
-    pb_append_varint(&body, PULL__WAIT_MS, self->is_last_pull ? 0 : min_u64(wait_ms, PULL_WAIT_MS));
+    pb_append_varint(&body, PULL__WAIT_MS,
+                     self->is_last_pull ? 0 : min_u64(wait_ms, to_beat(self, PULL_WAIT_MS)));
     self->served = pull;
     self->is_giving_back = self->may_have_more = false;
     self->pull_corr = ++self->jet->last_corr;
@@ -629,7 +637,7 @@ static uint64_t channel_check(struct jet_member *self)
         pull_end_now(session_find_channel(self->jet->session, self->channel));
     }
     /* a channel that has not got any message loses its leader without a word */
-    return self->pull_count != 0 ? now_of(self) + LOOK_MS : UINT64_MAX;
+    return self->pull_count != 0 ? now_of(self) + to_beat(self, LOOK_MS) : UINT64_MAX;
 }
 
 void jet_member_run(struct jet_member *self)
