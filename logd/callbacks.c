@@ -24,6 +24,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_new = groups_new,
     .groups_destroy = groups_destroy,
     .groups_apply = groups_apply,
+    .groups_before_trim = groups_before_trim,
     .groups_trim = groups_trim,
     .groups_cancel = groups_cancel,
     .groups_usable_again = groups_usable_again,

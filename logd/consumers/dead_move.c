@@ -363,6 +363,7 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
     uint64_t now_ms = loop_now_ms(stream_logd(groups->stream)->loop);
     const struct group_state *state = group_replicated(hosted->group);
     group_block_dead(hosted->group, state->limits.dlq.is_on && !state->limits.dlq.park);
+    agenda_add(groups, hosted);
     (*groups->count.dead_errors)++;
     if (!retry_later(&progress->retry, now_ms)) {
         return;

@@ -297,53 +297,98 @@ static uint64_t progress(const struct groups *self)
     return *self->count.delivered + *self->count.scanned + *self->count.filtered;
 }
 
-void groups_wake(struct groups *self)
+static bool may_read(const struct groups *self, struct hosted *hosted)
+{
+    return !self->is_settling && !logd_lacks_change(self->stream) &&
+           !groups_awaits_filter(self, hosted);
+}
+
+/* Go past the records that have come while the group slept. Returns false if there are none. */
+static bool unwanted_pass(struct groups *self, struct hosted *hosted)
+{
+    uint64_t first = group_cursor(hosted->group);
+    uint64_t end = hosted->item.unwanted_end;
+    struct group_page page;
+    if (first < hosted->item.unwanted_first || first >= end || !may_read(self, hosted) ||
+        !group_next(hosted->group, end, &page) || page.is_again) {
+        return false;
+    }
+    group_filter_out(hosted->group, first, end - 1);
+    *self->count.filtered += end - first;
+    return true;
+}
+
+void groups_catch_up(struct groups *self, struct hosted *hosted)
+{
+    agenda_add(self, hosted);
+    if (unwanted_pass(self, hosted)) {
+        groups_touched(self, hosted);
+    }
+}
+
+void groups_before_trim(struct groups *self)
+{
+    if (self->agenda.sleepers == NULL) {
+        return;
+    }
+    LIST_FOREACH (&self->active, node) {
+        groups_catch_up(self, LIST_ENTRY(node, struct hosted, active));
+    }
+    (void) groups_propose_changes(self); /* if the log takes nothing now, the trim fails, too */
+}
+
+/* Do all that is due in one group. Returns false if it must wait until records can be read. */
+static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
 {
     uint64_t end = stream_next_offset(self->stream);
-    unsigned pages = 0;
-    size_t visited = 0;
-    bool must_wait = false;
-    self->deliver_more = false;
-    self->timer_at_ms = UINT64_MAX;
-    LIST_FOREACH (&self->active, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
-        bool is_readable = !self->is_settling && !logd_lacks_change(self->stream) &&
-                           !groups_awaits_filter(self, hosted);
-        groups_tick(self, hosted);
-        expired_tell(self, hosted);
-        uint64_t choose_ms = groups_exclusive_turn(self, hosted);
-        self->timer_at_ms = choose_ms < self->timer_at_ms ? choose_ms : self->timer_at_ms;
-        groups_dead_check(self, hosted);
-        uint64_t before = progress(self);
-        do {
-            while (is_readable && pages < GROUPS_WAKE_PAGES &&
-                   page_next(self, hosted, end, &is_readable)) {
-                pages++;
-            }
-        } while (!self->is_settling && is_readable &&
-                 groups_watch_turn(self, hosted, progress(self) != before, end));
-        groups_end_credits(self, hosted, is_readable && pages < GROUPS_WAKE_PAGES);
-        groups_propose_soon(self, hosted); /* a delay may have ended with a dead letter */
-        full_tell(self, hosted);
-        groups_check_one(self, hosted);
-        uint64_t at_ms = group_next_ms(hosted->group);
-        if (!is_readable && !self->is_settling) {
-            /* the members wait for a record that cannot be read yet: this is no error */
-            uint64_t again_ms = groups_now_ms(self) + GROUPS_STILL_MS;
-            at_ms = again_ms < at_ms ? again_ms : at_ms;
-            hosted->still_since_ms = 0;
-            must_wait = true;
+    bool is_readable = may_read(self, hosted);
+    group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
+    expired_tell(self, hosted);
+    hosted->item.at_ms = groups_exclusive_turn(self, hosted);
+    groups_dead_check(self, hosted);
+    uint64_t before = progress(self);
+    (void) unwanted_pass(self, hosted); /* otherwise they are scanned */
+    do {
+        while (is_readable && *pages < GROUPS_WAKE_PAGES &&
+               page_next(self, hosted, end, &is_readable)) {
+            ++*pages;
         }
-        self->timer_at_ms = at_ms < self->timer_at_ms ? at_ms : self->timer_at_ms;
-        visited++;
-        if (pages >= GROUPS_WAKE_PAGES) {
-            self->deliver_more = true;
-            break;
-        }
+    } while (!self->is_settling && is_readable &&
+             groups_watch_turn(self, hosted, progress(self) != before, end));
+    groups_end_credits(self, hosted, is_readable && *pages < GROUPS_WAKE_PAGES);
+    groups_propose_soon(self, hosted); /* a delay may have ended with a dead letter */
+    full_tell(self, hosted);
+    groups_check_one(self, hosted);
+    hosted->item.at_ms = min_u64(hosted->item.at_ms, group_next_ms(hosted->group));
+    if (!is_readable && !self->is_settling) {
+        /* the members wait for a record that cannot be read yet: this is no error */
+        hosted->item.at_ms = min_u64(hosted->item.at_ms, groups_now_ms(self) + GROUPS_STILL_MS);
+        hosted->still_since_ms = 0;
     }
+    return is_readable;
+}
+
+void groups_wake(struct groups *self)
+{
+    struct list *due = &self->agenda.due;
+    struct list end; /* groups that become due again are behind it, and wait for the next call */
+    unsigned pages = 0;
+    self->deliver_more = false;
+    agenda_collect(self);
+    list_push_back(due, &end);
+    while (due->next != &end && pages < GROUPS_WAKE_PAGES) {
+        struct hosted *hosted = LIST_ENTRY(due->next, struct hosted, item.node);
+        agenda_remove(self, hosted);
+        if (!visit(self, hosted, &pages) || pages >= GROUPS_WAKE_PAGES) {
+            agenda_add(self, hosted);
+        }
+        agenda_visited(self, hosted);
+    }
+    list_remove(&end);
     /* The next call begins with the groups that this one has not reached, or with another one. */
-    size_t moves = pages >= GROUPS_WAKE_PAGES ? visited : must_wait;
-    for (; moves != 0 && !list_is_empty(&self->active); moves--) {
-        list_push_back(&self->active, list_pop_front(&self->active));
+    if (pages >= GROUPS_WAKE_PAGES) {
+        self->deliver_more = true;
+    } else if (!list_is_empty(due)) {
+        list_push_back(due, list_pop_front(due));
     }
 }

@@ -223,6 +223,7 @@ void groups_handle_info(struct groups *self, struct bus_message *message)
         return;
     }
     if (hosted != NULL) {
+        groups_catch_up(self, hosted);
         info_append(self, hosted);
     } else {
         pb_append_varint(&self->meta, GROUP_INFO__LAG, unused_lag(self));

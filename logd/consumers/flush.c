@@ -277,5 +277,5 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     }
     uint64_t expiry_ms = groups_expiry_turn(self);
     again = again < expiry_ms ? again : expiry_ms;
-    return again < self->timer_at_ms ? again : self->timer_at_ms;
+    return min_u64(again, agenda_next_ms(&self->agenda));
 }

@@ -36,6 +36,7 @@ struct groups *groups_new(struct stream *stream)
     list_init(&self->dying);
     list_init(&self->configures);
     memory_groups_init(&self->memory_groups);
+    agenda_init(&self->agenda);
     txns_init(&self->txns);
     self->count = (struct groups_counters){
         .delivered = metrics_counter(metrics, "railgun_group_delivered_records_total"),
@@ -62,7 +63,6 @@ struct groups *groups_new(struct stream *stream)
         .output_errors = metrics_counter(metrics, "railgun_outputs_errors_total"),
         .ages = metrics_histogram(metrics, "railgun_delivery_age_seconds", NULL, NULL),
     };
-    self->timer_at_ms = UINT64_MAX;
     self->expiry_at_ms = UINT64_MAX;
     return self;
 }
@@ -142,6 +142,7 @@ void groups_destroy(struct groups **self)
     groups_release_unused(groups);
     hash64_destroy(&groups->hosted);
     hash64_destroy(&groups->leases);
+    agenda_release(&groups->agenda);
     memory_groups_release(&groups->memory_groups);
     ranges_destroy(&groups->dropped);
     ranges_destroy(&groups->drops_wanted);
@@ -181,6 +182,7 @@ void groups_refuse(struct groups *self, uint64_t ticket, int error, const char *
 void groups_tick(struct groups *self, struct hosted *hosted)
 {
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
+    agenda_add(self, hosted);
 }
 
 struct hosted *groups_find(const struct groups *self, uint64_t group_id)
@@ -227,6 +229,7 @@ void groups_touched(struct groups *self, struct hosted *hosted)
     }
     groups_propose_soon(self, hosted);
     groups_check_one(self, hosted);
+    agenda_add(self, hosted);
     self->deliver_more = true;
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
@@ -249,6 +252,7 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
     list_init(&self->changed);
     list_init(&self->unsaved);
     list_init(&self->resting);
+    list_init(&self->item.node);
     list_init(&self->progress.node);
     hash64_put(groups->hosted, group_replicated(self->group)->id, self);
     return self;
@@ -324,6 +328,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         if (group_member_count(hosted->group) > 0) {
             groups_tick(self, hosted);
         }
+        hosted->item.unwanted_end = 0; /* the filter may be another one */
         group_reconfigured(hosted->group, ack_wait_ms);
         groups_configured(self, hosted, ack_wait_ms);
     } else {
@@ -386,6 +391,9 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
         group_changes_applied(hosted->group);
         groups_exclusive_applied(self, hosted);
         groups_dead_applied(self, hosted);
+        if (hosted->item.state != AGENDA_SLEEPS) {
+            agenda_add(self, hosted);
+        }
         group_rest(hosted->group);
         hosted_mark_unsaved(hosted);
     }
@@ -523,6 +531,7 @@ void groups_link_ready(struct groups *self, struct bus_link *link)
             if (share->is_blocked && member_of(share)->link == link &&
                 groups_tell_owed(self, member_of(share))) {
                 group_block(group, share, false);
+                agenda_add(self, member_of(share)->hosted);
                 self->deliver_more = true;
             }
         }

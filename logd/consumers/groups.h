@@ -33,6 +33,8 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
 void groups_miss_entry(struct groups *self);
 void groups_seek_back(struct groups *self);
 
+/* Call it before a trim is proposed: records that no filter wants must not count as a gap. */
+void groups_before_trim(struct groups *self);
 /* The records below `first_offset` were trimmed: skip what was pending there. */
 void groups_trim(struct groups *self, uint64_t first_offset);
 
@@ -101,7 +103,7 @@ void groups_drop(struct groups *self, uint64_t group_id);
 
 /* --- for the leader --- */
 
-/* New records are committed: deliver to members with credit. Call at most once a turn. */
+/* Deliver to the groups that have new records or other work. Call at most once a turn. */
 void groups_wake(struct groups *self);
 /* The link has bus credit or room again: continue to deliver. */
 void groups_link_ready(struct groups *self, struct bus_link *link);

@@ -17,9 +17,9 @@
 
 /* --- consumers that get nothing --- */
 
-static void timer_by(struct groups *self, uint64_t at_ms)
+static void timer_by(struct hosted *hosted, uint64_t at_ms)
 {
-    self->timer_at_ms = at_ms < self->timer_at_ms ? at_ms : self->timer_at_ms;
+    hosted->item.at_ms = at_ms < hosted->item.at_ms ? at_ms : hosted->item.at_ms;
 }
 
 bool groups_watch_turn(struct groups *self, struct hosted *hosted, bool has_delivered, uint64_t end)
@@ -37,7 +37,7 @@ bool groups_watch_turn(struct groups *self, struct hosted *hosted, bool has_deli
     }
     uint64_t at_ms = hosted->still_since_ms + GROUPS_STILL_MS;
     if (now_ms < at_ms) {
-        timer_by(self, at_ms);
+        timer_by(hosted, at_ms);
         return false;
     }
     hosted->still_since_ms = 0;
@@ -50,7 +50,7 @@ bool groups_watch_turn(struct groups *self, struct hosted *hosted, bool has_deli
         member->is_revived = groups_tell_owed(self, member);
         group_block(hosted->group, share, !member->is_revived);
     }
-    timer_by(self, now_ms + GROUPS_STILL_MS);
+    timer_by(hosted, now_ms + GROUPS_STILL_MS);
     return true;
 }
 

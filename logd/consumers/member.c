@@ -101,6 +101,8 @@ static void member_leave(struct member *self, bool is_lost)
     group_leave(hosted->group, &self->share, is_lost);
     if (group_member_count(hosted->group) == 0) {
         list_remove(&hosted->active);
+        agenda_remove(self->groups, hosted);
+        hosted->item.unwanted_end = 0;
         groups_idle(self->groups, hosted);
         if (hosted->is_in_memory) {
             memory_group_rests(self->groups, hosted);

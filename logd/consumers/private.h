@@ -6,6 +6,7 @@
 #include "common/base/list.h"
 #include "common/run/log.h"
 #include "logd/base/retry.h"
+#include "logd/consumers/agenda.h"
 #include "logd/consumers/txn.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
@@ -63,6 +64,7 @@ struct hosted {
     uint64_t reattached;     /* consumers that were attached again */
     uint64_t oldest_ts_us;   /* the time of the record `oldest_of`, kept to save reading it */
     uint64_t oldest_of;
+    struct agenda_item item;
     struct dead_progress progress;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
@@ -141,6 +143,7 @@ struct groups {
     struct list dying;      /* list of struct hosted: groups with dying messages */
     struct list configures; /* see configure.c */
     struct memory_groups memory_groups;
+    struct agenda agenda;
     struct txns txns;
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
@@ -158,7 +161,6 @@ struct groups {
     uint64_t acks_applied;  /* index of the last ACKS entry that was applied */
     uint64_t flush_at_ms;   /* 0: nothing waits */
     uint64_t expiry_at_ms;  /* no group expires before this; UINT64_MAX: none will */
-    uint64_t timer_at_ms;   /* next due time in a group with members; UINT64_MAX: none */
     uint64_t leases_at_ms;  /* when to look at the leases */
     /* the first offset that readers have needed in this period and the one before; 0: none */
     uint64_t readers_first[2];
@@ -181,7 +183,7 @@ uint64_t groups_now_ms(const struct groups *self);
  * OVERLOADED. */
 void groups_answer(struct groups *self, uint64_t ticket, uint16_t type, const struct buf *meta);
 void groups_refuse(struct groups *self, uint64_t ticket, int error, const char *detail);
-/* Update the time in the group. */
+/* Update the time in the group, and let the next groups_wake visit it. */
 void groups_tick(struct groups *self, struct hosted *hosted);
 struct hosted *groups_find(const struct groups *self, uint64_t group_id);
 /* Call after every change to a group: schedules proposals and deliveries, and checks
@@ -230,6 +232,8 @@ uint64_t groups_dying_first(const struct hosted *hosted);
  * error if it cannot be read now. */
 int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
                 uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last);
+/* Make the position of a group exact, which lags while it sleeps (agenda.h). */
+void groups_catch_up(struct groups *self, struct hosted *hosted);
 /* Report damaged records that were skipped, to `member` or to all if it is NULL. */
 void groups_tell_skipped(struct groups *self, struct hosted *hosted, struct member *member,
                          uint64_t first, uint64_t last);

@@ -18,6 +18,9 @@
 int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_index)
 {
     struct buf entry = {0};
+    if (stream->groups != NULL) {
+        stream->logd->listeners->groups_before_trim(stream->groups);
+    }
     pb_append_varint(&entry, ENTRY_TRIM__FIRST_OFFSET, trim->first_offset);
     if (trim->forget_ids) {
         pb_append_varint(&entry, ENTRY_TRIM__FORGET_IDS, 1);

@@ -63,6 +63,7 @@ uint64_t stream_epochs_above(const struct stream *self)
 uint64_t stream_wait_ms(const struct stream *self)
 {
     (void) self;
+    fake.ticks++;
     return FAKE_REAL_MS + fake.now_ms;
 }
 
@@ -217,6 +218,26 @@ int pace_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64
     return pace_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
+int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+{
+    return pace_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+}
+
+static void record_put(uint8_t *at, uint64_t offset)
+{
+    static const uint8_t zeros[FAKE_RECORD];
+    struct buf key CLOSED_BY(buf_release) = {0};
+    struct buf record CLOSED_BY(buf_release) = {0};
+    buf_printf(&key, "k.%u.x", (unsigned) offset);
+    size_t mark = pb_begin(&record, RECORD_BATCH__RECORDS);
+    pb_append_bytes(&record, RECORD__KEY, buf_span(&key));
+    pb_append_bytes(&record, RECORD__PAYLOAD, span_make(zeros, FAKE_RECORD - 6 - key.size));
+    pb_end(&record, mark);
+    ck_assert_uint_eq(record.size, FAKE_RECORD);
+    memcpy(at, record.data, record.size);
+}
+
 int pace_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
               struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
@@ -239,6 +260,9 @@ int pace_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64
         count++;
     }
     struct payload *payload CLOSED_BY(payload_unref) = payload_new(bytes);
+    for (size_t i = 0; self->has_keys && i < count; i++) {
+        record_put(payload_data(payload) + i * FAKE_RECORD, offset + i);
+    }
     *ret_page = (struct stream_page){.base_offset = offset, .count = count, .time_count = 1};
     ret_page->times[0] = (struct stream_time){0, offset * 1000};
     ret_page->batch = slice_make(payload, payload_span(payload));

@@ -45,7 +45,8 @@ struct stream {
     uint64_t corrupt_last;
     uint64_t large; /* an offset whose record has 10,000 bytes; 0: none */
     unsigned reads;
-    bool is_away; /* only the object store has the records, and does not answer */
+    bool has_keys; /* the key of a record is "k.OFFSET.x" */
+    bool is_away;  /* only the object store has the records, and does not answer */
 };
 
 #define FAKE_REAL_MS UINT64_C(1700000000000)
@@ -66,6 +67,7 @@ struct fake {
     uint64_t expired_group; /* the group whose deletion was requested from the catalogue */
     bool is_catalog_away;   /* the catalogue cannot be reached */
     int propose_error;      /* the error of proposals; 0: they are accepted */
+    unsigned ticks;         /* how often a group was told the time */
     bool is_dirty;
     uint64_t now_ms;
     uint64_t flush_at;

@@ -23,6 +23,8 @@ void talk_attach(struct bus_link *link, uint64_t consumer, struct talk_want want
     message.group_id = want.group != 0 ? want.group : FAKE_GROUP;
     message.group = (char *) (uintptr_t) "workers";
     message.spec = &spec;
+    spec.filter = (char *) (uintptr_t) want.filter;
+    message.has_takes_skips = message.takes_skips = want.filter != NULL;
     spec.has_max_in_flight = want.in_flight != 0;
     spec.max_in_flight = want.in_flight;
     if (want.at != RAILGUN__START__AT__AT_DEFAULT) {

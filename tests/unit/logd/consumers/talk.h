@@ -17,6 +17,7 @@ struct talk_want {
     uint32_t in_flight;
     uint64_t group; /* 0: FAKE_GROUP */
     uint64_t revision;
+    const char *filter;
 };
 
 void talk_attach(struct bus_link *link, uint64_t consumer, struct talk_want want);
