@@ -14,7 +14,7 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
-enum { SEQ_DIGITS = 10, FILL_STEP_BYTES = 1 << 20, BEGUN_BYTES = 12 };
+enum { SEQ_DIGITS = 10, BEGUN_BYTES = 12 };
 
 void journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
 {
@@ -46,19 +46,15 @@ bool journal_name_seq(const char *name, const char *suffix, uint64_t *ret_seq)
 
 int journal_file_fill(const struct fs_ops *ops, int fd, uint64_t from, uint64_t bytes)
 {
+    /* Linux caches a file in units as large as its first writes. Each later write and sync visits
+     * all blocks of its unit, so these must be small. */
     static const uint8_t zeros[64 << 10];
-    struct iovec parts[FILL_STEP_BYTES / sizeof(zeros)];
     while (bytes > 0) {
-        uint64_t step = bytes < FILL_STEP_BYTES ? bytes : FILL_STEP_BYTES;
-        int count = 0;
-        for (uint64_t done = 0; done < step; count++) {
-            uint64_t some = step - done < sizeof(zeros) ? step - done : sizeof(zeros);
-            const uint8_t *data = zeros; /* iovec has no const; pwritev does not write to it */
-            memcpy(&parts[count].iov_base, &data, sizeof(data));
-            parts[count].iov_len = some;
-            done += some;
-        }
-        int error = fs_pwritev_all(ops, fd, parts, count, from);
+        uint64_t step = bytes < sizeof(zeros) ? bytes : sizeof(zeros);
+        struct iovec part = {.iov_len = step};
+        const uint8_t *data = zeros; /* iovec has no const; pwritev does not write to it */
+        memcpy(&part.iov_base, &data, sizeof(data));
+        int error = fs_pwritev_all(ops, fd, &part, 1, from);
         if (error != 0) {
             return error;
         }

@@ -32,6 +32,10 @@ enum {
     FILL_PAUSE_MS = 2,
     FILL_PAUSES = 50,
     FILL_WRITER_BYTES = FILL_STEP_BYTES / 4,
+    /* Zeros make only small syncs faster. While rounds have this size, they would halve the disk's
+     * rate for records. */
+    BULK_ROUND_BYTES = 128 << 10,
+    BULK_LOOK_MS = 100,
 };
 
 /* --- room --- */
@@ -339,17 +343,36 @@ static void wait_locked(struct journal *self, int timeout_ms)
     (void) journal_wait_locked(self, &self->preparer_wake, timeout_ms);
 }
 
+/* Wait while the writer's rounds are large. Returns false if the file cannot wait any longer. */
+static bool outwait_bulk_locked(struct journal *self)
+{
+    for (;;) {
+        uint64_t bytes = self->stats.bytes - self->preparer.seen_bytes;
+        uint64_t rounds = self->stats.rounds - self->preparer.seen_rounds;
+        self->preparer.seen_bytes = self->stats.bytes;
+        self->preparer.seen_rounds = self->stats.rounds;
+        if (bytes < (rounds + 1) * BULK_ROUND_BYTES) {
+            return true;
+        }
+        if (self->next_urgent || self->is_stopping_preparer || atomic_load(&self->is_full) ||
+            is_check_due(self) || atomic_load(&self->room) < self->file_bytes / 2) {
+            return false;
+        }
+        wait_locked(self, BULK_LOOK_MS);
+    }
+}
+
 /* Should the preparer continue to fill a new file with zeros? Only while nobody waits for the file.
  * Without the zeros, writing to it works, too, but is slower. */
 static bool preparer_keeps_filling(struct journal *self)
 {
     bool has_room = journal_prepare_has_room(self, 0);
     pthread_mutex_lock(&self->lock);
+    bool go_on = outwait_bulk_locked(self) && !self->next_urgent && !self->is_stopping_preparer;
     bool has_other_work = !has_room || atomic_load(&self->is_full) ||
                           !list_is_empty(&self->finished) || !list_is_empty(&self->released);
     unsigned pauses = has_other_work ? 1 : FILL_PAUSES;
     uint64_t until_bytes = self->stats.bytes + FILL_WRITER_BYTES;
-    bool go_on = !self->next_urgent && !self->is_stopping_preparer;
     for (unsigned i = 0; go_on && i < pauses && self->stats.bytes < until_bytes; i++) {
         wait_locked(self, FILL_PAUSE_MS);
         go_on = !self->next_urgent && !self->is_stopping_preparer;

@@ -225,6 +225,8 @@ struct journal_preparer {
     uint64_t next_seq;
     bool spares[JOURNAL_SPARES_MAX]; /* which spare files exist */
     bool is_room_ok;                 /* result of the last check of the free space */
+    uint64_t seen_bytes; /* of the statistics, when the size of the rounds was last checked */
+    uint64_t seen_rounds;
     pthread_t thread;
 };
 
