@@ -159,7 +159,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
         buf_reset(body);
     }
     buf_reset(&kafka->plain);
-    size_t begin = pb_begin(body, PUBLISH__BATCH);
+    size_t begin = kafka_begin_sized(body, PUBLISH__BATCH, partition->records.size);
     bool is_old = call->in.version < 3 && kafka_records_are_old(partition->records);
     enum kafka_error error = (is_old ? kafka_old_records_read : kafka_records_read)(
         partition->records, is_short ? KAFKA_LARGE_BYTES : size_max, &kafka->plain, body, &batch);
@@ -174,7 +174,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
         partition->problem = span_of(batch.problem);
         return size_max;
     }
-    pb_end(body, begin);
+    kafka_end_sized(body, begin, partition->records.size);
     if (is_idempotent) {
         append_numbers(body, &batch, is_oldest);
     }

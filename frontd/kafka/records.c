@@ -34,10 +34,33 @@ static struct span take_bytes(struct kafka_in *in)
     return size == -1 ? none : kafka_take(in, (uint64_t) size);
 }
 
+size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely)
+{
+    size_t more = pb_varint_size(likely) - 1;
+    size_t begin = pb_begin(out, number);
+    (void) buf_reserve(out, more);
+    buf_advance(out, more);
+    return begin;
+}
+
+void kafka_end_sized(struct buf *out, size_t begin, size_t likely)
+{
+    size_t more = pb_varint_size(likely) - 1;
+    size_t size = out->size - begin - more;
+    if (pb_varint_size(size) == more + 1) {
+        (void) pb_put_varint(out->data + begin - 1, size);
+    } else {
+        memmove(out->data + begin, out->data + begin + more, size);
+        out->size -= more;
+        pb_end(out, begin);
+    }
+}
+
 /* Returns NULL, or what is wrong with the record. */
 static const char *read_record(struct kafka_in *records, int64_t first_ms, struct buf *out)
 {
     struct kafka_in in = {.rest = take_bytes(records)};
+    size_t likely = in.rest.size + 2;
     (void) kafka_take(&in, 1); /* attributes: none are defined */
     int64_t time_ms = (int64_t) ((uint64_t) first_ms + (uint64_t) kafka_take_varint(&in));
     (void) kafka_take_varint(&in); /* its number in the batch */
@@ -47,7 +70,7 @@ static const char *read_record(struct kafka_in *records, int64_t first_ms, struc
     if (headers > LARGE_HEADERS) {
         return "a record has more than 65,536 headers";
     }
-    size_t record = pb_begin(out, RECORD_BATCH__RECORDS);
+    size_t record = kafka_begin_sized(out, RECORD_BATCH__RECORDS, likely);
     if (value.size != 0) {
         pb_append_bytes(out, RECORD__PAYLOAD, value);
     }
@@ -73,7 +96,7 @@ static const char *read_record(struct kafka_in *records, int64_t first_ms, struc
     if (value.data == NULL) {
         pb_append_varint(out, RECORD__IS_NULL, 1);
     }
-    pb_end(out, record);
+    kafka_end_sized(out, record, likely);
     return in.is_bad || headers < 0 || in.rest.size != 0 ? "a record is malformed" : NULL;
 }
 

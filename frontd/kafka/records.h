@@ -40,4 +40,8 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
 /* Append the records as Kafka's batches, without compression. Returns their number. */
 int64_t kafka_records_write(struct kafka_page page, struct buf *out);
 
+/* Like pb_begin and pb_end, with room for a length near `likely`. So the bytes seldom move. */
+size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely);
+void kafka_end_sized(struct buf *out, size_t begin, size_t likely);
+
 #endif
