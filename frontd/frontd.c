@@ -37,6 +37,7 @@
 #include "frontd/dashboard/page.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/deliver.h"
+#include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/topics.h"
 #include "frontd/routes/exchange.h"
@@ -430,6 +431,7 @@ static void frontd_build(struct frontd *self)
     self->channels = channels_new(self);
     self->watchers = watchers_new(self);
     self->peers = MEM_NEW(struct peers);
+    self->ends = hash64_new();
     self->leaders = leaders_new(self);
     bus_relay_peers(self->bus, &(struct bus_relay_options){settings->mesh_healed_ms,
                                                            settings->mesh_relays_all});
@@ -507,6 +509,8 @@ static void frontd_stop(void *ud)
     ephemeral_destroy(self);
     to_raftd_destroy(&self->raftd);
     leaders_destroy(&self->leaders);
+    ends_forget_all(self);
+    hash64_destroy(&self->ends);
     mem_free(self->peers);
     to_logd_destroy(&self->logd);
     web_destroy(&self->web); /* after the requests of its parts have ended */

@@ -29,6 +29,7 @@
 #include "logd/recovery/release.h"
 #include "logd/repair/reports.h"
 #include "logd/ship/ship.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/body.h"
@@ -141,7 +142,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         restore_handle(self, message, stream);
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_READ:
-        readers_handle(self->readers, message, stream);
+        readers_handle(self->readers, link, message, stream);
         break;
     case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
         dispatch_attach(self, link, message, stream);
@@ -245,6 +246,9 @@ static bool dispatch_event(struct logd *self, struct bus_link *link,
     switch (message->type) {
     case RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH:
         events_handle_unwatch(self->events, link, message);
+        return true;
+    case RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END:
+        ends_watch(self, link, message);
         return true;
     case RAILGUN__BUS_TYPE__BUS_TIER_STATE:
     case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
@@ -371,6 +375,7 @@ void logd_on_down(void *ud, struct bus_link *link)
     neighbours_on_down(self->neighbours, link);
     parking_link_down(self->parking, link);
     append_link_down(self->append, link);
+    ends_link_down(self, link);
     events_link_down(self->events, link);
     struct link_streams *entry = hash64_remove(self->links, bus_link_id(link));
     if (entry == NULL) {

@@ -86,7 +86,7 @@ static const struct conf_key logd_keys[] = {
         "Requests that wait for a stream to appear in the catalogue."),
     KEY("limits.park_time", CONF_DURATION, options.park_ms, "5s", 1, 60000,
         "How long requests wait for a stream to appear in the catalogue."),
-    KEY("limits.readers", CONF_NUMBER, options.readers_max, "4096", 1, 1 << 20,
+    KEY("limits.readers", CONF_NUMBER, options.readers_max, "12000", 1, 1 << 20,
         "Reads that wait at the end of a stream for new records."),
 };
 

@@ -41,6 +41,7 @@
 #include "logd/stream/read_index.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
@@ -81,7 +82,7 @@ void logd_options_default(struct logd_options *self)
         .park_ms = 5000,
         .catalog_wait_ms = LOGD_CATALOG_WAIT_MS,
         .return_ms = LOGD_RETURN_MS,
-        .readers_max = 4096,
+        .readers_max = 12000,
         .save_ms = 1000,
         .checkpoint_ms = 30000,
         .retention_ms = 1000,
@@ -238,9 +239,10 @@ static void logd_turn_neighbours(struct logd *self)
 }
 
 /* Do not let answers and Raft's messages wait for the work that follows, which may use the disk. */
-static void logd_send_now(const struct logd *self)
+static void logd_send_now(struct logd *self)
 {
     if (self->bus != NULL) {
+        ends_flush(self);
         bus_flush(self->bus);
     }
 }
@@ -258,6 +260,7 @@ static void logd_turn_end(void *ud)
     /* Handle only the streams that are dirty already. If others become dirty meanwhile, they wait
      * for the next turn. Otherwise this turn might never end. */
     struct list dirty;
+    readers_turn(self->readers);
     pace_begin_turn(self->pace);
     list_take_all(&dirty, &self->dirty);
     struct list *node;
@@ -292,6 +295,7 @@ static void logd_turn_end(void *ud)
     journal_keep_free(self->journal, OUTBOX_DISK_COPIES * self->outbox_bytes);
     logd_tell_room(self);
     fitness_turn(self->fitness);
+    ends_flush(self);
     if (!list_is_empty(&self->dirty) || is_busy) {
         loop_wake(self->loop);
     }
@@ -674,6 +678,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->dir_fd = -1;
     self->lock_fd = -1;
     list_init(&self->dirty);
+    list_init(&self->end_watchers);
     list_init(&self->configs);
     list_init(&self->unsaved_control);
     list_init(&self->unsaved_offsets);

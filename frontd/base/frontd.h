@@ -82,6 +82,7 @@ struct frontd {
     struct to_logd *logd;
     struct peers *peers;
     struct stored *stored;
+    struct hash64 *ends;     /* by log group: see stream/ends.h */
     struct leaders *leaders; /* of streams with several replicas */
     struct to_raftd *raftd;
     /* ephemeral messages */

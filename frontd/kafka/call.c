@@ -13,7 +13,7 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
-enum { LOOK_MS = 250 };
+enum { LOOK_MS = 250, COPY_BYTES_MAX = 4096 };
 
 /* A frame for the session, until it has its answer. */
 struct ask {
@@ -244,6 +244,7 @@ struct open_call *kafka_call_new(struct kafka_client *client)
     KAFKA_READ(&self->call.in, SKIP(I32));
     KAFKA_WRITE(&self->call.out, PUT(I32, 0)); /* room for the length */
     list_init(&self->asks);
+    list_init(&self->inserts);
     wheel_timer_init(&self->timer, look_for_leaders, self);
     list_push_back(&client->calls, &self->of_client);
     client->call_count++;
@@ -262,6 +263,9 @@ void kafka_call_free(struct open_call *self)
     }
     LIST_FOREACH (&self->asks, node) {
         ask_free(client, LIST_ENTRY(node, struct ask, of_call));
+    }
+    LIST_FOREACH (&self->inserts, node) {
+        slice_release(&LIST_ENTRY(node, struct insert, link)->bytes);
     }
     for (size_t at = 0; at < self->memory.size; at += sizeof(void *)) {
         void *memory = NULL;
@@ -285,13 +289,33 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     wake(open_call_of(call)->client);
 }
 
+void kafka_write_owned(struct kafka_call *call, struct buf *bytes)
+{
+    struct open_call *self = open_call_of(call);
+    struct payload *owner = bytes->size > COPY_BYTES_MAX
+                                ? payload_wrap(bytes->data, bytes->size, mem_free, bytes->data)
+                                : NULL;
+    if (owner == NULL) {
+        KAFKA_WRITE(&call->out, PUT_BYTES(BYTES, buf_span(bytes)));
+        buf_release(bytes);
+        return;
+    }
+    KAFKA_WRITE(&call->out, PUT(ARRAY, (int64_t) bytes->size)); /* the length has the same form */
+    struct insert *insert = KAFKA_NEW(call, 1, struct insert);
+    *insert = (struct insert){.at = call->out.bytes.size, .bytes = {owner, buf_span(bytes)}};
+    list_push_back(&self->inserts, &insert->link);
+    self->inserted_bytes += bytes->size;
+    *bytes = (struct buf){0};
+}
+
 void kafka_call_end(struct kafka_call *call, enum reply reply)
 {
     struct open_call *self = open_call_of(call);
     if (self->reply == REPLY_NOT_YET) {
         self->reply = call->in.is_bad ? REPLY_CLOSE : reply;
         KAFKA_WRITE(&call->out, PUT_TAGS());
-        kafka_put_number(call->out.bytes.data, 4, (int64_t) call->out.bytes.size - 4);
+        kafka_put_number(call->out.bytes.data, 4,
+                         (int64_t) (call->out.bytes.size + self->inserted_bytes) - 4);
         kafka_call_count(call, call->out.bytes.size);
         wake(self->client);
     }

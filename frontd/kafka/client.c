@@ -146,11 +146,20 @@ static bool take_request(struct kafka_client *self, struct span *input)
 
 static void send_reply(struct kafka_client *self, struct open_call *call)
 {
-    struct span bytes = buf_span(&call->call.out.bytes);
-    if (call->reply == REPLY_READY) {
-        call->reply = REPLY_NONE;
-        conn_send(self->session->conn, &bytes, 1, NULL);
+    const struct buf *out = &call->call.out.bytes;
+    size_t sent = 0;
+    if (call->reply != REPLY_READY) {
+        return;
     }
+    call->reply = REPLY_NONE;
+    LIST_FOREACH (&call->inserts, node) {
+        const struct insert *insert = LIST_ENTRY(node, struct insert, link);
+        struct span before = span_make(out->data + sent, insert->at - sent);
+        conn_send(self->session->conn, &before, 1, &insert->bytes);
+        sent = insert->at;
+    }
+    struct span rest = span_make(out->data + sent, out->size - sent);
+    conn_send(self->session->conn, &rest, 1, NULL);
 }
 
 /* Do the next thing that is possible. Returns false if there is none. */
@@ -263,6 +272,7 @@ static void client_closed(void *ud)
     kafka_producers_free(self);
     hash64_destroy(&self->beyond);
     hash64_destroy(&self->seen);
+    kafka_fetched_free(self);
     scram_destroy(&self->session->scram);
     buf_erase(&self->request);
     mem_free(self);
@@ -309,6 +319,7 @@ void kafka_begin(void *kafka, struct session *session)
     self->producers = hash64_new();
     self->beyond = hash64_new();
     self->seen = hash64_new();
+    self->fetched = hash64_new();
     self->pauses = kafka_count_pauses(self->kafka);
     list_init(&self->calls);
     list_init(&self->unsent);

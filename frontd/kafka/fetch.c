@@ -1,6 +1,12 @@
-/* fetch: Fetch. It reads without waiting, so all offsets come from the stream's leader. A Fetch
- * that finds nothing waits with tails.h, and ends as soon as any partition has records. There are
- * no fetch sessions. */
+/* fetch: Fetch, without fetch sessions. Its Reads do not wait, so all offsets come from the stream's
+ * leader. It reads in rounds, and each round asks only for what is likely to fit into the reply.
+ * A partition without records waits with ends.h, and needs no Read until its end moves:
+ *
+ *   unread --Read--> has records, or an error
+ *    ^  |
+ *    |  '--at its end--> waits --the end moves--> woken --.
+ *    '------------- while the reply has no records -------'
+ */
 #include "frontd/kafka/private.h"
 
 #include "common/base/err.h"
@@ -18,42 +24,67 @@
 
 enum {
     PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
+    SMALL_BYTES = 64 << 10,    /* a Fetch that expects less does not wait for the budget */
     MANY_PARTITIONS = 8,
-    ROUND_READS = 256, /* then the reply may be full */
+    ROUND_READS = 256,
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
+    SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
+};
+
+/* What a connection knows about a partition from its earlier Fetches. */
+struct fetched {
+    uint64_t log_group;
+    uint64_t seen_key; /* in the connection's `seen` */
+    uint64_t revision; /* of the catalogue, when the client was last allowed to read it */
+    int64_t epoch;
+    int64_t first_offset;
+    int64_t end_offset;    /* -1: not known */
+    uint64_t record_bytes; /* the mean size in its last page */
 };
 
 struct fetch {
     struct kafka_partitions partitions;
-    struct buf records; /* of all partitions */
+    struct list unread; /* partitions, by the links of their waiters */
+    struct list woken;
+    size_t unread_count; /* when the first round began */
+    uint64_t bytes;      /* of all pages */
     uint64_t bytes_max;
     uint64_t until_ms;
+    uint64_t wake_ms; /* when to read the woken partitions, or to reply */
+    bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
+    bool is_admitted; /* by the budget */
+    bool is_reading;  /* a round is open */
+    bool is_waiting;  /* for records */
+    bool is_slow;
     bool is_full;
+    bool has_news; /* an error, or offsets that the client should get now */
     bool lacks_room;
-    struct wheel_timer timer;
+    struct fetch_claim claim;
 };
+
+void kafka_fetched_free(struct kafka_client *client)
+{
+    struct fetched *each = NULL;
+    for (size_t cursor = 0; (each = hash64_next(client->fetched, &cursor)) != NULL;) {
+        mem_free(each);
+    }
+    hash64_destroy(&client->fetched);
+}
 
 static void fetch_end(struct kafka_call *call)
 {
     struct fetch *self = call->state;
     for (size_t i = 0; i < self->partitions.count; i++) {
-        kafka_tails_forget(&self->partitions.all[i].waiter);
+        list_remove(&self->partitions.all[i].waiter.link);
+        buf_release(&self->partitions.all[i].page);
     }
-    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
-    buf_release(&self->records);
+    fetch_budget_set(call->kafka, &self->claim, 0);
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->claim.timer);
     mem_free(self->partitions.all);
 }
 
-static void fetch_again(struct wheel_timer *timer, void *ud);
-
-static struct fetch *fetch_new(struct kafka_call *call)
-{
-    struct fetch *self = call->state = KAFKA_NEW(call, 1, struct fetch);
-    wheel_timer_init(&self->timer, fetch_again, call);
-    call->on_end = fetch_end;
-    return self;
-}
+/* --- restored streams --- */
 
 /* Is the consumer beyond the end of a restored stream? Then list_offsets.c has to know. */
 static void note_beyond(struct kafka_call *call, struct kafka_partition *partition,
@@ -70,80 +101,161 @@ static void note_beyond(struct kafka_call *call, struct kafka_partition *partiti
 /* Is the offset one that this connection has seen before a restore, and that is now used again?
  * The client is told only once. Even one that sends epochs may never ask where its own has ended.
  * The connection has the last epoch and end of each stream, as the halves of one number. */
-static bool is_reused(struct kafka_call *call, struct kafka_partition *partition,
+static bool is_reused(struct kafka_call *call, const struct kafka_partition *partition,
                       const struct catalog_stream *stream)
 {
     struct kafka_client *client = open_call_of(call)->client;
-    partition->seen_key = hash_bytes(stream->name, 0); /* a restore changes the topic's ID */
-    uint64_t seen = (uintptr_t) hash64_get(client->seen, partition->seen_key);
+    uint64_t seen = (uintptr_t) hash64_get(client->seen, partition->known->seen_key);
     if ((int32_t) (seen - (uint64_t) partition->offset) < 0 ||
         partition->offset <= kafka_epoch_end(call, stream, (int64_t) (seen >> 32)) ||
         kafka_continued_at(stream) < 0) {
         return false;
     }
-    (void) hash64_remove(client->seen, partition->seen_key);
+    (void) hash64_remove(client->seen, partition->known->seen_key);
     (void) hash64_put(client->beyond, stream->log_group, call->kafka);
     return true;
 }
 
-/* A Read brings at least one record, even if the reply has no room for it. So the connection also
- * has the size of each stream's last page, and a round asks only for what is likely to fit. */
-static uint64_t size_key(const struct kafka_partition *partition)
+/* --- waiting --- */
+
+static void fetch_wake(struct end_waiter *waiter, bool has_moved)
 {
-    return ~partition->seen_key;
+    struct kafka_call *call = waiter->ud;
+    struct fetch *self = call->state;
+    struct loop *loop = call->frontd->loop;
+    list_push_back(&self->woken, &waiter->link);
+    self->wake_ms = min_u64(self->wake_ms, loop_now_ms(loop) + (has_moved ? 0 : RETRY_MS));
+    if (self->is_waiting) {
+        wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
+    }
+}
+
+static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct fetched *known = partition->known;
+    return partition->offset == known->end_offset &&
+           ends_wait(call->frontd, known->log_group, (uint64_t) known->first_offset + 1,
+                     (uint64_t) known->end_offset + 1, &partition->waiter);
+}
+
+/* Use the offsets of an earlier Read, if the partition is idle, or if its records must wait for the
+ * next Fetch anyway. */
+static bool needs_no_read(struct kafka_call *call, struct kafka_partition *partition)
+{
+    struct fetch *self = call->state;
+    const struct fetched *known = partition->known;
+    if (known == NULL || known->revision != catalog_revision(call->frontd->catalog) ||
+        (partition->client_epoch > 0 && partition->client_epoch < known->epoch)) {
+        return false;
+    }
+    bool is_behind =
+        known->first_offset <= partition->offset && partition->offset < known->end_offset;
+    if (is_behind ? !self->is_full : !self->skips_idle || !waits_at_end(call, partition)) {
+        return false;
+    }
+    partition->first_offset = known->first_offset;
+    partition->end_offset = known->end_offset;
+    return true;
+}
+
+/* --- answers of Reads --- */
+
+static void note_offsets(struct kafka_call *call, struct kafka_partition *partition,
+                         const struct kafka_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct fetched *known = partition->known;
+    if (answer->error == ERR_OUT_OF_RANGE) {
+        note_beyond(call, partition, answer);
+    }
+    partition->error = kafka_error_of(answer->error);
+    partition->first_offset = known->first_offset = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
+    partition->end_offset = known->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    if (answer->error != 0) {
+        self->has_news = true;
+        return;
+    }
+    if (partition->epoch > 0) {
+        uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
+        (void) hash64_put(open_call_of(call)->client->seen, known->seen_key, (void *) seen);
+    }
+    const struct catalog_stream *stream = catalog_find_stream_id(
+        call->frontd->catalog, pb_find_bytes(answer->body, READ_OK__STREAM_ID));
+    if (stream != NULL &&
+        (uint64_t) partition->offset + pb_find_varint(answer->body, READ_OK__COUNT) ==
+            (uint64_t) known->end_offset) {
+        ends_watch(call->frontd, stream, (uint64_t) known->first_offset + 1,
+                   (uint64_t) known->end_offset + 1);
+    }
+    if (partition->offset == known->end_offset && !waits_at_end(call, partition)) {
+        fetch_wake(&partition->waiter, false);
+    }
+}
+
+static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct kafka_partition *partition = ud;
+    note_offsets(call, partition, answer);
+    if (!self->is_full && partition->end_offset >= 0 &&
+        partition->offset != partition->end_offset) {
+        list_push_back(&self->unread, &partition->waiter.link);
+    }
+}
+
+static void leave_out(struct kafka_call *call, const struct kafka_partition *partition)
+{
+    struct fetch *self = call->state;
+    if (!self->is_full) {
+        open_call_of(call)->client->left_out = kafka_partition_key(partition);
+    }
+    self->is_full = true;
 }
 
 static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
-    struct hash64 *known = open_call_of(call)->client->seen;
-    size_t at = self->records.size;
-    if (answer->error == ERR_OUT_OF_RANGE) {
-        note_beyond(call, partition, answer);
+    size_t size = answer->batch.size;
+    note_offsets(call, partition, answer);
+    self->has_news |= partition->offset != partition->end_offset;
+    if (size == 0) {
+        return;
     }
-    partition->error = kafka_error_of(answer->error);
-    partition->first_offset = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
-    partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
-    if (answer->error == 0 && partition->epoch > 0) {
-        uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
-        (void) hash64_put(known, partition->seen_key, (void *) seen);
+    partition->known->record_bytes = open_call_of(call)->client->record_bytes =
+        size / max_u64(pb_find_varint(answer->body, READ_OK__COUNT), 1);
+    if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
+        leave_out(call, partition);
+        return;
     }
-    if (answer->batch.size != 0 || !self->is_full) {
-        (void) hash64_put(known, size_key(partition), (void *) (answer->batch.size + 1));
-    }
-    if (self->is_full || (at != 0 && at + answer->batch.size > self->bytes_max)) {
-        self->is_full = true;
-        return; /* the next Fetch gets them */
-    }
-    if (answer->batch.size > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call)) {
+    if (size > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call)) {
         self->lacks_room = true;
         return;
     }
     struct kafka_page page =
         kafka_page_make(answer->body, answer->batch, partition->has_append_time);
     page.epoch = partition->epoch;
+    (void) buf_reserve(&partition->page, size + size / 16 + 256); /* so that it seldom moves */
     int64_t count = call->in.version >= 4
-                        ? kafka_records_write(page, &self->records)
+                        ? kafka_records_write(page, &partition->page)
                         : kafka_old_records_write(page, call->in.version >= 2,
-                                                  (size_t) partition->bytes_max, &self->records);
+                                                  (size_t) partition->bytes_max, &partition->page);
     *call->kafka->fetched += (uint64_t) count;
-    partition->records_at = at;
-    partition->records.size = self->records.size - at;
-    kafka_call_count(call, partition->records.size);
-    kafka_hold_large(call, self->records.size);
+    self->bytes += partition->page.size;
+    kafka_call_count(call, partition->page.size);
+    kafka_hold_large(call, self->bytes);
+    fetch_budget_set(call->kafka, &self->claim, max_u64(self->claim.bytes, self->bytes));
 }
+
+/* --- the reply --- */
 
 static void write_page(struct kafka_call *call, struct kafka_partition *partition)
 {
-    const struct fetch *self = call->state;
-    if (partition->records.size != 0) {
-        partition->records.data = self->records.data + partition->records_at;
-    }
     KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
                 PUT(I64, partition->end_offset), PUT(I64, partition->end_offset, .since = 4),
                 PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
-                PUT(I32, -1, .since = 11), PUT_BYTES(BYTES, partition->records));
+                PUT(I32, -1, .since = 11));
+    kafka_write_owned(call, &partition->page);
 }
 
 static void fetch_reply(struct kafka_call *call, enum kafka_error error)
@@ -155,112 +267,190 @@ static void fetch_reply(struct kafka_call *call, enum kafka_error error)
     kafka_reply(call);
 }
 
-static void fetch_wake(struct kafka_waiter *waiter, bool has_grown)
-{
-    struct kafka_call *call = waiter->ud;
-    struct fetch *self = call->state;
-    uint64_t due_ms = loop_now_ms(call->frontd->loop) + (has_grown ? 0 : RETRY_MS);
-    LIST_ENTRY(waiter, struct kafka_partition, waiter)->is_read = false;
-    if (wheel_timer_is_running(&self->timer) && due_ms < self->timer.due_ms) {
-        wheel_add(loop_wheel(call->frontd->loop), &self->timer, due_ms);
-    }
-}
-
-/* All Reads have their answers: reply, or wait for records. */
+/* All partitions are read: reply, or wait for records. */
 static void fetch_decide(struct kafka_call *call)
 {
     struct fetch *self = call->state;
     struct loop *loop = call->frontd->loop;
-    bool waits = self->records.size == 0 && loop_now_ms(loop) < self->until_ms &&
-                 conn_state(call->session->conn) == CONN_READY;
-    if (waits && self->lacks_room) { /* or the client would ask again at once */
-        loop_timer_start(loop, &self->timer, RETRY_MS);
-        return;
-    }
-    wheel_add(loop_wheel(loop), &self->timer, self->until_ms);
-    for (size_t i = 0; i < self->partitions.count; i++) {
-        struct kafka_partition *partition = &self->partitions.all[i];
-        bool is_at_end = partition->error == KAFKA_OK && partition->offset == partition->end_offset;
-        const struct catalog_stream *stream =
-            is_at_end ? kafka_partition_begin(&self->partitions, call, partition) : NULL;
-        waits = waits && stream != NULL;
-        if (stream != NULL && (waits || self->partitions.count >= MANY_PARTITIONS)) {
-            partition->waiter.wake = fetch_wake;
-            partition->waiter.ud = call;
-            kafka_tails_wait(call->kafka, stream, (uint64_t) partition->first_offset + 1,
-                             (uint64_t) partition->end_offset + 1, &partition->waiter);
-        }
-    }
-    if (!waits) {
-        wheel_cancel(loop_wheel(loop), &self->timer);
+    bool may_wait = self->bytes == 0 && loop_now_ms(loop) < self->until_ms &&
+                    conn_state(call->session->conn) == CONN_READY;
+    if (may_wait && self->lacks_room) { /* or the client would ask again at once */
+        self->until_ms = 0;
+        loop_timer_start(loop, &self->claim.timer, RETRY_MS);
+    } else if (may_wait && !self->has_news) {
+        self->is_waiting = true;
+        wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
+    } else {
         fetch_reply(call, KAFKA_OK);
     }
 }
 
-/* One of many partitions needs no Read while a Read waits at its offset. So idle partitions take
- * neither time nor a share of the reply from busy ones. */
-static void skip_if_idle(struct kafka_call *call, struct kafka_partition *partition)
+/* --- reading --- */
+
+/* Like kafka_partition_begin, and check the client's position. Returns false after an error. */
+static bool begin_read(struct kafka_call *call, struct kafka_partition *partition)
 {
     const struct fetch *self = call->state;
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
-    uint64_t first = stream != NULL && partition->offset <=
-                                           kafka_epoch_end(call, stream, partition->client_epoch)
-                         ? kafka_tails_first(call->kafka, stream, (uint64_t) partition->offset + 1)
-                         : 0;
-    if (first != 0 && auth_may(call->session,
-                               &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
-        partition->is_read = true;
-        partition->first_offset = (int64_t) first - 1;
-        partition->end_offset = partition->offset;
+    if (stream == NULL) {
+        return false;
     }
+    if (partition->known == NULL) {
+        partition->known = MEM_NEW(struct fetched);
+        (void) hash64_put(open_call_of(call)->client->fetched, kafka_partition_key(partition),
+                          partition->known); /* no partition is named twice */
+    }
+    struct fetched *known = partition->known;
+    if (known->log_group != stream->log_group || known->epoch != partition->epoch ||
+        !auth_may(call->session,
+                  &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
+        /* by name, because a restore changes the topic's ID */
+        *known = (struct fetched){stream->log_group, hash_bytes(stream->name, 0),
+                                  .epoch = partition->epoch, .end_offset = -1};
+    }
+    known->revision = catalog_revision(call->frontd->catalog);
+    if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
+        partition->error = KAFKA_FENCED_LEADER_EPOCH;
+    } else if (is_reused(call, partition, stream)) {
+        partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
+    }
+    return partition->error == KAFKA_OK;
 }
 
-/* Read the partitions that may have records. */
-static void fetch_read(struct kafka_call *call)
+/* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition that
+ * is behind gets a large page, because logd reads whole batches from the disk. */
+static uint64_t plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
+                          uint64_t *ret_most)
+{
+    const struct fetch *self = call->state;
+    const struct fetched *known = partition->known;
+    uint64_t most = min_u64((uint64_t) partition->bytes_max, self->bytes_max);
+    uint64_t each =
+        known->record_bytes != 0 ? known->record_bytes : open_call_of(call)->client->record_bytes;
+    uint64_t count = known->end_offset > partition->offset
+                         ? (uint64_t) known->end_offset - (uint64_t) partition->offset
+                         : 1;
+    uint64_t behind = each != 0 ? min_u64(count, INT32_MAX) * each : most;
+    uint64_t share = max_u64(self->bytes_max / self->unread_count, PAGE_BYTES_MIN);
+    *ret_most = min_u64(most, max_u64(share, 2 * behind));
+    return max_u64(min_u64(behind, most), each); /* a Read brings at least one record */
+}
+
+/* Ask for the partition's records, or only for its offsets. `expected`: the size of the reply after
+ * this round. Returns false if the partition must wait for the next round, or for the budget. */
+static bool ask_partition(struct kafka_call *call, struct kafka_partition *partition,
+                          uint64_t *expected)
 {
     struct fetch *self = call->state;
-    struct kafka_partition *all = self->partitions.all;
-    size_t unread = 0;
-    size_t reads = 0;
-    for (size_t i = 0; i < self->partitions.count; i++) {
-        if (!all[i].is_read && self->partitions.count >= MANY_PARTITIONS) {
-            skip_if_idle(call, &all[i]);
-        }
-        unread += !all[i].is_read;
+    uint64_t most = 0;
+    uint64_t likely = plan_page(call, partition, &most);
+    bool fits = *expected == 0 || *expected + likely <= self->bytes_max;
+    bool needs_budget = !self->is_admitted && *expected + likely > SMALL_BYTES;
+    if (self->bytes != 0 && !self->is_reading && (!fits || self->is_slow)) {
+        leave_out(call, partition);
     }
-    uint64_t share = max_u64(self->bytes_max / max_u64(unread, 1), PAGE_BYTES_MIN);
-    uint64_t expected = self->records.size;
-    bool is_enough = false;
-    self->is_full |= expected != 0 && expected >= self->bytes_max;
-    for (size_t i = 0; i < self->partitions.count && !is_enough; i++) {
-        const struct catalog_stream *stream =
-            all[i].is_read ? NULL : kafka_partition_begin(&self->partitions, call, &all[i]);
-        if (stream != NULL && all[i].offset > kafka_epoch_end(call, stream, all[i].client_epoch)) {
-            all[i].error = KAFKA_FENCED_LEADER_EPOCH;
-        } else if (stream != NULL && is_reused(call, &all[i], stream)) {
-            all[i].error = KAFKA_OFFSET_OUT_OF_RANGE;
-        } else if (stream != NULL) {
-            /* for a full reply, the last 0 records: only the offsets */
-            kafka_partition_ask(call, &all[i], self->is_full ? AT(LAST_N) : AT(OFFSET),
-                                self->is_full ? 0 : (uint64_t) all[i].offset + 1,
-                                min_u64((uint64_t) all[i].bytes_max, share), on_page);
-            expected += (uintptr_t) hash64_get(open_call_of(call)->client->seen, size_key(&all[i]));
-            is_enough = ++reads == ROUND_READS ||
-                        (!self->is_full && expected > max_u64(self->bytes_max, PAGE_BYTES_MIN));
-        }
-        all[i].is_read = true;
+    /* Without the offsets, nothing says whether a page will be empty or large. */
+    bool is_guess = partition->end_offset < 0 && partition->offset >= partition->known->end_offset;
+    if (self->is_full || (is_guess && (likely > SMALL_BYTES || partition->known->end_offset < 0))) {
+        kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
+        return true;
     }
-    kafka_then(call, is_enough ? fetch_read : fetch_decide);
+    if (!fits || (needs_budget && !fetch_budget_admit(call->kafka, &self->claim))) {
+        if (fits && self->bytes != 0) { /* it must not hold records while it waits */
+            leave_out(call, partition);
+        }
+        return false;
+    }
+    self->is_admitted |= needs_budget;
+    *expected += likely;
+    kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
+                        on_page);
+    return true;
 }
 
-static void fetch_again(struct wheel_timer *timer, void *ud)
+static void round_done(struct kafka_call *call);
+
+static void fetch_round(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    uint64_t expected = self->bytes;
+    struct list *node = NULL;
+    for (size_t reads = 0; reads < ROUND_READS && (node = list_pop_front(&self->unread)) != NULL;) {
+        struct kafka_partition *partition = LIST_ENTRY(node, struct kafka_partition, waiter.link);
+        /* begin_read brings `known` up to date after a change of the catalogue */
+        if (needs_no_read(call, partition) || !begin_read(call, partition) ||
+            needs_no_read(call, partition)) {
+            self->has_news |= partition->error != KAFKA_OK;
+        } else if (ask_partition(call, partition, &expected)) {
+            self->is_reading = true;
+            reads++;
+        } else {
+            list_push_front(&self->unread, node);
+            if (!self->is_reading && !self->is_full) {
+                return; /* the budget starts the timer */
+            }
+            break;
+        }
+    }
+    fetch_budget_set(call->kafka, &self->claim, expected);
+    if (self->is_reading || !list_is_empty(&self->unread)) {
+        self->is_reading = true;
+        loop_timer_start(call->frontd->loop, &self->claim.timer, SLOW_MS);
+        kafka_then(call, round_done);
+    } else {
+        fetch_decide(call);
+    }
+}
+
+static void round_done(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    self->is_reading = false;
+    fetch_budget_set(call->kafka, &self->claim, self->bytes);
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->claim.timer);
+    fetch_round(call);
+}
+
+static void fetch_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct kafka_call *call = ud;
+    struct fetch *self = call->state;
     (void) timer;
-    if (((const struct fetch *) call->state)->lacks_room) {
-        fetch_reply(call, KAFKA_OK);
-    } else {
-        fetch_read(call);
+    if (self->is_reading) {
+        self->is_slow = true;
+        fetch_budget_set(call->kafka, &self->claim, self->bytes);
+        return;
+    }
+    if (self->is_waiting) {
+        self->is_waiting = self->is_admitted = self->is_slow = false;
+        self->wake_ms = self->until_ms;
+        for (self->unread_count = 0; !list_is_empty(&self->woken); self->unread_count++) {
+            list_push_back(&self->unread, list_pop_front(&self->woken));
+        }
+    }
+    fetch_round(call);
+}
+
+/* --- the request --- */
+
+/* If our limit for a reply is lower than the client's, the client's order might never reach some
+ * partitions. Then begin with the one that the last Fetch has left out. */
+static void list_unread(struct kafka_call *call, bool takes_turns)
+{
+    struct fetch *self = call->state;
+    const struct kafka_client *client = open_call_of(call)->client;
+    struct list *before = &self->unread;
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        struct kafka_partition *partition = &self->partitions.all[i];
+        uint64_t key = kafka_partition_key(partition);
+        partition->known = hash64_get(client->fetched, key);
+        partition->waiter = (struct end_waiter){.wake = fetch_wake, .ud = call};
+        before = takes_turns && key == client->left_out ? self->unread.next : before;
+        list_init(&partition->waiter.link);
+        if (!needs_no_read(call, partition)) {
+            list_insert_before(before, &partition->waiter.link);
+            self->unread_count++;
+        }
     }
 }
 
@@ -273,7 +463,7 @@ static void read_position(struct kafka_call *call, struct kafka_partition *parti
 
 void kafka_fetch(struct kafka_call *call)
 {
-    struct fetch *self = fetch_new(call);
+    struct fetch *self = call->state = KAFKA_NEW(call, 1, struct fetch);
     int64_t wait_ms = 0;
     int64_t bytes_min = 0;
     int64_t bytes_max = INT32_MAX;
@@ -291,9 +481,18 @@ void kafka_fetch(struct kafka_call *call)
     self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
     self->until_ms = loop_now_ms(call->frontd->loop) +
                      (wait_ms > 0 && bytes_min > 0 ? min_u64((uint64_t) wait_ms, WAIT_MS_MAX) : 0);
+    self->wake_ms = self->until_ms;
+    self->skips_idle =
+        self->partitions.count >= MANY_PARTITIONS || (wait_ms >= RETRY_MS && bytes_min > 0);
+    list_init(&self->unread);
+    list_init(&self->woken);
+    list_init(&self->claim.of_queue);
+    wheel_timer_init(&self->claim.timer, fetch_on_timer, call);
+    list_unread(call, self->bytes_max < (uint64_t) bytes_max);
+    call->on_end = fetch_end;
     if (call->in.is_bad) {
         kafka_reply(call);
     } else {
-        fetch_read(call);
+        fetch_round(call);
     }
 }

@@ -7,7 +7,6 @@
 #include "common/run/metrics.h"
 
 #include "frontd/kafka/room.h"
-#include "frontd/kafka/tails.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
 
@@ -124,7 +123,7 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
     self->frontd = frontd;
     self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
     self->parts[1] = *more;
-    self->tails = hash64_new();
+    list_init(&self->fetches.queue);
     self->missed = hash64_new();
     self->room = kafka_room_new(frontd);
     wheel_timer_init(&self->timer, tick, self);
@@ -140,7 +139,6 @@ void *kafka_free(struct kafka *self)
 {
     void *state = self->parts[1].state;
     wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
-    kafka_tails_destroy(&self->tails);
     hash64_destroy(&self->missed);
     kafka_room_destroy(&self->room);
     buf_release(&self->scratch);

@@ -139,13 +139,17 @@ int64_t kafka_offset_in(const struct kafka_answer *answer, uint32_t field)
     return answer->error == 0 ? (int64_t) pb_find_varint(answer->body, field) - 1 : -1;
 }
 
+uint64_t kafka_partition_key(const struct kafka_partition *partition)
+{
+    return (hash_bytes(partition->topic, 0) + (uint64_t) partition->index) | UINT64_C(1) << 63;
+}
+
 bool kafka_partitions_repeat(const struct kafka_partitions *self)
 {
     struct hash64 *seen = hash64_new();
     for (size_t i = 0; i < self->count; i++) {
         struct kafka_partition *each = &self->all[i];
-        uint64_t key = hash_bytes(each->topic, 0) + (uint64_t) each->index;
-        (void) hash64_put(seen, key | UINT64_C(1) << 63, each); /* the count tells */
+        (void) hash64_put(seen, kafka_partition_key(each), each); /* the count tells */
     }
     size_t count = hash64_count(seen);
     hash64_destroy(&seen);

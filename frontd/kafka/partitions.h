@@ -7,7 +7,7 @@
 
 #include "frontd/kafka/call.h"
 #include "frontd/kafka/producers.h"
-#include "frontd/kafka/tails.h"
+#include "frontd/stream/ends.h"
 
 struct kafka_partition {
     struct span topic; /* its name, or its ID */
@@ -31,10 +31,9 @@ struct kafka_partition {
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;
-    uint64_t seen_key; /* in the connection's `seen` */
-    size_t records_at; /* in the records of the whole reply */
-    bool is_read;      /* it had no records, and nothing says that it has some now */
-    struct kafka_waiter waiter;
+    struct fetched *known; /* NULL: the connection has not fetched it yet */
+    struct buf page;       /* its records for the reply */
+    struct end_waiter waiter;
 };
 
 struct kafka_partitions {
@@ -71,6 +70,8 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
 /* One of our offsets in a ReadOk, as Kafka's. */
 int64_t kafka_offset_in(const struct kafka_answer *answer, uint32_t field);
 
+/* A number for its topic and index. */
+uint64_t kafka_partition_key(const struct kafka_partition *partition);
 /* Is a partition named twice? Then a short request could cause many large Reads. */
 bool kafka_partitions_repeat(const struct kafka_partitions *self);
 

@@ -4,6 +4,7 @@
 
 #include "common/run/log.h"
 
+#include "frontd/kafka/fetch_budget.h"
 #include "frontd/kafka/kafka.h"
 
 enum kafka_key {
@@ -22,7 +23,7 @@ struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
     struct kafka_room *room;
-    struct hash64 *tails;     /* by log group: see tails.h */
+    struct fetch_budget fetches;
     struct hash64 *missed;    /* by log group: since when, as a number; see kafka_misses_leader */
     struct buf scratch;       /* for the body of a frame */
     struct buf plain;         /* for records after decompression */
@@ -57,7 +58,10 @@ struct kafka_client {
     struct hash64 *asks;      /* frames without an answer, by corr */
     struct hash64 *producers; /* see producers.h */
     struct hash64 *beyond;    /* log groups: see note_beyond */
-    struct hash64 *seen;      /* see seen_key */
+    struct hash64 *seen;      /* see is_reused */
+    struct hash64 *fetched;   /* struct fetched, by kafka_partition_key */
+    uint64_t record_bytes;    /* the mean size in the last page that was fetched */
+    uint64_t left_out;        /* the key of the first partition for which a Fetch had no room */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t corr;            /* the last one used */
     uint64_t kept_bytes;      /* of open calls and unsent frames */
@@ -71,6 +75,13 @@ struct kafka_client {
 
 enum reply { REPLY_NOT_YET, REPLY_READY, REPLY_NONE, REPLY_CLOSE };
 
+/* Bytes of a reply that are sent without a copy. They follow the first `at` bytes of call->out. */
+struct insert {
+    struct list link;
+    size_t at;
+    struct slice bytes;
+};
+
 struct open_call {
     struct kafka_call call;
     struct kafka_client *client;
@@ -78,6 +89,8 @@ struct open_call {
     struct buf request;
     struct list asks;  /* without an answer */
     struct buf memory; /* pointers to free */
+    struct list inserts;
+    size_t inserted_bytes;
     kafka_step_fn *next;
     struct request *confirming;         /* see confirm.c; `next` waits for it */
     const struct kafka_broker *brokers; /* NULL until needed */
@@ -106,6 +119,8 @@ enum { KAFKA_LARGE_BYTES = 2 << 20 };
 bool kafka_has_room_for_large(const struct kafka_call *call);
 /* The call has so many bytes of records now. They count until it ends, if they are large. */
 void kafka_hold_large(struct kafka_call *call, size_t bytes);
+/* Write a field of the kind BYTES. Takes the bytes. */
+void kafka_write_owned(struct kafka_call *call, struct buf *bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
 void kafka_call_end(struct kafka_call *call, enum reply reply);
 /* Queue a frame. Without a call, nobody gets the answer. Returns NULL if memory is short. */
@@ -138,6 +153,7 @@ void kafka_metadata(struct kafka_call *call);
 void kafka_produce(struct kafka_call *call);
 void kafka_init_producer_id(struct kafka_call *call);
 void kafka_fetch(struct kafka_call *call);
+void kafka_fetched_free(struct kafka_client *client);
 void kafka_list_offsets(struct kafka_call *call);
 void kafka_offset_for_epoch(struct kafka_call *call);
 

@@ -13,6 +13,7 @@
 
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
+#include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/memory_group.h"
@@ -81,6 +82,11 @@ void deliver_message(struct frontd *frontd, struct upstream *logd,
 {
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_LEADS) {
         leaders_learn(frontd->leaders, logd, message->meta);
+        return;
+    }
+    bool has_moved = message->type == RAILGUN__BUS_TYPE__BUS_LOG_END_MOVED;
+    if (has_moved || message->type == RAILGUN__BUS_TYPE__BUS_LOG_END_UNKNOWN) {
+        ends_forget(frontd, message->subject, has_moved);
         return;
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_EVENTS) {

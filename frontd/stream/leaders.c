@@ -17,6 +17,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/stream/channel.h"
+#include "frontd/stream/ends.h"
 
 enum { LOOK_MS = 100 };
 
@@ -348,6 +349,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
             }
         } else if (term > leader->term || (term == leader->term && leader->logd == NULL)) {
             leader_change(leader, logd, term);
+            ends_forget(self->frontd, log_group, true); /* the old leader may hang */
         }
         if (leader->logd == logd && leader->term == term) {
             buf_reset(&leader->lead);

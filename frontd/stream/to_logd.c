@@ -16,6 +16,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/cut_off.h"
+#include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
 
@@ -377,6 +378,7 @@ void to_logd_on_down(struct to_logd *self, struct upstream *logd)
              " action=\"requests wait, consumers are attached again later\"",
              node_of(self, logd), channels_count(self->frontd->channels));
     leaders_lose(self->frontd->leaders, logd);
+    ends_forget_all(self->frontd); /* the other logds may have lost their majority, too */
     channels_logd_down(self->frontd->channels, logd);
     upstream_down(logd);
     cut_off_watch(self->frontd->cut_off);

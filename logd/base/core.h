@@ -203,6 +203,7 @@ struct logd {
     struct append *append;
     struct ids_pool *ids;
     struct readers *readers;
+    struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
     struct last_keys_pool *last_keys;
     struct pace *pace;

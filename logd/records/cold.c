@@ -14,6 +14,9 @@
  * room for what was fetched for it. */
 enum { FETCHED_BYTES_MAX = 64 << 20 };
 
+/* For runs that a reader has begun. Small ones are cheap to read again, and would be too many. */
+enum { BEGUN_BYTES_MAX = 48 << 20, BEGUN_RUN_BYTES_MIN = 64 << 10 };
+
 struct run {
     struct list link; /* member of cold.runs, last used first */
     uint64_t group;
@@ -25,7 +28,8 @@ struct run {
     size_t capacity;
     bool damaged;
     bool in_chunk;
-    bool used; /* the run was used since the last cold_age */
+    bool is_begun; /* see cold_expect */
+    bool used;     /* the run was used since the last cold_age */
 };
 
 struct cold {
@@ -33,6 +37,7 @@ struct cold {
     const struct chunks *chunks;
     uint64_t bytes_max;
     uint64_t bytes;
+    uint64_t begun_bytes; /* a part of `bytes` */
     struct list runs;
 };
 
@@ -46,8 +51,16 @@ struct cold *cold_new(struct journal *journal, const struct chunks *chunks, uint
     return self;
 }
 
+static void run_set_begun(struct cold *self, struct run *run, bool is_begun)
+{
+    self->begun_bytes -= run->is_begun ? run->bytes : 0;
+    self->begun_bytes += is_begun ? run->bytes : 0;
+    run->is_begun = is_begun;
+}
+
 static void run_free(struct cold *self, struct run *run)
 {
+    run_set_begun(self, run, false);
     list_remove(&run->link);
     self->bytes -= run->bytes;
     for (size_t i = 0; i < run->count; i++) {
@@ -256,9 +269,30 @@ static void keep(struct cold *self, struct run *run)
     run->bytes += run->capacity * sizeof(*run->items) + sizeof(*run);
     self->bytes += run->bytes;
     list_push_front(&self->runs, &run->link);
-    while (self->bytes > self->bytes_max && self->runs.previous != &run->link) {
-        run_free(self, LIST_ENTRY(self->runs.previous, struct run, link));
+    for (struct list *node = self->runs.previous; node != &run->link;) {
+        struct run *old = LIST_ENTRY(node, struct run, link);
+        bool has_many_begun = self->begun_bytes > BEGUN_BYTES_MAX;
+        bool has_many_others = self->bytes - self->begun_bytes > self->bytes_max;
+        node = has_many_begun || has_many_others ? node->previous : &run->link;
+        if (old->is_begun ? has_many_begun : has_many_others) {
+            run_free(self, old);
+        }
     }
+}
+
+void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset)
+{
+    if (!list_is_empty(&self->runs)) {
+        struct run *run = LIST_ENTRY(self->runs.next, struct run, link);
+        if (run->group == log_group && run->first <= offset && offset < run->end) {
+            run_set_begun(self, run, run->bytes >= BEGUN_RUN_BYTES_MIN);
+        }
+    }
+}
+
+bool cold_is_crowded(const struct cold *self)
+{
+    return self->begun_bytes > BEGUN_BYTES_MAX / 2;
 }
 
 static int read_run(struct cold *self, const struct cold_stream *of, const struct extent *extent,
@@ -336,6 +370,7 @@ int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
         return error;
     }
     run->used = true;
+    run_set_begun(self, run, false);
     list_remove(&run->link);
     list_push_front(&self->runs, &run->link);
     *ret_run = (struct cold_run){run->first,    run->end, run->items,  run->count,

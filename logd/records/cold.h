@@ -44,6 +44,11 @@ struct cold_run {
  * next call. */
 int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
              struct cold_run *ret_run);
+/* A reader will go on at this offset. If the run that was used last has it, that run stays beyond
+ * the cache's size. Otherwise readers that take turns would read a large batch once for each page. */
+void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset);
+/* Is the room for such runs short? */
+bool cold_is_crowded(const struct cold *self);
 /* The extent to read this offset from, or NULL: chunks have it, or nobody. */
 const struct extent *cold_extent(const struct extents *extents, uint64_t offset);
 /* Keep the records of a block that was fetched from the object store, for the next cold_get. Takes

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "logd/base/core.h"
+#include "logd/records/cold.h"
 #include "logd/records/tail.h"
 #include "logd/stream/body.h"
 
@@ -77,19 +78,22 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
 {
     struct pace *self = stream->logd->pace;
     bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL;
-    if (!is_old || !is_limited(self)) {
-        return read_page(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
-    }
-    if (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream)) {
+    bool is_paced = is_old && is_limited(self);
+    if (is_paced && (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
         if (!list_is_linked(&stream->pace_link)) {
             list_push_back(&self->waiting, &stream->pace_link);
         }
         return ERR_AGAIN;
     }
-    int error =
-        read_page(stream, offset, records_max, bytes_max < PACE_BYTES ? bytes_max : PACE_BYTES,
-                  ret_page, ret_corrupt_last);
-    self->left -= error == 0 ? (int64_t) ret_page->batch.bytes.size : 0;
+    /* Short pages delay new records less, but only if the cache can keep the rest of their batch. */
+    if (is_paced && bytes_max > PACE_BYTES && !cold_is_crowded(self->logd->cold)) {
+        bytes_max = PACE_BYTES;
+    }
+    int error = read_page(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    if (is_old && error == 0) {
+        cold_expect(self->logd->cold, stream->log_group, offset + ret_page->count);
+        self->left -= is_paced ? (int64_t) ret_page->batch.bytes.size : 0;
+    }
     return error;
 }
 

@@ -285,6 +285,15 @@ static int page_begin(struct stream_page *page, struct page_parts *parts,
     return 0;
 }
 
+/* Would the page have to read an extent from the journal, and leave a part of it unused? */
+static bool begins_larger_extent(struct stream *self, uint64_t offset, uint64_t room)
+{
+    const struct extent *extent =
+        tail_find(&self->tail, offset) == NULL ? cold_extent(&self->extents, offset) : NULL;
+    return extent != NULL && extent->base == offset &&
+           (extent->own_bytes > room || extent->own_bytes > EXTENT_SPAN_MAX);
+}
+
 /* Add the small batches that follow, as long as whole batches fit. */
 static void page_go_on(struct stream *self, struct stream_page *page, struct page_parts *parts,
                        uint32_t records_max, uint64_t bytes_max, uint64_t whole_bytes)
@@ -294,6 +303,7 @@ static void page_go_on(struct stream *self, struct stream_page *page, struct pag
         const struct stored *stored;
         uint64_t ignored;
         if (offset >= self->next_offset ||
+            begins_larger_extent(self, offset, bytes_max - parts->bytes) ||
             stream_find_stored(self, offset, &stored, &ignored) != 0) {
             return; /* the next page begins there, and returns the error */
         }
@@ -319,12 +329,14 @@ static bool parts_are_joined(const struct page_parts *parts)
     return true;
 }
 
-/* Join all parts into one slice. Returns 0 or ERR_NO_MEMORY. */
+/* Join all parts into one slice. A small part of a large batch is copied, because it would keep the
+ * whole batch in memory until it is sent. Returns 0 or ERR_NO_MEMORY. */
 static int page_join(struct stream_page *page, struct page_parts *parts)
 {
     int error = 0;
-    if (parts_are_joined(parts)) {
-        const struct slice *first = &parts->slices[0];
+    const struct slice *first = &parts->slices[0];
+    if (parts_are_joined(parts) &&
+        payload_size(first->owner) <= 4 * parts->bytes + SCAN_WHOLE_BYTES) {
         page->batch = slice_make(first->owner, span_make(first->bytes.data, parts->bytes));
     } else {
         struct payload *joined = payload_new(parts->bytes);
@@ -390,8 +402,10 @@ static int page_read(struct stream *self, uint64_t offset, uint32_t records_max,
 int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return page_read(self, offset, records_max, bytes_max, READ_WHOLE_BYTES, ret_page,
-                     ret_corrupt_last);
+    /* Batches that are read from the disk together go into one page. */
+    bool is_in_memory = tail_find(&self->tail, offset) != NULL;
+    return page_read(self, offset, records_max, bytes_max,
+                     is_in_memory ? READ_WHOLE_BYTES : EXTENT_SPAN_MAX, ret_page, ret_corrupt_last);
 }
 
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,

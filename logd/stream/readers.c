@@ -14,10 +14,12 @@
 #include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/search.h"
+#include "logd/stream/unsent.h"
 
 enum {
     READ_RECORDS_DEFAULT = 10000,
@@ -27,11 +29,14 @@ enum {
     READ_WAIT_MS_MAX = 60000,
     STORE_WAIT_MS = 5000, /* for the object store */
     KEYS_WAIT_MS = 1000,  /* for the table of last records */
+    TURN_READS = 256,     /* of one queue */
     PICK_KEPT_BYTES = 2 << 20,
 };
 
 struct reader {
-    struct list link; /* member of the stream's readers */
+    struct list link;     /* member of the stream's readers */
+    struct list of_queue; /* linked while it waits for room */
+    unsigned account;     /* see unsent.h */
     struct stream *stream;
     uint64_t ticket;
     uint64_t offset;
@@ -54,19 +59,33 @@ struct reader {
 struct readers {
     struct logd *logd;
     uint32_t waiting;
-    struct pick pick; /* of the current search */
+    struct pick pick;                    /* of the current search */
+    struct list queues[UNSENT_ACCOUNTS]; /* readers that wait for room */
+    struct wheel_timer timer;            /* causes turns while there are some */
+    bool has_queued;
 };
+
+static void readers_on_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    readers_turn(ud);
+}
 
 struct readers *readers_new(struct logd *logd)
 {
     struct readers *self = MEM_NEW(struct readers);
     self->logd = logd;
+    for (unsigned i = 0; i < UNSENT_ACCOUNTS; i++) {
+        list_init(&self->queues[i]);
+    }
+    wheel_timer_init(&self->timer, readers_on_timer, self);
     return self;
 }
 
 void readers_destroy(struct readers **self)
 {
     if (*self != NULL) {
+        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
         pick_release(&(*self)->pick);
     }
     MEM_FREE(*self);
@@ -97,13 +116,14 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
      * unless the reader has waited for it: then a majority has just committed them. The last
      * record of a key says the same. */
     bool is_last = reader->offset >= stream->next_offset || reader->search.last_per_key;
+    struct slice batch = unsent_count(reader->account, &page->batch);
     if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
         read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
-                          &page->batch);
+                          &batch);
     } else {
-        answer_ok(logd, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
-                  &page->batch);
+        answer_ok(logd, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta), &batch);
     }
+    slice_release(&batch);
 }
 
 static void answer_corrupt(const struct reader *reader, uint64_t last)
@@ -196,6 +216,7 @@ static void reader_free(struct reader *reader)
     struct logd *logd = reader->stream->logd;
     wheel_cancel(loop_wheel(logd->loop), &reader->timer);
     list_remove(&reader->link);
+    list_remove(&reader->of_queue);
     logd->readers->waiting--;
     search_release(&reader->search);
     mem_free(reader);
@@ -232,6 +253,23 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     reader_free(reader);
 }
 
+static bool reader_has_room(const struct reader *reader)
+{
+    return list_is_empty(&reader->stream->logd->readers->queues[reader->account]) &&
+           unsent_has_room(reader->account);
+}
+
+static void reader_queue(struct reader *reader)
+{
+    struct logd *logd = reader->stream->logd;
+    if (!list_is_linked(&reader->of_queue)) {
+        wheel_cancel(loop_wheel(logd->loop), &reader->timer);
+        list_push_back(&logd->readers->queues[reader->account], &reader->of_queue);
+        logd->readers->has_queued = true;
+        loop_timer_start(logd->loop, &logd->readers->timer, 1);
+    }
+}
+
 void readers_wake(struct stream *stream)
 {
     struct list waiting;
@@ -239,7 +277,11 @@ void readers_wake(struct stream *stream)
     list_take_all(&waiting, &stream->readers);
     LIST_FOREACH (&waiting, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
-        if (reader->offset < stream->next_offset && read_answer(reader)) {
+        bool has_records = reader->offset < stream->next_offset;
+        if (has_records && !reader_has_room(reader)) {
+            reader_queue(reader);
+        }
+        if (has_records && !list_is_linked(&reader->of_queue) && read_answer(reader)) {
             reader_free(reader);
         } else {
             list_remove(node);
@@ -250,6 +292,7 @@ void readers_wake(struct stream *stream)
 
 void readers_refuse(struct stream *stream, int error)
 {
+    ends_note(stream);
     read_index_refuse(stream, error);
     last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
@@ -261,6 +304,7 @@ void readers_refuse(struct stream *stream, int error)
 
 void readers_forget(struct stream *stream)
 {
+    ends_note(stream);
     read_index_refuse(stream, 0);
     last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
@@ -330,11 +374,11 @@ static uint64_t read_bounded(uint64_t wanted, uint64_t absent, uint64_t most)
     return wanted == 0 ? absent : wanted < most ? wanted : most;
 }
 
-/* Takes the reader's search. */
-static void readers_wait(struct readers *self, struct reader *wanted)
+/* Takes the reader's search. Only the bus's credit limits the reads that lack room. */
+static void readers_wait(struct readers *self, struct reader *wanted, bool lacks_room)
 {
     struct logd *logd = self->logd;
-    if (self->waiting >= logd->options.readers_max) {
+    if (!lacks_room && self->waiting >= logd->options.readers_max) {
         (*logd->count.overloaded)++;
         answer_error(logd, wanted->ticket,
                      &(struct answer_error){.error = ERR_OVERLOADED,
@@ -344,11 +388,14 @@ static void readers_wait(struct readers *self, struct reader *wanted)
     struct reader *reader = MEM_NEW(struct reader);
     *reader = *wanted;
     wanted->search = (struct search){0};
-    list_init(&reader->link);
+    list_init(&reader->of_queue);
     list_push_back(&reader->stream->readers, &reader->link);
     wheel_timer_init(&reader->timer, reader_on_timer, reader);
     loop_timer_start(logd->loop, &reader->timer, reader->wait_ms);
     self->waiting++;
+    if (lacks_room) {
+        reader_queue(reader);
+    }
 }
 
 static void readers_begin(struct readers *self, struct reader *reader)
@@ -361,17 +408,43 @@ static void readers_begin(struct readers *self, struct reader *reader)
         reader->waits_for_store = true;
         reader->may_wait = false;
         reader->wait_ms = reader->waits_for_keys ? KEYS_WAIT_MS : STORE_WAIT_MS;
-        readers_wait(self, reader);
+        readers_wait(self, reader, false);
     } else if (reader->may_wait) {
         reader->has_waited = true;
-        readers_wait(self, reader);
+        readers_wait(self, reader, false);
     } else {
         struct stream_page empty = {0};
         read_answer_page(reader, &empty);
     }
 }
 
-void readers_handle(struct readers *self, struct bus_message *message, struct stream *stream)
+void readers_turn(struct readers *self)
+{
+    if (!self->has_queued) {
+        return;
+    }
+    self->has_queued = false;
+    for (unsigned i = 0; i < UNSENT_ACCOUNTS; i++) {
+        struct list *queue = &self->queues[i];
+        for (int left = TURN_READS; left != 0 && !list_is_empty(queue) && unsent_has_room(i);
+             left--) {
+            struct reader *queued = LIST_ENTRY(list_pop_front(queue), struct reader, of_queue);
+            struct reader reader = *queued;
+            queued->search = (struct search){0};
+            reader_free(queued);
+            reader.may_wait = false; /* its time must not begin again */
+            readers_begin(self, &reader);
+            search_release(&reader.search);
+        }
+        self->has_queued |= !list_is_empty(queue);
+    }
+    if (self->has_queued) {
+        loop_timer_start(self->logd->loop, &self->timer, 1);
+    }
+}
+
+void readers_handle(struct readers *self, const struct bus_link *link, struct bus_message *message,
+                    struct stream *stream)
 {
     struct logd *logd = self->logd;
     (*logd->count.reads)++;
@@ -409,6 +482,11 @@ void readers_handle(struct readers *self, struct bus_message *message, struct st
     reader.bytes_max = read_bounded(meta.bytes_max, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(meta.wait_ms, 0, READ_WAIT_MS_MAX);
     reader.may_wait = reader.wait_ms != 0 && !logd->draining;
-    readers_begin(self, &reader);
+    reader.account = (unsigned) (bus_link_id(link) % UNSENT_ACCOUNTS);
+    if (reader.offset == stream->next_offset || reader_has_room(&reader)) {
+        readers_begin(self, &reader);
+    } else {
+        readers_wait(self, &reader, true);
+    }
     search_release(&reader.search);
 }

@@ -14,7 +14,10 @@ void readers_destroy(struct readers **self);
 
 /* Answer the read as soon as there is something to read, at the latest when its waiting time is
  * over. */
-void readers_handle(struct readers *self, struct bus_message *message, struct stream *stream);
+void readers_handle(struct readers *self, const struct bus_link *link, struct bus_message *message,
+                    struct stream *stream);
+/* Go on with the reads that have waited for room (unsent.h). Call it in each turn. */
+void readers_turn(struct readers *self);
 
 /* Records were committed: answer waiting reads. */
 void readers_wake(struct stream *stream);

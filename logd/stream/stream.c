@@ -22,6 +22,7 @@
 #include "logd/stream/retention.h"
 #include "logd/stream/snapshot_part.h"
 #include "logd/stream/body.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/trim.h"
 
 enum { RATE_PERIOD_US = 30000000 };
@@ -417,6 +418,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     restore_applied(self, entry->index);
     stream_count_bytes(&self->rate, entry->ts_us, entry->payload.bytes.size);
     self->has_fresh = true;
+    ends_note(self);
     pace_note_new(self->logd->pace, entry->payload.bytes.size);
     if (self->retained != NULL) {
         retention_touch(self);

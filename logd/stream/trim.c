@@ -13,6 +13,7 @@
 #include "logd/ids/ids.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/restore.h"
 
 int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_index)
@@ -225,6 +226,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
         trim_keep_last_id(stream, &trim);
         stream->first_offset = trim.first_offset;
         trim_forget(stream);
+        ends_note(stream);
     }
     if (trim.forget_ids && stream->ids != NULL) {
         ids_forget_below(stream->ids, trim.first_offset);

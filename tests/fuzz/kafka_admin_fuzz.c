@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -13,7 +14,6 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/replicas.h"
-#include "frontd/kafka/tails.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/kafka_admin/saved.h"
@@ -21,6 +21,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/quotas.h"
+#include "frontd/stream/ends.h"
 #include "frontd/stream/to_logd.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -30,6 +31,7 @@ enum { CALLS_MAX = 8 };
 struct ask {
     kafka_answer_fn *answer;
     void *ud;
+    bool is_read;
 };
 
 struct fake_call {
@@ -53,7 +55,7 @@ struct metrics *daemon_metrics(struct daemon_context *context)
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
-    const struct ask ask = {answer, ud};
+    const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ};
     INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
@@ -106,21 +108,29 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
     INVARIANT(call != NULL && states != NULL && index >= 0 && stream != NULL);
 }
 
-void kafka_tails_wait(struct kafka *kafka, const struct catalog_stream *stream, uint64_t first,
-                      uint64_t end, struct kafka_waiter *waiter)
+void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint64_t first,
+                uint64_t end)
 {
-    INVARIANT(kafka != NULL && stream != NULL && first <= end && waiter->wake != NULL);
+    INVARIANT(frontd != NULL && stream != NULL && first <= end);
 }
 
-uint64_t kafka_tails_first(const struct kafka *kafka, const struct catalog_stream *stream,
-                           uint64_t end)
+bool ends_wait(const struct frontd *frontd, uint64_t log_group, uint64_t first, uint64_t end,
+               struct end_waiter *waiter)
 {
-    return kafka != NULL && stream != NULL && end == 1;
+    INVARIANT(frontd != NULL && first <= end && waiter->wake != NULL &&
+              !list_is_linked(&waiter->link));
+    return log_group % 2 == 0;
 }
 
-void kafka_tails_forget(struct kafka_waiter *waiter)
+uint64_t conn_set_outbound_bytes(const struct conn_set *self)
 {
-    INVARIANT(waiter->link.next == NULL);
+    return self != NULL;
+}
+
+void kafka_write_owned(struct kafka_call *call, struct buf *bytes)
+{
+    KAFKA_WRITE(&call->out, PUT_BYTES(BYTES, buf_span(bytes)));
+    buf_release(bytes);
 }
 
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)
@@ -259,13 +269,15 @@ static struct catalog *catalog_make(void)
 
 static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
 {
-    const struct kafka_answer answer = {.error = error};
+    static const uint8_t offsets[] = {READ_OK__FIRST_OFFSET << 3, 1, READ_OK__END_OFFSET << 3, 9};
     for (; step != NULL; step = self->next) {
         self->next = NULL;
         step(&self->open.call);
         for (size_t at = 0; at < self->asks.size; at += sizeof(struct ask)) {
             struct ask ask;
             memcpy(&ask, self->asks.data + at, sizeof(ask));
+            const struct kafka_answer answer = {
+                .error = error, .body = span_make(offsets, ask.is_read ? sizeof(offsets) : 0)};
             ask.answer(&self->open.call, ask.ud, &answer);
         }
         buf_release(&self->asks);
@@ -327,6 +339,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct settings settings = {.kafka_partitions = 2,
                                        .kafka_creates_topics = true,
                                        .batch_bytes_max = 1 << 16,
+                                       .inbound_total_bytes_max = 1 << 30,
                                        .outbound_bytes_max = 1 << 20};
     static struct frontd frontd = {.settings = &settings};
     if (frontd.loop == NULL) {
@@ -343,8 +356,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .produced = &counter,
                           .fetched = &counter,
                           .refused = &counter};
-    struct kafka_client client = {
-        .kafka = &kafka, .login = LOGIN_ASKED, .producers = hash64_new(), .seen = hash64_new()};
+    struct kafka_client client = {.kafka = &kafka,
+                                  .login = LOGIN_ASKED,
+                                  .producers = hash64_new(),
+                                  .seen = hash64_new(),
+                                  .fetched = hash64_new()};
+    list_init(&kafka.fetches.queue);
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
@@ -373,6 +390,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
     kafka_producers_free(&client);
+    kafka_fetched_free(&client);
     hash64_destroy(&client.seen);
     buf_release(&kafka.scratch);
     buf_release(&kafka.plain);

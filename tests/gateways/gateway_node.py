@@ -123,10 +123,14 @@ class Node:
         """Return the log of the gateway."""
         return (self.dir / "log/frontd-15.log").read_text(errors="replace")
 
-    def kill(self, daemon: str, how: int = signal.SIGKILL) -> None:
-        """Send a signal to a daemon, such as "logd". If it dies, the node starts it again."""
+    def pid(self, daemon: str) -> int:
+        """Return the newest process of a daemon, such as "logd"."""
         log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")
-        os.kill(int(re.findall(r'event="starting".* pid=(\d+)', log)[-1]), how)
+        return int(re.findall(r'event="starting".* pid=(\d+)', log)[-1])
+
+    def kill(self, daemon: str, how: int = signal.SIGKILL) -> None:
+        """Send a signal to a daemon. If it dies, the node starts it again."""
+        os.kill(self.pid(daemon), how)
 
     @contextmanager
     def hang_gateway(self) -> Iterator[None]:

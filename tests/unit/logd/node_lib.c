@@ -497,6 +497,7 @@ bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uin
         pb_append_varint(&start, 1, 4);
         pb_append_varint(&start, 2, from);
         pb_append_bytes(&meta, 2, buf_span(&start));
+        pb_append_varint(&meta, 3, to - from);
         struct answer answer;
         node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_READ, log_group, buf_span(&meta), NULL, &answer);
         buf_release(&start);

@@ -1,0 +1,50 @@
+/* fetch_budget: see the header. Clients that do not read their replies slow the others down, but
+ * must never stop them. */
+#include "frontd/kafka/private.h"
+
+enum { CROWDED_PAUSE_MS = 20 }; /* between two Fetches, while much output is queued */
+
+/* When may the next Fetch begin? UINT64_MAX: when others have ended. */
+static uint64_t next_ms(const struct kafka *kafka)
+{
+    const struct frontd *frontd = kafka->frontd;
+    if (kafka->fetches.bytes >= frontd->settings->inbound_total_bytes_max / 8) {
+        return UINT64_MAX;
+    }
+    return conn_set_outbound_bytes(frontd->conns) > frontd->settings->outbound_total_bytes_max / 2
+               ? kafka->fetches.admitted_ms + CROWDED_PAUSE_MS
+               : loop_now_ms(frontd->loop);
+}
+
+static void wake_first(struct kafka *kafka)
+{
+    struct list *queue = &kafka->fetches.queue;
+    if (!list_is_empty(queue) && next_ms(kafka) != UINT64_MAX) {
+        wheel_add(loop_wheel(kafka->frontd->loop),
+                  &LIST_ENTRY(queue->next, struct fetch_claim, of_queue)->timer, next_ms(kafka));
+    }
+}
+
+bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim)
+{
+    struct fetch_budget *self = &kafka->fetches;
+    uint64_t now_ms = loop_now_ms(kafka->frontd->loop);
+    if (!list_is_linked(&claim->of_queue)) {
+        list_push_back(&self->queue, &claim->of_queue);
+    }
+    bool is_admitted = self->queue.next == &claim->of_queue && next_ms(kafka) <= now_ms;
+    if (is_admitted) {
+        self->admitted_ms = now_ms;
+        list_remove(&claim->of_queue);
+    }
+    wake_first(kafka);
+    return is_admitted;
+}
+
+void fetch_budget_set(struct kafka *kafka, struct fetch_claim *claim, uint64_t bytes)
+{
+    kafka->fetches.bytes += bytes - claim->bytes;
+    claim->bytes = bytes;
+    list_remove(&claim->of_queue);
+    wake_first(kafka);
+}

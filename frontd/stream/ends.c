@@ -1,0 +1,94 @@
+/* ends: see the header. Owns the entries of frontd->ends. Must never keep an entry unless its logd
+ * watches the stream, or a message about that is under way. */
+#include "frontd/stream/ends.h"
+
+#include "common/base/mem.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/stream/to_logd.h"
+
+enum {
+    KEEP_MS = 60000, /* then a Read must confirm the end, if somebody still waits */
+    LEVEL_WITH_ENDS = 4,
+};
+
+struct end {
+    const struct frontd *frontd;
+    uint64_t log_group;
+    uint64_t first;
+    uint64_t end;
+    struct list waiters;
+    struct wheel_timer timer;
+};
+
+void ends_forget(const struct frontd *frontd, uint64_t log_group, bool has_moved)
+{
+    struct end *self = hash64_remove(frontd->ends, log_group);
+    struct list *node = NULL;
+    if (self == NULL) {
+        return;
+    }
+    while ((node = list_pop_front(&self->waiters)) != NULL) {
+        struct end_waiter *waiter = LIST_ENTRY(node, struct end_waiter, link);
+        waiter->wake(waiter, has_moved);
+    }
+    wheel_cancel(loop_wheel(frontd->loop), &self->timer);
+    mem_free(self);
+}
+
+void ends_forget_all(const struct frontd *frontd)
+{
+    const struct end *end = NULL;
+    for (size_t at = 0; frontd->ends != NULL && (end = hash64_next(frontd->ends, &at)) != NULL;) {
+        ends_forget(frontd, end->log_group, false);
+    }
+}
+
+static void end_expire(struct wheel_timer *timer, void *ud)
+{
+    const struct end *self = ud;
+    (void) timer;
+    ends_forget(self->frontd, self->log_group, true); /* nothing has failed: read at once */
+}
+
+void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint64_t first,
+                uint64_t end)
+{
+    struct end *self = hash64_get(frontd->ends, stream->log_group);
+    if (self != NULL && self->first == first && self->end == end) {
+        return;
+    }
+    ends_forget(frontd, stream->log_group, true);
+    const struct upstream *logd = to_logd_find(frontd->logd, stream);
+    struct bus_link *link = logd != NULL ? upstream_link(logd) : NULL;
+    struct buf meta = {0};
+    pb_append_varint(&meta, READ_OK__FIRST_OFFSET, first);
+    pb_append_varint(&meta, READ_OK__END_OFFSET, end);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END,
+                               .subject = stream->log_group,
+                               .meta = buf_span(&meta)};
+    bool is_sent =
+        link != NULL && bus_link_level(link) >= LEVEL_WITH_ENDS && bus_event(link, &out) == 0;
+    buf_release(&meta);
+    if (is_sent) {
+        self = MEM_NEW(struct end);
+        *self = (struct end){frontd, stream->log_group, .first = first, .end = end};
+        list_init(&self->waiters);
+        wheel_timer_init(&self->timer, end_expire, self);
+        loop_timer_start(frontd->loop, &self->timer, KEEP_MS);
+        (void) hash64_put(frontd->ends, stream->log_group, self); /* it has none */
+    }
+}
+
+bool ends_wait(const struct frontd *frontd, uint64_t log_group, uint64_t first, uint64_t end,
+               struct end_waiter *waiter)
+{
+    struct end *self = hash64_get(frontd->ends, log_group);
+    if (self == NULL || self->first != first || self->end != end) {
+        return false;
+    }
+    list_push_back(&self->waiters, &waiter->link);
+    return true;
+}

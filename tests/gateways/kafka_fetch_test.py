@@ -1,0 +1,161 @@
+"""What fetches and reads cost with many partitions and many consumers."""
+
+import http.client
+import os
+import re
+import signal
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+from gateway_node import HERE, PATIENCE, Node, Skipped, build_dir, main, wait_for
+from kafka.protocol import admin, fetch, produce  # type: ignore[import]
+from kafka_wire_test import Client, batch
+
+MIB = 1 << 20
+
+
+def metric(node: Node, daemon: str, name: str) -> int:
+    address = (node.dir / f"run/{daemon}-0.http").read_text().strip()
+    with urllib.request.urlopen(f"http://{address}/metrics", timeout=PATIENCE) as answer:
+        return int(re.findall(rf"^railgun_{name} (\d+)", answer.read().decode(), re.M)[0])
+
+
+def of_process(node: Node, daemon: str, file: str, name: str) -> int:
+    text = Path(f"/proc/{node.pid(daemon)}/{file}").read_text()
+    return int(re.findall(rf"{name}:\s*(\d+)", text)[0])
+
+
+def store(client: Client, topic: str, partition: int, records: bytes) -> None:
+    client.send(produce.ProduceRequest[7](None, -1, 1000, [(topic, [(partition, records)])]))
+    assert client.receive().topics[0][1][0][1] == 0
+
+
+def create(node: Node, topic: str, partitions: int, *batches: bytes) -> Client:
+    """Make a topic with these batches in each partition."""
+    client = Client(node)
+    client.send(admin.CreateTopicsRequest[0]([(topic, partitions, 1, [], [])], 60_000))
+    assert client.receive().topic_errors == [(topic, 0)]
+    for records in batches:
+        for partition in range(partitions):
+            store(client, topic, partition, records)
+    return client
+
+
+def ask(client: Client, topic: str, offsets: list[int], wait_ms: int = 0, most: int = MIB) -> None:
+    wanted = [(partition, offset, most) for partition, offset in enumerate(offsets)]
+    client.send(fetch.FetchRequest[4](-1, wait_ms, 1, 50 * MIB, 0, [(topic, wanted)]))
+
+
+def advance(client: Client, offsets: list[int]) -> list[int]:
+    """Take a reply, and count its records in `offsets`. Return the ends of the partitions."""
+    found = client.receive().topics[0][1]
+    for partition, error, *_, records in found:
+        assert error == 0, error
+        if records:
+            assert int.from_bytes(records[:8], "big") == offsets[partition]
+            offsets[partition] += int.from_bytes(records[57:61], "big")
+    return [each[2] for each in found]
+
+
+def test_idle_partitions_need_no_reads_and_wake_their_consumer(node: Node) -> None:
+    producer, client, offsets = create(node, "idle", 300), Client(node), [0] * 300
+    for _ in range(4):
+        ask(client, "idle", offsets, 150)
+        advance(client, offsets)
+    assert metric(node, "logd", "reads_total") == 300
+    for partition in 7, 299, 7:
+        ask(client, "idle", offsets, 60_000)
+        store(producer, "idle", partition, batch(b"x"))
+        assert advance(client, offsets) == offsets
+    assert (offsets[7], offsets[299], metric(node, "logd", "reads_total")) == (2, 1, 303)
+
+    pid = node.pid("logd")
+    node.kill("logd")
+    wait_for(lambda: node.pid("logd") != pid)
+    node.adminctl("pub", "idle", "after a restart")
+    ask(client, "idle", offsets)
+    assert advance(client, offsets)[0] == offsets[0] == 1
+
+    ask(client, "idle", offsets, 60_000)
+    producer.send(admin.DeleteTopicsRequest[0](["idle"], 60_000)).receive()
+    assert any(each[1] != 0 for each in client.receive().topics[0][1])
+
+
+def test_logd_reads_what_is_fetched_and_all_partitions_get_a_turn(node: Node) -> None:
+    records = batch(*[b"x" * 10_000] * 50)
+    client = create(node, "old", 40, records, records)
+    for most in MIB, 64 << 10:
+        offsets = [0] * 40
+        before = metric(node, "logd", "read_cold_total")
+        while min(offsets) < 100:
+            ask(client, "old", offsets, most=most)
+            assert advance(client, offsets) == [100] * 40
+            assert max(offsets) - min(offsets) <= 50
+        assert 70 <= metric(node, "logd", "read_cold_total") - before <= 90  # of 80 batches
+
+
+@contextmanager
+def limit_of_unit(node: Node) -> Iterator[None]:
+    """Check logd's peak memory against its unit. Enforce that with a cgroup, if one can be made."""
+    if build_dir().name in ("asan", "tsan"):
+        raise Skipped("sanitizers need much memory")
+    unit = (HERE / "../../systemd/railgun-logd@.service").read_text()
+    limit = int(re.findall(r"MemoryMax=(\d+)M", unit)[0]) * MIB
+    pid, root = node.pid("logd"), Path("/sys/fs/cgroup/memory")
+    paths = re.findall(r":memory:/(.*)", Path("/proc/self/cgroup").read_text())
+    group = root / "".join(paths) / f"railgun-{pid}"
+    if os.access(group.parent, os.W_OK):
+        group.mkdir()
+        (group / "memory.limit_in_bytes").write_text(str(limit))
+        (group / "cgroup.procs").write_text(str(pid))
+    try:
+        yield
+        assert node.pid("logd") == pid
+        assert of_process(node, "logd", "status", "VmHWM") << 10 < limit // 4
+    finally:
+        if group.exists():
+            for each in (group / "cgroup.procs").read_text().split():
+                (group.parent / "cgroup.procs").write_text(each)
+            group.rmdir()
+
+
+def test_many_consumers_take_turns(node: Node) -> None:
+    def first_fetch(client: Client) -> int:
+        offsets = [0] * 20
+        ask(client, "images", offsets)
+        advance(client, offsets)
+        return sum(offsets)
+
+    with limit_of_unit(node), ThreadPoolExecutor(150) as pool:
+        create(node, "images", 20, batch(b"x" * 900_000))
+        assert all(pool.map(first_fetch, [Client(node) for _ in range(150)]))
+        assert of_process(node, "frontd-15", "status", "VmHWM") << 10 < 400 * MIB
+
+
+def test_pages_for_a_hung_frontd_are_limited_and_stop_nobody_else(node: Node) -> None:
+    with limit_of_unit(node):
+        client = create(node, "pages", 1, *[batch(b"x" * 900_000)] * 20)
+        port = int((node.dir / "run/frontd-0.port").read_text())
+        readers = [http.client.HTTPConnection("127.0.0.1", port, PATIENCE) for _ in range(200)]
+        sent = metric(node, "frontd", "bus_requests_total")
+        reads = metric(node, "logd", "reads_total")
+        node.kill("logd", signal.SIGSTOP)
+        for i, reader in enumerate(readers):
+            reader.request("GET", f"/v1/streams/pages/records?from={i % 20 + 1}&limit=1")
+        wait_for(lambda: metric(node, "frontd", "bus_requests_total") >= sent + len(readers))
+        node.kill("frontd", signal.SIGSTOP)
+        node.kill("logd", signal.SIGCONT)
+        try:
+            wait_for(lambda: metric(node, "logd", "reads_total") >= reads + len(readers) // 2)
+            assert len(client.ask_records(0, pages=0).records()[0][2]) == 1
+        finally:
+            node.kill("frontd", signal.SIGCONT)
+        assert all(len(reader.getresponse().read()) > 900_000 for reader in readers)
+
+
+if __name__ == "__main__":
+    os.environ.update(RAILGUN_LOGD_MEMORY_TAIL="1M", RAILGUN_LOGD_LIMITS_READERS="250")
+    main(globals())
