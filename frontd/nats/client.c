@@ -328,6 +328,7 @@ static void nats_begin(void *state, struct session *session)
     list_init(&self->batches);
     list_init(&self->ended);
     gateway_begin(&self->gateway, session, nats_module.name, &events);
+    self->gateway.outlet.outlet.key_start = nats_key_start;
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(session->frontd->loop, &self->timer,
                      session->frontd->settings->hello_timeout_ms);

@@ -206,6 +206,18 @@ struct span nats_subject_of(const struct nats_client *self, struct span sid)
     return one != NULL ? one->subject : span_of("");
 }
 
+struct span nats_key_start(const struct session *session, uint32_t channel)
+{
+    const struct nats_client *self = session->outlet_ud;
+    const struct nats_subscription *one = hash64_get(self->by_channel, channel);
+    struct span words = {0};
+    if (one != NULL) {
+        (void) topic_split_inbox(one->key, &words);
+        words.size -= words.size != 0 && one->key.size != one->subject.size; /* the last dot */
+    }
+    return words;
+}
+
 /* --- messages --- */
 
 static uint8_t *put_word(uint8_t *at, struct span word)

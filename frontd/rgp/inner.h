@@ -33,7 +33,7 @@ struct inner_outlet {
 };
 #define INNER_OUTLET(protocol, on_frame)                                                           \
     {                                                                                              \
-        {protocol, inner_send, inner_send_batch, inner_send_messages, false}, on_frame             \
+        {protocol, inner_send, inner_send_batch, inner_send_messages, false, NULL}, on_frame       \
     }
 void inner_send(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
                 struct span body);

@@ -3,12 +3,16 @@
  * memory: the topic, then its route. */
 #include "frontd/routes/private.h"
 
+#include <stdlib.h>
+
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+
+#include "frontd/routes/tags.h"
 
 enum {
     /* limits of one RouteLookup */
@@ -237,11 +241,20 @@ struct route_builder {
     uint8_t *names;
 };
 
+static int id_order(const void *a, const void *b)
+{
+    uint64_t one = *(const uint64_t *) a;
+    uint64_t other = *(const uint64_t *) b;
+    return (one > other) - (one < other);
+}
+
 static void build_members(struct route_builder *builder, const struct members_view *view)
 {
     struct span bytes = view->bytes;
     struct pb_field field;
-    *builder->members++ = (struct route_members){
+    uint32_t tagged = 0;
+    struct route_members *members = builder->members++;
+    *members = (struct route_members){
         .frontd = (uint32_t) numbers_get(builder->frontds, view->frontd),
         .is_local = view->frontd == builder->local,
         .count = (uint32_t) view->count,
@@ -250,9 +263,14 @@ static void build_members(struct route_builder *builder, const struct members_vi
     while (pb_next(&bytes, &field) == 1) {
         if (field.number == ROUTE_MEMBERS__IDS) {
             for (size_t at = 0; at < field.bytes.size; at += ID_SIZE) {
-                *builder->ids++ = bytes_get_u64(field.bytes.data + at);
+                *builder->ids = bytes_get_u64(field.bytes.data + at);
+                tagged += *builder->ids++ >> TAG_SHIFT >= TAG_MIN;
             }
         }
+    }
+    if (tagged > 1 && name_instance(view->frontd) < NUMBERS_OWN_MAX) {
+        members->tagged = tagged;
+        qsort(builder->ids - view->count, view->count, sizeof(uint64_t), id_order);
     }
 }
 

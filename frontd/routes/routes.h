@@ -29,6 +29,7 @@ struct route_members { /* subscriptions on one frontd */
     uint32_t frontd;   /* number of the frontd */
     bool is_local;
     uint32_t count;
+    uint32_t tagged; /* so many of the last ids have tags (tags.h); then all are sorted */
     const uint64_t *ids;
 };
 

@@ -2,7 +2,7 @@
  * and local members of groups. Owns the subscriptions and the pool of their queues. An id has 16
  * bits for PACE_ID_BIT and this process (its instance and a random part), 24 for the generation and
  * 24 for the slot, so it is found without a search. A slot is retired when it has used all its
- * generations. */
+ * generations. A tag (frontd/routes/tags.h) replaces the first 16 bits. */
 #include "frontd/switch/subscription.h"
 
 #include <inttypes.h>
@@ -20,6 +20,7 @@
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routes/exchange.h"
+#include "frontd/routes/tags.h"
 #include "frontd/switch/pace.h"
 #include "frontd/switch/private.h"
 #include "frontd/switch/subscription_private.h"
@@ -112,10 +113,18 @@ static void slot_give(struct subscriptions *self, uint32_t slot)
     }
 }
 
-static uint64_t slot_id(const struct subscriptions *self, uint32_t slot)
+static uint64_t slot_id(const struct session *session, uint32_t slot,
+                        const struct subscription_options *options)
 {
+    const struct subscriptions *self = session->frontd->subscriptions;
     uint64_t generation = (self->generation_base + self->slots[slot].uses) % GENERATIONS;
-    return self->id_base | generation << SLOT_BITS | slot;
+    uint64_t base = self->id_base | (options->policy == SUBSCRIPTION_WAIT ? PACE_ID_BIT : 0);
+    if (session->outlet->key_start != NULL && options->group.size == 0 &&
+        presence_instance("frontd", self->frontd->name) < NUMBERS_OWN_MAX) {
+        struct span words = session->outlet->key_start(session, options->number);
+        base = words.size != 0 ? (uint64_t) tag_of(words) << TAG_SHIFT : base;
+    }
+    return base | generation << SLOT_BITS | slot;
 }
 
 struct subscription *subscriptions_find(const struct subscriptions *self, uint64_t id)
@@ -353,8 +362,7 @@ void subscription_open(struct session *session, struct exchange *exchange,
     table->slots[slot].subscription = self;
     table->counts.count++;
     exchange->subscriptions++;
-    self->registration.id =
-        slot_id(table, slot) | (options->policy == SUBSCRIPTION_WAIT ? PACE_ID_BIT : 0);
+    self->registration.id = slot_id(session, slot, options);
     self->registration.exchange = exchange;
     self->registration.matchers = span_make(self->texts, options->matchers.size);
     self->registration.group = span_make(self->texts + options->matchers.size, options->group.size);

@@ -3,11 +3,13 @@
 #include "frontd/switch/switch.h"
 
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/es.h"
 
 #include "frontd/base/foreign_name.h"
+#include "frontd/routes/tags.h"
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/pace.h"
@@ -65,6 +67,70 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
     }
 }
 
+/* Send the run to the members from place `from` up to place `end`. */
+static void switch_plain(struct frontd *frontd, struct exchange *exchange,
+                         struct route_members some, size_t from, size_t end, struct run *run,
+                         struct switch_result *result)
+{
+    some.ids += from;
+    some.count = (uint32_t) (end - from);
+    if (some.is_local) {
+        run->is_shared = some.count > 1;
+        switch_local(frontd, &some, run, result);
+    } else if (some.count != 0) {
+        switch_remote(frontd, exchange, &some, run, result);
+    }
+}
+
+/* Returns the first message of *rest as a run of its own, which must be released. */
+static struct run run_take_one(const struct run *run, struct span *rest)
+{
+    struct run one = *run;
+    one.messages = messages_first(*rest, messages_prefix(*rest, 1, UINT64_MAX, &one.count));
+    one.last = NULL;
+    one.copy = NULL;
+    *rest = messages_behind(*rest, one.messages.size);
+    return one;
+}
+
+/* The tags of the key's first word, of its first two words, and so on; each only once. */
+static size_t tags_of(struct span key, uint16_t tags[TOPIC_WORDS_MAX])
+{
+    size_t count = 0;
+    for (struct span rest = key; rest.size != 0 && count < TOPIC_WORDS_MAX;) {
+        struct span word = str_take(&rest, '.');
+        size_t same = 0;
+        tags[count] = tag_of(span_make(key.data, (size_t) (word.data - key.data) + word.size));
+        while (tags[same] != tags[count]) {
+            same++;
+        }
+        count += same == count;
+    }
+    return count;
+}
+
+/* Send each message to the members that have one of its tags. */
+static void switch_tagged(struct frontd *frontd, struct exchange *exchange,
+                          const struct route_members *members, const struct run *run,
+                          struct switch_result *result)
+{
+    uint32_t earlier = result->outputs;
+    for (struct span rest = run->messages; rest.size != 0;) {
+        struct run one = run_take_one(run, &rest);
+        uint16_t tags[TOPIC_WORDS_MAX];
+        for (size_t i = tags_of(messages_key(one.messages), tags); i-- > 0;) {
+            size_t from = 0;
+            size_t end = 0;
+            SEARCH_SORTED(from, members->count, members->ids[from] >> TAG_SHIFT < tags[i]);
+            SEARCH_SORTED(end, members->count, members->ids[end] >> TAG_SHIFT <= tags[i]);
+            switch_plain(frontd, exchange, *members, from, end, &one, result);
+        }
+        run_release(&one);
+    }
+    /* it counts copies of the whole run */
+    result->outputs = earlier + (result->outputs - earlier + run->count - 1) / run->count;
+}
+
 /* NATS's queue groups in an inbox are named "QUEUE MATCHER", with a matcher for keys. Those with the
  * same QUEUE are one group for their members. `served` has those that have the message already. */
 static bool is_repeat(const struct route_group *group, struct span key, struct buf *served)
@@ -94,11 +160,8 @@ static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange
 {
     struct buf served = {0};
     for (struct span rest = run->messages; rest.size != 0;) {
-        struct run one = *run;
+        struct run one = run_take_one(run, &rest);
         uint64_t first = prng_below(&frontd->switching->prng, route->group_count);
-        one.messages = messages_first(rest, messages_prefix(rest, 1, UINT64_MAX, &one.count));
-        one.last = NULL;
-        rest = messages_behind(rest, one.messages.size);
         buf_reset(&served);
         for (uint32_t i = 0; i < route->group_count; i++) {
             const struct route_group *group = &route->groups[(first + i) % route->group_count];
@@ -106,6 +169,7 @@ static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange
                 switch_group(frontd, exchange, group, &one, result);
             }
         }
+        run_release(&one);
     }
     buf_release(&served);
 }
@@ -119,11 +183,11 @@ void switch_run(struct frontd *frontd, struct exchange *exchange, const struct r
     }
     for (uint32_t i = 0; i < route->plain_count; i++) {
         const struct route_members *members = &route->plain[i];
-        if (members->is_local) {
-            run->is_shared = members->count > 1;
-            switch_local(frontd, members, run, ret_result);
-        } else {
-            switch_remote(frontd, exchange, members, run, ret_result);
+        /* a native request waits for all receivers in its route */
+        uint32_t tagged = run->request == 0 ? members->tagged : 0;
+        switch_plain(frontd, exchange, *members, 0, members->count - tagged, run, ret_result);
+        if (tagged != 0) {
+            switch_tagged(frontd, exchange, members, run, ret_result);
         }
     }
     if (route->group_count > 1 && topic_is_inbox(messages_topic(run->messages))) {
