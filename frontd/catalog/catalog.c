@@ -10,8 +10,10 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/base/search.h"
 #include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/cluster.h"
@@ -24,13 +26,16 @@ struct stream {
     struct catalog_stream view;
     uint8_t *bytes; /* the encoded CatalogStream, then the path */
     struct span path;
-    struct hash *groups; /* table of struct group by name; NULL: no groups */
-    uint64_t generation; /* the last snapshot that contained this stream */
+    struct hash *groups;                        /* table of struct group by name; NULL: no groups */
+    const struct catalog_group **sorted_groups; /* NULL until needed */
+    uint64_t generation;                        /* the last snapshot that contained this stream */
 };
 
 struct group {
     struct catalog_group view;
-    uint8_t *bytes; /* the encoded CatalogGroup */
+    uint8_t *bytes;        /* the encoded CatalogGroup, then the path */
+    struct span path;      /* of the namespace and its own name */
+    struct list namesakes; /* a ring of the groups with this path */
     struct stream *of;
     uint64_t generation;
 };
@@ -41,6 +46,12 @@ struct catalog {
     struct hash *by_id;          /* the same */
     struct hash *deleted;        /* by path: the stream with this name that was deleted last */
     struct hash64 *groups;       /* table of struct group by ID; owns them */
+    struct hash64 *pushes;       /* some of them: see catalog_walk_pushes */
+    struct hash *namesakes;      /* one group for each path */
+    size_t deleted_group_count;  /* the groups of deleted streams */
+    uint64_t streams_serial;
+    catalog_stream_fn *on_stream;
+    void *ud;
     struct catalog_exchanges *exchanges;
     struct rosters rosters;
     struct users *users;
@@ -54,9 +65,7 @@ struct catalog {
     /* a snapshot is arriving; at its end, entries that it did not name are removed */
     bool is_reset;
     bool is_known;
-    struct stream **sorted_streams; /* NULL until needed */
-    struct group **sorted_groups;
-    size_t sorted_group_count;
+    struct stream **sorted_streams; /* those of `by_path`; NULL until needed */
 };
 
 struct catalog *catalog_new(void)
@@ -67,32 +76,85 @@ struct catalog *catalog_new(void)
     self->deleted = hash_new();
     self->by_log_group = hash64_new();
     self->groups = hash64_new();
+    self->pushes = hash64_new();
+    self->namesakes = hash_new();
     self->exchanges = catalog_exchanges_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
     return self;
 }
 
-static void catalog_unsort(struct catalog *self)
+void catalog_listen(struct catalog *self, catalog_stream_fn *on_stream, void *ud)
 {
-    MEM_FREE(self->sorted_streams);
-    MEM_FREE(self->sorted_groups);
+    self->on_stream = on_stream;
+    self->ud = ud;
+}
+
+static struct group *next_namesake(const struct group *group)
+{
+    return LIST_ENTRY(group->namesakes.next, struct group, namesakes);
 }
 
 static void group_remove(struct catalog *self, struct group *group)
 {
-    catalog_unsort(self);
+    struct group *next = next_namesake(group);
+    (void) hash_remove(self->namesakes, group->path);
+    if (next != group) {
+        (void) hash_put(self->namesakes, next->path, next);
+    }
+    list_remove(&group->namesakes);
+    MEM_FREE(group->of->sorted_groups);
+    self->deleted_group_count -= group->of->view.deleted_us != 0;
     (void) hash64_remove(self->groups, group->view.group_id);
+    (void) hash64_remove(self->pushes, group->view.group_id);
     (void) hash_remove(group->of->groups, group->view.name);
     group->of->view.group_count--;
     mem_free(group->bytes);
     mem_free(group);
 }
 
+static int stream_compare(const struct stream *stream, struct span namespace_, struct span name)
+{
+    int order = span_compare(stream->view.namespace_, namespace_);
+    return order != 0 ? order : span_compare(stream->view.name, name);
+}
+
+/* How many of the sorted streams come before this name? */
+static size_t stream_place(const struct catalog *self, struct span namespace_, struct span name)
+{
+    size_t at = 0;
+    SEARCH_SORTED(at, hash_count(self->by_path),
+                  stream_compare(self->sorted_streams[at], namespace_, name) < 0);
+    return at;
+}
+
+/* Call it just before the stream enters or leaves `by_path`. */
+static void stream_announce(struct catalog *self, struct stream *stream, bool has_come)
+{
+    if (self->sorted_streams != NULL) {
+        size_t count = hash_count(self->by_path);
+        size_t at = stream_place(self, stream->view.namespace_, stream->view.name);
+        self->sorted_streams = mem_resize(self->sorted_streams, count + 1, sizeof(struct stream *));
+        struct stream **place = self->sorted_streams + at;
+        if (has_come) {
+            memmove(place + 1, place, (count - at) * sizeof(struct stream *));
+            *place = stream;
+        } else {
+            memmove(place, place + 1, (count - at - 1) * sizeof(struct stream *));
+        }
+    }
+    self->streams_serial++;
+    if (self->on_stream != NULL) {
+        self->on_stream(self->ud, &stream->view, has_come);
+    }
+}
+
 /* Remove the name of a stream, so that it is no longer found by name. */
 static void stream_unname(struct catalog *self, struct stream *stream)
 {
+    self->deleted_group_count -= stream->view.deleted_us != 0 ? stream->view.group_count : 0;
     if (hash_get(self->by_path, stream->path) == stream) {
+        stream_announce(self, stream, false);
         (void) hash_remove(self->by_path, stream->path);
     }
     if (hash_get(self->by_id, uuid_span(&stream->view.id)) == stream) {
@@ -105,9 +167,12 @@ static void stream_unname(struct catalog *self, struct stream *stream)
 
 static void stream_name(struct catalog *self, struct stream *stream)
 {
-    struct hash *by_path = stream->view.deleted_us != 0 ? self->deleted : self->by_path;
-    (void) hash_put(by_path, stream->path, stream); /* replaces an earlier deleted stream */
-    if (stream->view.deleted_us == 0) {
+    if (stream->view.deleted_us != 0) {
+        (void) hash_put(self->deleted, stream->path, stream); /* replaces an earlier one */
+        self->deleted_group_count += stream->view.group_count;
+    } else {
+        stream_announce(self, stream, true);
+        (void) hash_put(self->by_path, stream->path, stream);
         (void) hash_put(self->by_id, uuid_span(&stream->view.id), stream); /* IDs are unique */
     }
 }
@@ -116,7 +181,6 @@ static void stream_remove(struct catalog *self, struct stream *stream)
 {
     size_t cursor = 0;
     struct group *group = NULL;
-    catalog_unsort(self);
     while (stream->groups != NULL &&
            (group = (struct group *) hash_next(stream->groups, &cursor)) != NULL) {
         group_remove(self, group);
@@ -137,10 +201,12 @@ void catalog_destroy(struct catalog **self)
     }
     size_t cursor = 0;
     struct stream *stream = NULL;
+    MEM_FREE(catalog->sorted_streams);
     while ((stream = (struct stream *) hash64_next(catalog->by_log_group, &cursor)) != NULL) {
         stream_remove(catalog, stream);
     }
-    catalog_unsort(catalog);
+    hash_destroy(&catalog->namesakes);
+    hash64_destroy(&catalog->pushes);
     hash_destroy(&catalog->by_path);
     hash_destroy(&catalog->by_id);
     hash_destroy(&catalog->deleted);
@@ -154,10 +220,12 @@ void catalog_destroy(struct catalog **self)
 
 /* --- applying changes --- */
 
-static uint8_t *entry_own(struct span message)
+/* Copy the catalogue's message about an entry, and behind it the entry's path. */
+static uint8_t *entry_own(struct span message, struct span path, struct span *ret_path)
 {
-    uint8_t *bytes = (uint8_t *) mem_new(message.size);
+    uint8_t *bytes = (uint8_t *) mem_new(message.size + path.size);
     memcpy(bytes, message.data, message.size);
+    *ret_path = span_make(memcpy(bytes + message.size, path.data, path.size), path.size);
     return bytes;
 }
 
@@ -201,17 +269,6 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
     return 0;
 }
 
-/* Keep a copy of the catalogue's message about the stream, and of the stream's path. */
-static void stream_own(struct stream *self, struct span message, struct span path)
-{
-    self->bytes = (uint8_t *) mem_new(message.size + path.size);
-    memcpy(self->bytes, message.data, message.size);
-    memcpy(self->bytes + message.size, path.data, path.size);
-    self->path = span_make(self->bytes + message.size, path.size);
-    /* cannot fail: the same bytes were read before */
-    (void) stream_read(span_make(self->bytes, message.size), &self->view);
-}
-
 static int catalog_put_stream(struct catalog *self, struct span message)
 {
     struct catalog_stream view;
@@ -226,7 +283,6 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     if (view.deleted_us == 0 && namesake != NULL && namesake != stream) {
         stream_remove(self, namesake); /* the name was given to a new stream */
     }
-    catalog_unsort(self);
     if (stream == NULL) {
         stream = MEM_NEW(struct stream);
         /* the key was not in the table */
@@ -236,7 +292,9 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     }
     uint8_t *old = stream->bytes;
     size_t group_count = stream->view.group_count;
-    stream_own(stream, message, path);
+    stream->bytes = entry_own(message, path, &stream->path);
+    /* cannot fail: the same bytes were read above */
+    (void) stream_read(span_make(stream->bytes, message.size), &stream->view);
     stream->view.group_count = group_count;
     stream->generation = self->generation;
     mem_free(old);
@@ -258,7 +316,8 @@ static int group_read(struct span message, struct catalog_group *ret_view)
         PB_TO(CATALOG_GROUP__LOG_GROUP, &view.log_group), PB_TO(CATALOG_GROUP__NAME, &view.name),
         PB_TO(CATALOG_GROUP__VERSION, &view.version), PB_TO(CATALOG_GROUP__SPEC, &view.spec),
         PB_TO(CATALOG_GROUP__CREATED_US, &view.created_us));
-    if (result != 0 || view.name.size == 0 || view.group_id == 0) {
+    if (result != 0 || view.name.size == 0 || view.name.size > NAME_SIZE_MAX ||
+        view.group_id == 0) {
         return ERR_PROTOCOL;
     }
     *ret_view = view;
@@ -285,9 +344,15 @@ static int catalog_put_group(struct catalog *self, struct span message)
     if (namesake != NULL) {
         group_remove(self, namesake);
     }
-    catalog_unsort(self);
+    uint8_t room[NAME_PATH_SIZE_MAX];
     group = MEM_NEW(struct group);
-    group->bytes = entry_own(message);
+    group->bytes =
+        entry_own(message, name_path(stream->view.namespace_, view.name, room), &group->path);
+    list_init(&group->namesakes);
+    struct group *other = hash_put(self->namesakes, group->path, group);
+    if (other != NULL) {
+        list_push_back(&other->namesakes, &group->namesakes);
+    }
     /* cannot fail: the same bytes were read above */
     (void) group_read(span_make(group->bytes, message.size), &group->view);
     group->view.stream = stream->view.name;
@@ -298,7 +363,13 @@ static int catalog_put_group(struct catalog *self, struct span message)
     }
     (void) hash_put(stream->groups, group->view.name, group);     /* the key was not in the table */
     (void) hash64_put(self->groups, group->view.group_id, group); /* the key was not in the table */
+    if (pb_find_bytes(view.spec, GROUP_SPEC__PUSH).size != 0 ||
+        memmem(message.data, message.size, "deliver_subject", strlen("deliver_subject")) != NULL) {
+        (void) hash64_put(self->pushes, view.group_id, group);
+    }
     stream->view.group_count++;
+    self->deleted_group_count += stream->view.deleted_us != 0;
+    MEM_FREE(stream->sorted_groups);
     return 0;
 }
 
@@ -401,6 +472,7 @@ int catalog_apply(struct catalog *self, struct span changes)
     if (head.reset && !self->is_reset) {
         self->is_reset = true;
         self->generation++;
+        MEM_FREE(self->sorted_streams); /* cheaper than moving each stream */
     }
     (void) cluster_mode_learn(&self->mode, changes); /* most changes leave it as it is */
     struct pb_field field;
@@ -461,6 +533,11 @@ uint64_t catalog_users_serial(const struct catalog *self)
     return self->users_serial;
 }
 
+uint64_t catalog_streams_serial(const struct catalog *self)
+{
+    return self->streams_serial;
+}
+
 const struct rosters *catalog_rosters(const struct catalog *self)
 {
     return &self->rosters;
@@ -478,12 +555,7 @@ size_t catalog_stream_count(const struct catalog *self)
 
 size_t catalog_group_count(const struct catalog *self)
 {
-    size_t count = hash64_count(self->groups);
-    const struct catalog_stream *stream;
-    for (size_t cursor = 0; (stream = catalog_next_deleted(self, &cursor)) != NULL;) {
-        count -= stream->group_count;
-    }
-    return count;
+    return hash64_count(self->groups) - self->deleted_group_count;
 }
 
 /* `name` may be anything that a client sent. */
@@ -527,17 +599,29 @@ const struct catalog_stream *catalog_walk_streams(const struct catalog *self, si
     return NULL;
 }
 
-const struct catalog_group *catalog_walk_groups(const struct catalog *self, size_t *cursor,
-                                                const struct catalog_stream **ret_stream)
+static const struct catalog_group *groups_walk(const struct hash64 *table, size_t *cursor,
+                                               const struct catalog_stream **ret_stream)
 {
     const struct group *group;
-    while ((group = (const struct group *) hash64_next(self->groups, cursor)) != NULL) {
+    while ((group = (const struct group *) hash64_next(table, cursor)) != NULL) {
         if (group->of->view.deleted_us == 0) {
             *ret_stream = &group->of->view;
             return &group->view;
         }
     }
     return NULL;
+}
+
+const struct catalog_group *catalog_walk_groups(const struct catalog *self, size_t *cursor,
+                                                const struct catalog_stream **ret_stream)
+{
+    return groups_walk(self->groups, cursor, ret_stream);
+}
+
+const struct catalog_group *catalog_walk_pushes(const struct catalog *self, size_t *cursor,
+                                                const struct catalog_stream **ret_stream)
+{
+    return groups_walk(self->pushes, cursor, ret_stream);
 }
 
 const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self, size_t *cursor)
@@ -605,19 +689,37 @@ const struct catalog_group *catalog_find_group(const struct catalog *self,
 
 static int stream_order(const void *a, const void *b)
 {
-    const struct catalog_stream *one = &(*(struct stream *const *) a)->view;
     const struct catalog_stream *other = &(*(struct stream *const *) b)->view;
-    int order = span_compare(one->namespace_, other->namespace_);
-    return order != 0 ? order : span_compare(one->name, other->name);
+    return stream_compare(*(struct stream *const *) a, other->namespace_, other->name);
 }
 
 static int group_order(const void *a, const void *b)
 {
-    const struct group *one = *(struct group *const *) a;
-    const struct group *other = *(struct group *const *) b;
-    int order = span_compare(one->of->view.namespace_, other->of->view.namespace_);
-    order = order != 0 ? order : span_compare(one->view.stream, other->view.stream);
-    return order != 0 ? order : span_compare(one->view.name, other->view.name);
+    const struct catalog_group *one = *(const struct catalog_group *const *) a;
+    const struct catalog_group *other = *(const struct catalog_group *const *) b;
+    int order = span_compare(one->stream, other->stream);
+    return order != 0 ? order : span_compare(one->name, other->name);
+}
+
+const struct catalog_group **catalog_find_groups(const struct catalog *self, struct span namespace_,
+                                                 struct span name)
+{
+    uint8_t room[NAME_PATH_SIZE_MAX];
+    const struct group *first = hash_get(self->namesakes, name_path(namespace_, name, room));
+    const struct catalog_group **found = MEM_NEW(const struct catalog_group *);
+    size_t count = 0;
+    size_t capacity = 1;
+    for (const struct group *each = first; each != NULL;
+         each = next_namesake(each) != first ? next_namesake(each) : NULL) {
+        /* see stream_find for the size */
+        if (each->of->view.deleted_us == 0 && each->view.name.size == name.size) {
+            found[count++] = &each->view;
+            MEM_GROW(found, count, capacity, 1);
+        }
+    }
+    qsort(found, count, sizeof(struct catalog_group *), group_order);
+    found[count] = NULL;
+    return found;
 }
 
 static void catalog_sort(struct catalog *self)
@@ -633,43 +735,44 @@ static void catalog_sort(struct catalog *self)
         self->sorted_streams[count++] = stream;
     }
     qsort(self->sorted_streams, count, sizeof(struct stream *), stream_order);
-    struct group *group = NULL;
-    cursor = 0;
-    count = 0;
-    self->sorted_groups = MEM_NEW_ARRAY(hash64_count(self->groups), struct group *);
-    while ((group = (struct group *) hash64_next(self->groups, &cursor)) != NULL) {
-        if (group->of->view.deleted_us == 0) {
-            self->sorted_groups[count++] = group;
-        }
-    }
-    self->sorted_group_count = count;
-    qsort(self->sorted_groups, count, sizeof(struct group *), group_order);
+}
+
+/* The sorted stream at this place, if it is in the namespace; else NULL. */
+static struct stream *stream_at(const struct catalog *self, struct span namespace_, size_t at)
+{
+    struct stream *stream = at < hash_count(self->by_path) ? self->sorted_streams[at] : NULL;
+    return stream != NULL && span_equal(stream->view.namespace_, namespace_) ? stream : NULL;
 }
 
 const struct catalog_stream *catalog_next_stream(struct catalog *self, struct span namespace_,
                                                  struct span after, struct span prefix)
 {
     catalog_sort(self);
-    size_t low = 0;
-    size_t high = hash_count(self->by_path);
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        const struct catalog_stream *stream = &self->sorted_streams[middle]->view;
-        int order = span_compare(stream->namespace_, namespace_);
-        if (order < 0 || (order == 0 && (span_compare(stream->name, after) <= 0 ||
-                                         span_compare(stream->name, prefix) < 0))) {
-            low = middle + 1;
-        } else {
-            high = middle;
+    size_t at = stream_place(self, namespace_, span_compare(after, prefix) < 0 ? prefix : after);
+    const struct stream *found = stream_at(self, namespace_, at);
+    if (found != NULL && span_equal(found->view.name, after)) {
+        found = stream_at(self, namespace_, at + 1);
+    }
+    return found != NULL && span_begins_with(found->view.name, prefix) ? &found->view : NULL;
+}
+
+static const struct catalog_group *stream_next_group(struct stream *self, struct span after,
+                                                     struct span prefix)
+{
+    size_t count = self->view.group_count;
+    size_t at = 0;
+    if (self->sorted_groups == NULL && count != 0) {
+        self->sorted_groups = MEM_NEW_ARRAY(count, const struct catalog_group *);
+        for (size_t i = 0; i < count; i++) {
+            self->sorted_groups[i] = &((struct group *) hash_next(self->groups, &at))->view;
         }
+        qsort(self->sorted_groups, count, sizeof(struct catalog_group *), group_order);
     }
-    if (low == hash_count(self->by_path)) {
-        return NULL;
-    }
-    const struct catalog_stream *found = &self->sorted_streams[low]->view;
-    return span_equal(found->namespace_, namespace_) && span_begins_with(found->name, prefix)
-               ? found
-               : NULL;
+    const struct catalog_group **all = self->sorted_groups;
+    SEARCH_SORTED(at, count,
+                  span_compare(all[at]->name, after) <= 0 ||
+                      span_compare(all[at]->name, prefix) < 0);
+    return at < count && span_begins_with(all[at]->name, prefix) ? all[at] : NULL;
 }
 
 const struct catalog_group *catalog_next_group(struct catalog *self, struct span namespace_,
@@ -677,29 +780,14 @@ const struct catalog_group *catalog_next_group(struct catalog *self, struct span
                                                struct span only, struct span prefix)
 {
     catalog_sort(self);
-    size_t low = 0;
-    size_t high = self->sorted_group_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        const struct catalog_group *group = &self->sorted_groups[middle]->view;
-        int home = span_compare(self->sorted_groups[middle]->of->view.namespace_, namespace_);
-        int order = span_compare(group->stream, after_stream);
-        order = order != 0 ? order : span_compare(group->name, after_group);
-        if (home < 0 || (home == 0 && (order <= 0 || span_compare(group->stream, only) < 0))) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    const struct catalog_group *found = NULL;
+    struct stream *stream = NULL;
+    size_t at =
+        stream_place(self, namespace_, span_compare(after_stream, only) < 0 ? only : after_stream);
+    while (found == NULL && (stream = stream_at(self, namespace_, at++)) != NULL &&
+           (only.size == 0 || span_equal(stream->view.name, only))) {
+        bool is_begun = span_equal(stream->view.name, after_stream);
+        found = stream_next_group(stream, is_begun ? after_group : span_of(""), prefix);
     }
-    for (; low < self->sorted_group_count; low++) {
-        const struct catalog_group *group = &self->sorted_groups[low]->view;
-        if (!span_equal(self->sorted_groups[low]->of->view.namespace_, namespace_) ||
-            (only.size != 0 && !span_equal(group->stream, only))) {
-            return NULL;
-        }
-        if (span_begins_with(group->name, prefix)) {
-            return group;
-        }
-    }
-    return NULL;
+    return found;
 }

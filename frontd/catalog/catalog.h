@@ -58,6 +58,11 @@ void catalog_destroy(struct catalog **self);
  * a part of it may be applied, so watch again from revision 0. */
 int catalog_apply(struct catalog *self, struct span changes);
 
+/* Called during catalog_apply when a stream comes or goes. One that changes goes and comes. */
+typedef void catalog_stream_fn(void *ud, const struct catalog_stream *stream, bool has_come);
+/* There is only one listener; NULL: none. */
+void catalog_listen(struct catalog *self, catalog_stream_fn *on_stream, void *ud);
+
 /* raftd has answered the watch. The catalogue is complete when it reaches this revision. */
 void catalog_watched(struct catalog *self, uint64_t revision);
 /* The session to raftd is over: a snapshot that was arriving will start again. */
@@ -78,6 +83,8 @@ const struct rosters *catalog_rosters(const struct catalog *self);
 const struct users *catalog_users(const struct catalog *self);
 /* Increases whenever the users change. */
 uint64_t catalog_users_serial(const struct catalog *self);
+/* Increases whenever a stream comes, changes or goes. */
+uint64_t catalog_streams_serial(const struct catalog *self);
 
 size_t catalog_stream_count(const struct catalog *self);
 size_t catalog_group_count(const struct catalog *self);
@@ -97,6 +104,9 @@ const struct catalog_stream *catalog_walk_streams(const struct catalog *self, si
 /* Iterate in the same way over their groups. *ret_stream is the stream of the group. */
 const struct catalog_group *catalog_walk_groups(const struct catalog *self, size_t *cursor,
                                                 const struct catalog_stream **ret_stream);
+/* The same, only for groups that may be a push, or a push consumer of JetStream. */
+const struct catalog_group *catalog_walk_pushes(const struct catalog *self, size_t *cursor,
+                                                const struct catalog_stream **ret_stream);
 /* Iterate in the same way over the exchanges of all namespaces. */
 const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self, size_t *cursor);
 
@@ -107,6 +117,9 @@ const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, 
 const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name);
+/* The namespace's groups of this name, in order of stream, and then NULL. Free the array. */
+const struct catalog_group **catalog_find_groups(const struct catalog *self, struct span namespace_,
+                                                 struct span name);
 
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self,
                                                      struct span namespace_, struct span name);

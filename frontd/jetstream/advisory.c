@@ -47,7 +47,7 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
                advisory->is_terminated ? "MSG_TERMINATED" : "MAX_DELIVERIES",
                buf_text(&member->key));
     text_append(&text, member, advisory);
-    struct span stream = jet_index_stream(jet, buf_span(&subject));
+    struct span stream = jet_index_stream(jet, buf_span(&subject), false);
     if (stream.size != 0) {
         pb_append_bytes(&body, PUBLISH__STREAM, stream);
         size_t batch = pb_begin(&body, PUBLISH__BATCH);

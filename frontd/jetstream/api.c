@@ -82,6 +82,12 @@ static struct span name_after(const struct jet_call *call, struct span name, str
             catalog_next_group(catalog, namespace_, name.size != 0 ? only : none, name, only, none);
         return group != NULL ? group->name : none;
     }
+    /* if one stream has all these subjects, no other has any */
+    struct span owner = matcher.size != 0 ? jet_index_stream(call->jet, matcher, true) : none;
+    if (owner.size != 0) {
+        stream = catalog_find_stream(catalog, namespace_, owner);
+        return name.size == 0 && stream_is_listed(call->jet, stream, matcher) ? owner : none;
+    }
     while ((stream = catalog_next_stream(catalog, namespace_, name, none)) != NULL &&
            !stream_is_listed(call->jet, stream, matcher)) {
         name = stream->name;

@@ -3,7 +3,6 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
@@ -44,6 +43,30 @@ static struct entry *entry_add(struct hash *table, struct span key, struct span 
     return entry;
 }
 
+static void entry_free(struct entry *entry)
+{
+    buf_release(&entry->key);
+    buf_release(&entry->stream);
+    buf_release(&entry->what);
+    mem_free(entry);
+}
+
+static void entries_remove(struct hash *table, struct span key, struct span stream)
+{
+    struct entry *first = hash_remove(table, key);
+    for (struct entry **link = &first, *entry; (entry = *link) != NULL;) {
+        if (span_equal(buf_span(&entry->stream), stream)) {
+            *link = entry->next;
+            entry_free(entry);
+        } else {
+            link = &entry->next;
+        }
+    }
+    if (first != NULL) {
+        (void) hash_put(table, buf_span(&first->key), first);
+    }
+}
+
 static void table_destroy(struct hash **table)
 {
     size_t cursor = 0;
@@ -51,17 +74,15 @@ static void table_destroy(struct hash **table)
     while ((entry = hash_next(*table, &cursor)) != NULL) {
         for (struct entry *next = NULL; entry != NULL; entry = next) {
             next = entry->next;
-            buf_release(&entry->key);
-            buf_release(&entry->stream);
-            buf_release(&entry->what);
-            mem_free(entry);
+            entry_free(entry);
         }
     }
     hash_destroy(table);
 }
 
-static void stream_add(struct jetstream *self, const struct catalog_stream *stream)
+static void on_stream(void *ud, const struct catalog_stream *stream, bool has_come)
 {
+    struct jetstream *self = ud;
     static const char no_ack[] = "\"no_ack\":true";
     struct span labels = pb_find_bytes(stream->spec, STREAM_SPEC__LABELS);
     bool is_silent =
@@ -80,9 +101,13 @@ static void stream_add(struct jetstream *self, const struct catalog_stream *stre
             }
             fixed.size = (size_t) (word.data + word.size - matcher.data);
         }
-        self->depths |= UINT32_C(1) << depth;
-        entry_add(self->streams, key_of(self, stream->namespace_, fixed), stream->name, matcher)
-            ->is_silent = is_silent;
+        struct span key = key_of(self, stream->namespace_, fixed);
+        if (has_come) {
+            self->depths |= UINT32_C(1) << depth;
+            entry_add(self->streams, key, stream->name, matcher)->is_silent = is_silent;
+        } else {
+            entries_remove(self->streams, key, stream->name);
+        }
     }
 }
 
@@ -128,38 +153,6 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     buf_release(&config.bytes);
 }
 
-/* Add the streams that are newer than all in the index. Returns false if another has changed. */
-static bool streams_add_new(struct jetstream *self)
-{
-    const struct catalog_stream *stream = NULL;
-    uint64_t newest = self->newest_log_group;
-    uint64_t missing = self->streams_sum;
-    self->streams_sum = 0;
-    for (size_t at = 0; (stream = catalog_walk_streams(self->frontd->catalog, &at)) != NULL;) {
-        uint64_t hash = hash_bytes(stream->message, 0);
-        self->streams_sum += hash;
-        self->newest_log_group = max_u64(self->newest_log_group, stream->log_group);
-        if (stream->log_group > newest) {
-            stream_add(self, stream);
-        } else {
-            missing -= hash;
-        }
-    }
-    return missing == 0;
-}
-
-static void streams_update(struct jetstream *self)
-{
-    uint64_t revision = catalog_revision(self->frontd->catalog);
-    while (self->streams_revision != revision && !streams_add_new(self)) {
-        table_destroy(&self->streams);
-        self->streams = hash_new();
-        self->depths = 0;
-        self->streams_sum = self->newest_log_group = 0;
-    }
-    self->streams_revision = revision;
-}
-
 static void pushes_update(struct wheel_timer *timer, void *ud)
 {
     struct jetstream *self = ud;
@@ -174,29 +167,36 @@ static void pushes_update(struct wheel_timer *timer, void *ud)
     }
     self->pushes_revision = catalog_revision(catalog);
     self->pushes = hash_new();
-    while ((group = catalog_walk_groups(catalog, &cursor, &stream)) != NULL) {
+    while ((group = catalog_walk_pushes(catalog, &cursor, &stream)) != NULL) {
         group_add(self, old, stream->namespace_, group);
     }
     table_destroy(&old);
 }
 
-struct span jet_index_stream(struct jet *jet, struct span subject)
+static bool has_open_end(struct span matcher)
 {
+    return matcher.size > 2 && memcmp(matcher.data + matcher.size - 2, ".#", 2) == 0;
+}
+
+struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher)
+{
+    bool is_open = is_matcher && has_open_end(subject);
+    subject.size -= is_open ? 2 : 0;
     struct jetstream *self = jet->shared;
     struct span rest = subject;
     struct span fixed = span_make(subject.data, 0);
-    streams_update(self);
     /* a wildcard must not store replies, or each acknowledgement would be stored */
     uint32_t depths = self->depths & ~(uint32_t) span_begins_with(subject, span_of("_INBOX."));
     for (; depths != 0; depths >>= 1) {
         const struct entry *entry =
             depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
                        : NULL;
-        if (entry != NULL && topic_check(subject) != NULL) {
+        if (entry != NULL && !is_matcher && topic_check(subject) != NULL) {
             break;
         }
         for (; entry != NULL; entry = entry->next) {
-            if (topic_matches(buf_span(&entry->what), subject)) {
+            if (topic_matches(buf_span(&entry->what), subject) &&
+                (!is_open || has_open_end(buf_span(&entry->what)))) {
                 jet->is_silent = entry->is_silent;
                 return buf_span(&entry->stream);
             }
@@ -226,6 +226,7 @@ struct jetstream *jetstream_new(struct frontd *frontd)
     self->frontd = frontd;
     self->streams = hash_new();
     self->pushes = hash_new();
+    catalog_listen(frontd->catalog, on_stream, self); /* it has no streams yet */
     list_init(&self->connections);
     wheel_timer_init(&self->timer, pushes_update, self);
     loop_timer_start(frontd->loop, &self->timer, CHECK_MS);
@@ -236,6 +237,7 @@ void jetstream_destroy(struct jetstream **self)
 {
     if (*self != NULL) {
         wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
+        catalog_listen((*self)->frontd->catalog, NULL, NULL);
         table_destroy(&(*self)->streams);
         table_destroy(&(*self)->pushes);
         buf_release(&(*self)->key);

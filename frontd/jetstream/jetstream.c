@@ -279,7 +279,7 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
 {
     struct span rest = message->subject;
     bool is_api = take_prefix(&rest, "$JS.");
-    struct span stream = is_api ? rest : jet_index_stream(self, rest);
+    struct span stream = is_api ? rest : jet_index_stream(self, rest, false);
     if (stream.size == 0) {
         return JET_NONE;
     }
@@ -301,7 +301,7 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
 
 bool jet_stores(struct jet *self, struct span subject)
 {
-    return jet_index_stream(self, subject).size != 0;
+    return jet_index_stream(self, subject, false).size != 0;
 }
 
 void jet_interest(struct jet *self, struct span subject)

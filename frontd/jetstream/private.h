@@ -48,13 +48,10 @@ struct jetstream {
     struct list connections; /* struct jet */
     struct wheel_timer timer;
     /* The index. Its keys are a namespace, a space, and a subject. */
-    uint64_t streams_revision;
-    uint64_t streams_sum; /* of the hashes of the streams in the index */
-    uint64_t newest_log_group;
     uint64_t pushes_revision;
     struct hash *streams; /* by the words before the first wildcard */
     struct hash *pushes;  /* by deliver_subject */
-    uint32_t depths;      /* a bit for each number of such words that occurs */
+    uint32_t depths;      /* a bit for each number of such words that has occurred */
     struct buf key;
 };
 
@@ -164,8 +161,8 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
                                            struct span name);
 
 /* --- index.c --- */
-/* The name of the stream that stores this subject; empty: none. */
-struct span jet_index_stream(struct jet *jet, struct span subject);
+/* The name of the stream that stores this subject, or all of a valid matcher; empty: none. */
+struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher);
 /* Attach the push consumers that deliver to this subject. */
 void jet_index_attach(struct jet *jet, struct span subject);
 

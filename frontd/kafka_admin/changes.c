@@ -238,7 +238,7 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
                          enum access_verb verb)
 {
     struct changes *all = call->state = KAFKA_NEW(call, 1, struct changes);
-    int64_t room = ADMIN_PARTITIONS_MAX;
+    int64_t room = KAFKA_ITEMS_MAX;
     KAFKA_READ(&call->in, GET(ARRAY, &all->count));
     all->items = KAFKA_NEW(call, all->count, struct change);
     all->write = write;
@@ -390,7 +390,7 @@ void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, i
 {
     struct changes *all = KAFKA_NEW(call, 1, struct changes);
     int64_t partitions = (int64_t) call->frontd->settings->kafka_partitions;
-    int64_t room = ADMIN_PARTITIONS_MAX;
+    int64_t room = KAFKA_ITEMS_MAX;
     *all = (struct changes){
         .count = count, .end = wanted_end, .wanted = topics, .state = call->state, .next = next};
     all->items = KAFKA_NEW(call, count, struct change);

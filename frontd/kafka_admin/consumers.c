@@ -157,7 +157,8 @@ static int heartbeat_apply(struct kafka_call *call, struct heartbeat *self,
                           : NULL);
     }
     bool has_names = join->protocols[JOIN_WANTED].bytes.data != NULL;
-    uint64_t revision = catalog_revision(call->frontd->catalog);
+    const struct catalog *catalog = call->frontd->catalog;
+    uint64_t revision = 1 + catalog_streams_serial(catalog) + catalog_users_serial(catalog);
     bool looks = known == NULL || known->revision != revision || has_names ||
                  join->protocols[JOIN_WANTED].name.data != NULL;
     join->instance = known != NULL ? known->join.instance : self->who.instance;

@@ -79,7 +79,7 @@ struct kafka_member {
     bool knows_epoch;
     bool is_confirmed;        /* it has named exactly its assignment */
     uint64_t revoke_until_ms; /* 0: it need not give up anything */
-    uint64_t revision;        /* of the catalogue in which its topics were looked up */
+    uint64_t revision;        /* of streams and users when its topics were looked up; 0: never */
     size_t load;              /* its targets, while they are chosen */
 };
 

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -13,6 +14,8 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
+
+enum { LOOKS_MAX = 1000000 }; /* then a user with rules sees groups only after their first commit */
 
 /* --- coordinators and rights --- */
 
@@ -95,16 +98,25 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                : error;
 }
 
-/* May the user do this with the group in at least one stream? Looks at *room streams at most. */
+/* May the user do this with the group in at least one stream? Counts the streams in *looks. */
 static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, struct span native,
-                          size_t *room)
+                          size_t *looks)
 {
     const struct catalog_stream *stream = NULL;
     size_t cursor = 0;
     bool may = admin_may(call, verb, span_of("#"), native);
-    while (!may && call->session->who.rules != NULL && *room != 0 &&
+    if (may || call->session->who.rules == NULL) {
+        return may;
+    }
+    const struct catalog_group **likely =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+    for (size_t i = 0; !may && likely[i] != NULL; i++) {
+        may = admin_may(call, verb, likely[i]->stream, native);
+    }
+    mem_free(likely);
+    while (!may && *looks < LOOKS_MAX &&
            (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
-        --*room;
+        ++*looks;
         may = span_equal(stream->namespace_, call->session->namespace_) &&
               admin_may(call, verb, stream->name, native);
     }
@@ -114,9 +126,9 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
 int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
-    size_t room = SIZE_MAX;
+    size_t looks = 0;
     int error = groups_check_caller(call, who, &native);
-    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &room)) {
+    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
         const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
         audit_denial(call->session, &wish, "the user may consume no stream in this group");
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
@@ -161,20 +173,57 @@ void admin_find_coordinator(struct kafka_call *call)
 
 /* --- ListGroups and DescribeGroups --- */
 
-static struct known_group *known_add(struct kafka_call *call, struct hash *known,
-                                     struct span native)
+/* In order of stream, so that the partitions of a topic follow each other. */
+static void positions_find(struct kafka_call *call, struct known_group *self, bool needs_one)
 {
-    struct known_group *group = hash_get(known, native);
+    const struct catalog_group **all =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, self->name);
+    for (size_t i = 0; all[i] != NULL && !(needs_one && self->positions.first != NULL); i++) {
+        struct span topic;
+        const struct catalog_stream *stream = NULL;
+        int64_t index = kafka_partition_of(all[i]->stream, &topic);
+        if (!pushes_is_in_spec(all[i]->spec) &&
+            (admin_may(call, ACCESS_CONSUME, all[i]->stream, self->name) ||
+             admin_may(call, ACCESS_MANAGE, all[i]->stream, self->name)) &&
+            kafka_find_partition(call, topic, index, &stream) == KAFKA_OK) {
+            (void) partitions_add(call, &self->positions, kafka_keep(call, topic), index);
+        }
+    }
+    mem_free(all);
+}
+
+/* Returns NULL if the user may use no such group. */
+static struct known_group *known_find(struct kafka_call *call, struct known_groups *known,
+                                      struct span name, struct span native)
+{
+    const struct kafka_group *members = coordinator_find(admin_coordinator(call), name);
+    struct known_group *group = hash_get(known->by_native, native);
     if (group == NULL) {
         group = KAFKA_NEW(call, 1, struct known_group);
-        group->name = kafka_keep(call, native);
-        (void) hash_put(known, group->name, group);
+        group->name = native;
+        (void) hash_put(known->by_native, native, group);
+        positions_find(call, group, known->needs_one_position);
+        group->is_usable =
+            group->positions.first != NULL ||
+            (members != NULL && (may_somewhere(call, ACCESS_CONSUME, native, &known->looks) ||
+                                 may_somewhere(call, ACCESS_MANAGE, native, &known->looks)));
+    }
+    group->members = members;
+    return group->is_usable ? group : NULL;
+}
+
+const struct known_group *groups_take(struct kafka_call *call, struct known_groups *known,
+                                      struct span name, struct span native)
+{
+    struct known_group *group = known_find(call, known, name, native);
+    if (group != NULL) {
+        group->is_usable = false;
     }
     return group;
 }
 
 /* Load the groups of this broker whose members have not come here yet, and forget those whose
- * roster is gone. So groups_check frees no group of this broker later in the same step. */
+ * roster is gone. */
 static void rosters_take(struct kafka_call *call)
 {
     const struct hash *rosters = catalog_rosters(call->frontd->catalog)->by_key;
@@ -194,41 +243,26 @@ static void rosters_take(struct kafka_call *call)
     }
 }
 
-struct hash *groups_known(struct kafka_call *call)
+/* Returns a table of struct known_group, with all groups of the namespace. */
+static struct hash *known_find_all(struct kafka_call *call)
 {
-    struct catalog *catalog = call->frontd->catalog;
-    const struct coordinator *coordinator = admin_coordinator(call);
-    const struct span all = {0};
-    struct hash *known = hash_new();
+    struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
+    const struct kafka_group *live = NULL;
+    const struct catalog_group *stored = NULL;
+    const struct catalog_stream *stream = NULL;
     rosters_take(call);
-    /* in order of stream, so that the partitions of a topic follow each other */
-    for (const struct catalog_group *group =
-             catalog_next_group(catalog, call->session->namespace_, all, all, all, all);
-         group != NULL; group = catalog_next_group(catalog, call->session->namespace_,
-                                                   group->stream, group->name, all, all)) {
-        if (!pushes_is_in_spec(group->spec) &&
-            (admin_may(call, ACCESS_CONSUME, group->stream, group->name) ||
-             admin_may(call, ACCESS_MANAGE, group->stream, group->name))) {
-            struct span topic;
-            const struct catalog_stream *stream = NULL;
-            int64_t index = kafka_partition_of(kafka_keep(call, group->stream), &topic);
-            if (kafka_find_partition(call, topic, index, &stream) == KAFKA_OK) {
-                (void) partitions_add(call, &known_add(call, known, group->name)->positions, topic,
-                                      index);
-            }
+    for (size_t at = 0; (live = coordinator_walk(admin_coordinator(call), &at)) != NULL;) {
+        struct span name = buf_span(&live->name);
+        (void) known_find(call, &known, name, native_name(call, name));
+    }
+    for (size_t at = 0;
+         (stored = catalog_walk_groups(call->frontd->catalog, &at, &stream)) != NULL;) {
+        if (span_equal(stream->namespace_, call->session->namespace_) &&
+            hash_get(known.by_native, stored->name) == NULL) {
+            (void) known_find(call, &known, span_of(""), stored->name);
         }
     }
-    size_t cursor = 0;
-    size_t room = 1000000; /* then a user with rules sees groups only after their first commit */
-    for (const struct kafka_group *group;
-         (group = coordinator_walk(coordinator, &cursor)) != NULL;) {
-        struct span native = native_name(call, buf_span(&group->name));
-        if (hash_get(known, native) != NULL || may_somewhere(call, ACCESS_CONSUME, native, &room) ||
-            may_somewhere(call, ACCESS_MANAGE, native, &room)) {
-            known_add(call, known, native)->members = group;
-        }
-    }
-    return known;
+    return known.by_native;
 }
 
 static const char *state_of(const struct known_group *group)
@@ -272,7 +306,7 @@ void admin_list_groups(struct kafka_call *call)
     int error = catalog_is_known(call->frontd->catalog) ? 0 : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1),
                 PUT(I16, admin_has_rights(call) ? error : KAFKA_CLUSTER_AUTHORIZATION_FAILED));
-    struct hash *known = groups_known(call);
+    struct hash *known = known_find_all(call);
     size_t begin = kafka_begin_array(&call->out);
     size_t cursor = 0;
     int64_t count = 0;
@@ -284,7 +318,7 @@ void admin_list_groups(struct kafka_call *call)
         const char *state = is_classic ? state_of(group) : consumers_state(group->members);
         const char *type = is_classic ? "classic" : "consumer";
         struct kafka_in filter = filters;
-        if (filter_has(&filter, 4, state) && filter_has(&filter, 5, type) &&
+        if (group->is_usable && filter_has(&filter, 4, state) && filter_has(&filter, 5, type) &&
             coordinator_of(call, name)->is_self) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, type_of(group)),
                         PUT_BYTES(STRING, span_of(state), .since = 4),
@@ -330,7 +364,7 @@ static void describe(struct kafka_call *call, bool is_classic)
         KAFKA_READ(&ahead, SKIP(STRING));
     }
     KAFKA_READ(&ahead, GET(I8, &wants_operations, .since = is_classic ? 4 : 0));
-    struct hash *known = groups_known(call);
+    struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = is_classic), PUT(ARRAY, count));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         struct span name = {0};
@@ -338,7 +372,9 @@ static void describe(struct kafka_call *call, bool is_classic)
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
         int error = groups_check(call, name, &native);
         error = call->out.bytes.size > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST : error;
-        const struct known_group *group = error == 0 ? hash_get(known, native) : NULL;
+        const struct known_group *group = error != 0   ? NULL
+                                          : is_classic ? known_find(call, &known, name, native)
+                                                       : groups_take(call, &known, name, native);
         bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
         if (is_classic) {
             KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
@@ -347,7 +383,6 @@ static void describe(struct kafka_call *call, bool is_classic)
             members_write(&call->out, group != NULL ? group->members : NULL);
         } else {
             consumers_describe(call, name, group != NULL ? group->members : NULL, error);
-            (void) hash_remove(known, native); /* it is costly: once in a request */
         }
         /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
         int64_t operations = wants_operations || call->in.version == 3
@@ -355,7 +390,7 @@ static void describe(struct kafka_call *call, bool is_classic)
                                  : OPERATIONS_NOT_ASKED;
         KAFKA_WRITE(&call->out, PUT(I32, operations, .since = is_classic ? 3 : 0), PUT_TAGS());
     }
-    hash_destroy(&known);
+    hash_destroy(&known.by_native);
     kafka_reply(call);
 }
 
@@ -437,20 +472,21 @@ void admin_delete_groups(struct kafka_call *call)
     struct deletions *all = call->state = KAFKA_NEW(call, 1, struct deletions);
     KAFKA_READ(&call->in, GET(ARRAY, &all->count));
     all->items = KAFKA_NEW(call, all->count, struct deletion);
-    struct hash *known = groups_known(call);
+    struct known_groups known = {.by_native = hash_new()};
     for (int64_t i = 0; i < all->count; i++) {
         struct deletion *deletion = &all->items[i];
         struct span native;
         KAFKA_READ(&call->in, GET_BYTES(STRING, &deletion->name));
         deletion->error = groups_check(call, deletion->name, &native);
-        deletion->group = hash_remove(known, native);
+        deletion->group =
+            deletion->error == 0 ? groups_take(call, &known, deletion->name, native) : NULL;
         if (deletion->error == 0 && deletion->group == NULL) {
             deletion->error = KAFKA_GROUP_ID_NOT_FOUND;
         } else if (deletion->error == 0 && deletion->group->members != NULL) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;
         }
     }
-    hash_destroy(&known);
+    hash_destroy(&known.by_native);
     deletions_ask(call, RAILGUN__FRAME__BODY_DESCRIBE, deletion_look);
     kafka_then(call, deletions_apply);
 }
@@ -519,9 +555,9 @@ void admin_offset_delete(struct kafka_call *call)
     KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
     (void) partitions_read(call, list, NULL);
     int error = groups_check(call, name, &native);
-    struct hash *known = groups_known(call);
-    const struct known_group *group = hash_get(known, native);
-    hash_destroy(&known);
+    struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
+    const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
+    hash_destroy(&known.by_native);
     error = error == 0 && group == NULL ? KAFKA_GROUP_ID_NOT_FOUND : error;
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT(I32, 0));
     list->first = error == 0 ? list->first : NULL;

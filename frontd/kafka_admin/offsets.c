@@ -445,8 +445,8 @@ static void fetch_begin(struct kafka_call *call)
 {
     struct fetched_group *first = NULL;
     struct fetched_group **link = &first;
-    struct hash *known = NULL;
-    size_t room = ADMIN_PARTITIONS_MAX;
+    struct known_groups known = {.by_native = hash_new()};
+    size_t room = KAFKA_ITEMS_MAX;
     int64_t count = 1;
     KAFKA_READ(&call->in, GET(ARRAY, &count, .since = 8));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
@@ -467,15 +467,12 @@ static void fetch_begin(struct kafka_call *call)
         if (wants_all && group->error == 0 && !call->is_catalog_confirmed) {
             group->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
         } else if (wants_all && group->error == 0) {
-            known = known != NULL ? known : groups_known(call);
-            const struct known_group *found = hash_remove(known, native);
+            const struct known_group *found = groups_take(call, &known, group->name, native);
             group->list = found != NULL ? found->positions : group->list;
         }
         fetch_ask(call, group, native, &room);
     }
-    if (known != NULL) {
-        hash_destroy(&known);
-    }
+    hash_destroy(&known.by_native);
     call->state = first;
     kafka_then(call, fetch_reply);
 }

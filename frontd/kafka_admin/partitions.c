@@ -30,7 +30,6 @@ bool partitions_read(struct kafka_call *call, struct partitions *self, partition
         struct span topic = {0};
         int64_t count = 0;
         KAFKA_READ(in, GET_BYTES(STRING, &topic), GET(ARRAY, &count));
-        in->is_bad |= in->items > ADMIN_PARTITIONS_MAX;
         for (int64_t j = 0; j < count && !in->is_bad; j++) {
             int64_t index = 0;
             KAFKA_READ(in, GET(I32, &index));

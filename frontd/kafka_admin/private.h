@@ -6,7 +6,6 @@
 #include "frontd/kafka_admin/handover.h"
 
 enum {
-    ADMIN_PARTITIONS_MAX = 20000, /* that one request may be about */
     ADMIN_REPLY_BYTES = 32 << 20, /* further items of a larger reply get an error */
     OPERATIONS_NOT_ASKED = INT32_MIN,
 };
@@ -66,10 +65,19 @@ struct known_group {
     struct span name;                  /* the native one */
     const struct kafka_group *members; /* NULL: it has none */
     struct partitions positions;       /* those that the user may use */
+    bool is_usable;                    /* by this user, and it is not taken yet */
 };
-/* The groups of the namespace that the user may use, by their native names. Destroy the table in
- * this turn; its values are freed with the call. */
-struct hash *groups_known(struct kafka_call *call);
+/* The groups that one step of a request has looked up. Destroy the table in that step; its values
+ * are freed with the call. */
+struct known_groups {
+    struct hash *by_native;
+    size_t looks;            /* at streams, for the user's rights */
+    bool needs_one_position; /* and not all */
+};
+/* Call it after groups_check. Returns NULL if the user may use no such group, or if it was taken
+ * before: a short request could name a large group again and again. */
+const struct known_group *groups_take(struct kafka_call *call, struct known_groups *known,
+                                      struct span name, struct span native);
 /* Can this broker answer about the group? Returns an error, or 0 and the native name. */
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native);
 /* Call `next`, now or later, when this broker can tell whether the caller is a member. */

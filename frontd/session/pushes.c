@@ -280,7 +280,7 @@ static void entries_append(const struct frontd *frontd, uint64_t after, struct b
     size_t capacity = 0;
     size_t listed = 0;
     for (size_t at = 0;
-         (one.group = catalog_walk_groups(frontd->catalog, &at, &one.stream)) != NULL;) {
+         (one.group = catalog_walk_pushes(frontd->catalog, &at, &one.stream)) != NULL;) {
         if (one.group->group_id > after && push_of(one.group).size != 0) {
             MEM_GROW(all, count, capacity, 16);
             all[count++] = one;
