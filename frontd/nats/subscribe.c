@@ -5,15 +5,16 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 
 enum {
-    OUT_BYTES = 32 << 10,   /* written to the connection at once */
-    COPIED_BYTES_MAX = 512, /* a larger payload is not collected first */
-    LINE_OVERHEAD = 64,     /* the operation, spaces and sizes */
+    OUT_BYTES = 96 << 10,    /* written to the connection at once */
+    COPIED_BYTES_MAX = 4000, /* a larger payload is not collected, and more output not copied */
+    LINE_OVERHEAD = 64,      /* the operation, spaces and sizes */
     SID_SIZE_MAX = 255,
 };
 
@@ -243,9 +244,21 @@ static uint8_t *put_size(uint8_t *at, size_t size)
 static void write_out(struct nats_client *self, struct span tail)
 {
     struct buf *out = &self->nats->out;
+    if (out->size > COPIED_BYTES_MAX) {
+        out->data =
+            mem_resize(out->data, out->size, 1); /* the connection counts only the content */
+        out->capacity = out->size;
+        struct slice whole = {payload_wrap(out->data, out->size, mem_free, out->data),
+                              buf_span(out)};
+        if (whole.owner != NULL) {
+            *out = (struct buf){0};
+            conn_send(self->gateway.conn, NULL, 0, &whole);
+            slice_release(&whole);
+        }
+    }
     const struct span parts[] = {buf_span(out), tail};
-    if (out->size != 0) {
-        conn_send(self->gateway.conn, parts, tail.size != 0 ? 2 : 1, NULL);
+    if (out->size + tail.size != 0) {
+        conn_send(self->gateway.conn, parts, 2, NULL);
     }
     buf_reset(out);
 }
@@ -301,6 +314,7 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
     struct es_message native;
     uint8_t room[TOPIC_SIZE_MAX];
     limits.message_bytes_max = UINT64_MAX;
+    (void) buf_reserve(&self->nats->out, min_u64(messages.size * 2, OUT_BYTES));
     while (!one->is_ended && es_next(&messages, &limits, &native) == 1) {
         struct nats_message message = {native.topic, native.reply_to, {0}, native.payload};
         if (topic_is_inbox(native.topic)) {
