@@ -441,5 +441,11 @@ def test_a_newer_client_gets_the_versions_and_nonsense_ends_the_connection(node:
     assert client.input.read() == b""
 
 
+def test_offsets_can_be_fetched_for_100000_topics_and_partitions(node: Node) -> None:
+    client = Client(node)
+    client.send_bytes(9, 1, struct.pack(">hcihci", 1, b"g", 1, 1, b"?", 99_999) + bytes(4 * 99_999))
+    assert len(client.receive_bytes()) == 11 + 16 * 99_999
+
+
 if __name__ == "__main__":
     main(globals(), "--kafka-port", "0")

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 from gateway_node import PATIENCE, Node, main, node_command, wait_for
 from jetstream_peer import SECOND, Peer
-from nats_test import Raw
+from nats_test import Raw, check_a_shared_inbox
 
 
 def count_messages(members: list[Raw], total: int) -> list[int]:
@@ -143,6 +143,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in nodes))
         first.adminctl("cluster", "status", "--wait")
         wait_for(lambda: has_certificate_for(first, "127.0.0.3"))  # nats.py checks for that
+        check_a_shared_inbox(first, nodes[1])
         check_requests_cross_nodes(nodes[1], nodes[2])
         check_a_queue_group_spreads_over_all_nodes(nodes)
         check_a_new_stream_takes_messages_on_another_node(first, nodes[1])

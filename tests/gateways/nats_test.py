@@ -147,6 +147,46 @@ def test_an_inbox_gives_each_subscription_only_its_subjects(node: Node) -> None:
     )
 
 
+def check_a_shared_inbox(near: Node, far: Node) -> None:
+    """Each message is passed only to the subscriptions that want it."""
+
+    def delivered() -> int:
+        return int(re.findall(r'"delivered": ?(\d+)', far.adminctl("es", "info", "-o", "json"))[0])
+
+    client = Raw(far)
+    ends = [*(f"app.{i}.*" for i in range(100)), "app.7.x", "app.>", ">"]
+    assert client.ask("".join(f"SUB _INBOX.all.{e} {i}\r\n" for i, e in enumerate(ends))) == ""
+    before = delivered()
+    assert Raw(near).ask("PUB _INBOX.all.app.7.x 0\r\n\r\nPUB _INBOX.all.app.8.y 0\r\n\r\n") == ""
+    sids = [int((client.line() + client.line()).split()[2]) for _ in range(7)]
+    assert sorted(sids) == [7, 8, 100, 101, 101, 102, 102]
+    assert delivered() - before == 7
+
+
+def test_a_reply_does_not_visit_all_clients_with_its_inbox_prefix(node: Node) -> None:
+    check_a_shared_inbox(node, node)
+
+
+def test_streams_are_found_by_subject_while_they_change(node: Node) -> None:
+    client = Raw(node)
+
+    def put(how: str, name: str, subject: str) -> None:
+        config = {"name": name, "subjects": [subject]}
+        assert "error" not in client.request(f"$JS.API.STREAM.{how}.{name}", config)
+
+    def find(subject: str) -> str:
+        return "".join(client.request("$JS.API.STREAM.NAMES", {"subject": subject})["streams"])
+
+    put("CREATE", "A", "by.*")
+    put("CREATE", "B", "by.*.>")
+    assert [find(f"by.{end}") for end in ("x", "*", "x.>", ">")] == ["A", "A", "B", "AB"]
+    put("UPDATE", "A", "to.*")
+    assert [find(each) for each in ("by.x", "by.x.y", "to.x")] == ["", "B", "A"]
+    client.request("$JS.API.STREAM.DELETE.B")
+    put("UPDATE", "A", "by.x.y")
+    assert client.request("by.x.y")["stream"] == "A"
+
+
 def test_no_echo_leaves_out_own_messages(node: Node) -> None:
     quiet, other = Raw(node, echo=False), Raw(node)
     assert other.ask("SUB e g 1\r\n") == ""

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/pb.h"
 
@@ -479,6 +480,54 @@ TEST(catalog_hides_a_deleted_stream_and_shows_it_again)
     apply(catalog, &changes);
     ck_assert_ptr_null(find(catalog, "a"));
     ck_assert_ptr_nonnull(catalog_find_deleted(catalog, home(), span_of("b")));
+    catalog_destroy(&catalog);
+    buf_release(&changes.bytes);
+}
+
+/* The streams that have the group "g", by the index and by the sorted list. One letter each. */
+static void expect_streams_of_g(struct catalog *catalog, const char *letters)
+{
+    const struct span none = span_of("");
+    const struct span name = span_of("g");
+    const struct catalog_group **found = catalog_find_groups(catalog, home(), name);
+    const struct catalog_group *listed =
+        catalog_next_group(catalog, home(), none, none, none, name);
+    size_t i = 0;
+    for (; found[i] != NULL; i++) {
+        ck_assert_int_eq(found[i]->stream.data[0], letters[i]);
+        ck_assert_ptr_eq(listed, found[i]);
+        listed = catalog_next_group(catalog, home(), found[i]->stream, name, none, name);
+    }
+    ck_assert(letters[i] == '\0' && listed == NULL);
+    mem_free(found);
+}
+
+TEST(catalog_finds_the_groups_of_a_name_while_streams_and_groups_change)
+{
+    struct catalog *catalog = catalog_new();
+    struct changes changes = {{0}};
+    changes_begin(&changes, 1, false, false);
+    changes_stream(&changes, "c", 1);
+    changes_stream_in(&changes, "games", "b", 2);
+    changes_stream(&changes, "a", 3);
+    for (uint64_t i = 1; i <= 3; i++) {
+        changes_group(&changes, "f", 10 + i, i);
+        changes_group(&changes, "g", i, i);
+    }
+    apply(catalog, &changes);
+    expect_streams_of_g(catalog, "ac");
+    changes_begin(&changes, 2, false, false);
+    changes_stream(&changes, "b", 4);
+    changes_group(&changes, "g", 4, 4);
+    changes_stream(&changes, "c", 1);
+    changes_group(&changes, "g", 5, 3);
+    apply(catalog, &changes);
+    expect_streams_of_g(catalog, "abc");
+    changes_begin(&changes, 3, false, false);
+    changes_stream(&changes, "b", 6);
+    pb_append_varint(&changes.bytes, 7, 5);
+    apply(catalog, &changes);
+    expect_streams_of_g(catalog, "c");
     catalog_destroy(&catalog);
     buf_release(&changes.bytes);
 }
