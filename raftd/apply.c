@@ -87,7 +87,7 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
     }
     reconciler_on_change(self->reconciler, change);
     if (self->reaper != NULL && change->kind == CATALOG_STREAM_DELETED) {
-        reaper_look(self->reaper);
+        reaper_expect(self->reaper, change->stream->spec.numbers[SPEC_STREAM_DELETE_GRACE]);
     }
     if (self->membership != NULL && change->kind == CATALOG_MODE_CHANGED) {
         level_enforce(self, self->parts.log);

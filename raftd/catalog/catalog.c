@@ -212,7 +212,8 @@ const char *catalog_streams_problem(const struct catalog *self,
         return "no more streams can be created: there are 100,000, deleted ones included" FREE_NOW;
     }
     const Railgun__Quota *quota = quota_of(self, request);
-    if (quota == NULL || quota->streams == 0) {
+    if (quota == NULL || quota->streams == 0 ||
+        hash64_count(self->streams_by_group) < quota->streams) {
         return NULL;
     }
     uint64_t count = 0;
@@ -233,7 +234,7 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
         return "there are 100,000 groups, those of deleted streams included" FREE_NOW;
     }
     const Railgun__Quota *quota = quota_of(self, request);
-    if (quota == NULL || quota->groups == 0) {
+    if (quota == NULL || quota->groups == 0 || hash64_count(self->groups_by_id) < quota->groups) {
         return NULL;
     }
     uint64_t count = 0;

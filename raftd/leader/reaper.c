@@ -73,3 +73,10 @@ void reaper_look(struct reaper *self)
 {
     loop_timer_start(self->loop, &self->timer, 0);
 }
+
+void reaper_expect(struct reaper *self, uint64_t grace_ms)
+{
+    if (grace_ms < REAPER_WAIT_MAX_MS || !wheel_timer_is_running(&self->timer)) {
+        reaper_look(self);
+    }
+}

@@ -13,5 +13,7 @@ void reaper_destroy(struct reaper **self); /* accepts NULL */
 /* Call this after streams were deleted, undeleted or removed. The time of the next removal may have
  * changed. */
 void reaper_look(struct reaper *self);
+/* The same for one deleted stream, whose grace period begins now. */
+void reaper_expect(struct reaper *self, uint64_t grace_ms);
 
 #endif
