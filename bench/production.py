@@ -31,16 +31,16 @@ TIMES = {"p50 at half of that rate": "half_p50", "p99.9 at half of that rate": "
          "p99.9 at 1,000 records a second": "common_p999", "one publish": "single"}
 
 
-def median_us(action: Callable[[], object]) -> float:
+def time_us(action: Callable[[], object], part: float) -> float:
     def once() -> float:
         began = time.monotonic()
         action()
         return (time.monotonic() - began) * 1e6
-    return statistics.median(once() for _ in range(200))
+    return sorted(once() for _ in range(200))[int(200 * part)]
 
 
-def probe() -> Run:
-    """Measures the network and the disk without a server."""
+def probe(part: float = 0.5) -> Run:
+    """Measures the network and the disk without a server. `part` is the percentile."""
     def send() -> None:
         for _ in range(200):
             near.sendall(block)
@@ -52,8 +52,8 @@ def probe() -> Run:
             os.pwrite(file.fileno(), bytes(1024), 0)
             os.fdatasync(file.fileno())
 
-        run = {"sync": median_us(sync), "trip": median_us(
-            lambda: (near.send(b"x"), far.send(far.recv(1)), near.recv(1)))}
+        run = {"sync": time_us(sync, part), "trip": time_us(
+            lambda: (near.send(b"x"), far.send(far.recv(1)), near.recv(1)), part)}
         block = bytes(10**6)
         threading.Thread(target=send, daemon=True).start()
         began = time.monotonic()
@@ -129,7 +129,8 @@ def on_three_nodes(settings: Settings) -> Section:
     if peer_programs.attempt([settings.tool("delays"), "0", "0", "true"]) is None:
         return Section("Skipped: the delays need root, NFQUEUE, and Linux 5.19 or later.\n\n")
     rabbitmq = "" if settings.against else peer_programs.rabbitmq_folder()
-    # A trial shows what the machine adds to the delays.
+    # A trial shows what the machine adds to the delays. Only its fast cases count, or a busy moment
+    # would shorten the delays of the whole run.
     trial = json.loads(output_of(command(GOAL_US / 2, GOAL_US)))
     words = [*command(GOAL_US - trial["trip"] / 2, 2 * GOAL_US - trial["sync"]),
              json.dumps(dataclasses.asdict(settings)), rabbitmq]
@@ -155,4 +156,4 @@ def on_three_nodes(settings: Settings) -> Section:
 if __name__ == "__main__":
     exit_on_signals()
     print(json.dumps(with_delays(Settings(**json.loads(sys.argv[1])), sys.argv[2])
-                     if sys.argv[1:] else probe()))
+                     if sys.argv[1:] else probe(0.1)))
