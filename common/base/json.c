@@ -84,7 +84,7 @@ void json_unsigned(struct buf *out, uint64_t number)
 void json_string(struct buf *out, struct span text)
 {
     buf_append_byte(out, '"');
-    for (;;) {
+    while (text.size != 0) {
         size_t plain = plain_size(text);
         buf_append(out, span_make(text.data, plain));
         text = span_make(text.data + plain, text.size - plain);

@@ -152,7 +152,7 @@ TEST(a_torn_tail_is_cut_and_kept_in_trash)
 TEST(the_written_end_is_what_recovery_has_found_until_something_is_written)
 {
     const char *dir = test_folder();
-    uint8_t zeros[200] = {0};
+    uint8_t zeros[400] = {0}; /* also for the mark of a writer that was idle */
     make_ten(dir);
     struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
     uint64_t original = journal_written_upto(journal);
