@@ -19,6 +19,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->groups_by_id = hash64_new();
     self->exchanges = hash_new();
     self->endpoints = hash_new();
+    self->hints = mem_new(HINT_BITS / 8);
     self->rosters.by_key = hash_new();
     self->users = users_new();
     self->mode.level = CLUSTER_LEVEL_OLDEST;
@@ -60,6 +61,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->streams_by_group);
     hash_destroy(&catalog->streams);
     mem_free(catalog->nodes);
+    mem_free(catalog->hints);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     MEM_FREE(*self);
@@ -252,7 +254,8 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
 {
     struct span subjects = span_of(spec_text(spec, SPEC_STREAM_SUBJECTS));
     const struct catalog_stream *other;
-    for (size_t at = 0; subjects.size != 0 && (other = hash_next(self->streams, &at)) != NULL;) {
+    bool may_overlap = hints_meet_subjects(self, namespace_, spec, false);
+    for (size_t at = 0; may_overlap && (other = hash_next(self->streams, &at)) != NULL;) {
         if (other != stream && span_equal(catalog_stream_namespace(other), namespace_) &&
             subjects_overlap(subjects, span_of(spec_text(&other->spec, SPEC_STREAM_SUBJECTS)))) {
             return "subjects: they overlap with those of another stream";
@@ -315,6 +318,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
 
 void catalog_tell(const struct catalog *self, const struct catalog_change *change)
 {
+    hints_add(self, change->stream, change->group);
     if (self->on_change != NULL) {
         self->on_change(self->ud, change);
     }
@@ -327,6 +331,7 @@ void catalog_add_stream(struct catalog *self, struct catalog_stream *stream)
         old = hash_put(self->streams, span_of(stream->key), stream);
         INVARIANT(old == NULL);
     }
+    hints_add(self, stream, NULL);
     old = hash64_put(self->streams_by_group, stream->log_group, stream);
     INVARIANT(old == NULL);
 }
@@ -338,6 +343,7 @@ void catalog_add_group(struct catalog *self, struct catalog_group *group)
         old = hash_put(self->groups, span_of(group->key), group);
         INVARIANT(old == NULL);
     }
+    hints_add(self, NULL, group);
     old = hash64_put(self->groups_by_id, group->id, group);
     INVARIANT(old == NULL);
 }

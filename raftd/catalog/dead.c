@@ -11,9 +11,7 @@
 
 static struct span dlq_name(const struct spec *spec)
 {
-    unsigned count;
-    const char *name = spec->texts[spec_fields(SPEC_GROUP, &count)[SPEC_GROUP_DLQ_STREAM].slot];
-    return name != NULL ? span_of(name) : (struct span){0};
+    return span_of(spec_text(spec, SPEC_GROUP_DLQ_STREAM));
 }
 
 /* Do groups of other streams send their dead letters to this stream? Such groups are always in the
@@ -22,7 +20,8 @@ static bool is_dead_letter_stream(const struct catalog *self, struct span namesp
                                   struct span name)
 {
     const struct catalog_group *group;
-    for (size_t cursor = 0; (group = catalog_next_group(self, &cursor)) != NULL;) {
+    bool may_be = hints_have(self, HINT_DEAD_LETTERS, namespace_, name);
+    for (size_t cursor = 0; may_be && (group = catalog_next_group(self, &cursor)) != NULL;) {
         if (group->stream->deleted_us == 0 && span_equal(dlq_name(&group->spec), name) &&
             span_equal(catalog_stream_namespace(group->stream), namespace_)) {
             return true;

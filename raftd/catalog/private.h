@@ -15,6 +15,7 @@ struct catalog {
     struct hash64 *groups_by_id;     /* all groups by ID */
     struct hash *exchanges;          /* exchanges by key */
     struct hash *endpoints;          /* endpoints by key */
+    uint8_t *hints;                  /* see hints.c */
     struct uuid cluster;
     uint64_t node;
     uint64_t node_created_us;
@@ -33,6 +34,18 @@ struct catalog {
     catalog_change_fn *on_change;
     void *ud;
 };
+
+enum { HINT_BITS = 1 << 22 };
+/* The start of a subject is its words before the first wildcard. */
+enum hint { HINT_START, HINT_PART_OF_START, HINT_DEAD_LETTERS };
+/* Note a stream or group that is new or has changed. Each may be NULL. */
+void hints_add(const struct catalog *self, const struct catalog_stream *stream,
+               const struct catalog_group *group);
+bool hints_have(const struct catalog *self, enum hint use, struct span namespace_,
+                struct span name);
+/* False if the subjects certainly overlap with none that were added. */
+bool hints_meet_subjects(const struct catalog *self, struct span namespace_,
+                         const struct spec *spec, bool adds);
 
 /* Why `stream` (NULL: a new one) cannot have the subjects of `spec`, or NULL. */
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,

@@ -17,6 +17,8 @@ TEST(no_subject_belongs_to_two_streams)
     ck_assert_int_ne(SHELL("$A stream ensure c --subjects 'x  y'"), OK);
 
     node_restart(node, NODE_RAFTD);
+    ck_assert_int_ne(SHELL("$A stream ensure c --subjects us.west.1"), OK);
+    ck_assert(process_complained(&said, "overlap"));
     ck_assert_int_eq(SHELL("$A stream info a -o json && $A group info a g -o json"), OK);
     ck_assert(process_said(&said, "\"labels\": \"k=v\""));
     ck_assert(process_said(&said, "\"labels\": \"x=y\""));
