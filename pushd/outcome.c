@@ -273,7 +273,7 @@ void push_take_answer(struct push *self, const struct answer *answer)
         self->asked_from = 0;
     }
     memcpy(self->quote, answer->quote, sizeof(self->quote));
-    self->probe_at_ms = now_ms(self) + self->context->settings->idle_interval_ms;
+    probe_later(self);
     if (self->member.epoch != self->batch.epoch &&
         (answer->kind == ANSWER_EXPECTS || answer->kind == ANSWER_GONE)) {
         push_try_again(self,

@@ -67,6 +67,12 @@ static inline uint64_t now_ms(const struct push *self)
     return loop_now_ms(self->context->loop);
 }
 
+static inline void probe_later(struct push *self)
+{
+    self->probe_at_ms =
+        now_ms(self) + settings_idle_ms(self->context->settings, self->context->push_count);
+}
+
 static inline void call(struct push *self, loop_call_fn *work, push_step_fn *then)
 {
     self->then = then;

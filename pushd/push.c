@@ -130,7 +130,7 @@ static void send_next(struct push *self)
         wheel_add(loop_wheel(self->context->loop), &self->timer, self->probe_at_ms);
     } else if (batch_count(&self->batch) == 0) {
         /* An empty batch finds a receiver that was set back while no record comes. */
-        self->probe_at_ms = now_ms(self) + self->context->settings->idle_interval_ms;
+        probe_later(self);
         self->batch.epoch = self->epoch;
         call(self, from_work, from_found);
     } else if (now_ms(self) < self->wait_until_ms) {
@@ -184,6 +184,7 @@ static void push_free(struct push *self)
     batch_release(&self->batch);
     target_release(&self->target);
     list_remove(&self->node);
+    self->context->push_count--;
     mem_free(self);
 }
 
@@ -200,7 +201,7 @@ static void follow_epoch(struct push *self)
         self->epoch = epoch;
         self->next = 0;
         self->has_recalled = false;
-        self->probe_at_ms = now_ms(self) + self->context->settings->idle_interval_ms;
+        probe_later(self);
     }
 }
 
@@ -272,6 +273,7 @@ struct push *push_new(struct push_context *context, struct target *target)
     member_init(&self->member, target, &self->task);
     wheel_timer_init(&self->timer, on_timer, self);
     list_push_back(&context->pushes, &self->node);
+    context->push_count++;
     task_wake(&self->task);
     return self;
 }

@@ -18,7 +18,8 @@ struct push_context {
     struct posts *posts;
     struct memory *memory;
     struct list pushes; /* all that exist, also those that are closing */
-    bool is_draining;   /* no new request begins */
+    uint64_t push_count;
+    bool is_draining; /* no new request begins */
     uint64_t *requests_total;
     uint64_t *records_total;
     uint64_t *failures_total;

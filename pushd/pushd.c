@@ -27,7 +27,7 @@ static const struct conf_key keys[] = {
      "How much of that time DNS, connecting and the TLS handshake may take."},
     {"push.idle_interval", CONF_DURATION, AT(idle_interval_ms), "10s", 100, 86400000, true,
      "A push without new records posts an empty batch this often, to find a receiver that was set "
-     "back."},
+     "back. From 100 to 1,000 pushes, the interval grows to ten times this."},
 };
 
 static const struct conf_table settings_table = {

@@ -2,6 +2,7 @@
 #include "common/wire/push_secret.h"
 #include "pushd/allow.h"
 #include "pushd/answer.h"
+#include "pushd/settings.h"
 #include "tests/lib/test.h"
 
 static bool allows(const char *list, bool with_loopback, const char *text)
@@ -121,4 +122,13 @@ TEST(secret_headers_cannot_replace_those_of_pushd)
         ck_assert_msg(push_headers_problem(span_of(wrong[i])) != NULL, "%s", wrong[i]);
     }
     ck_assert_ptr_null(push_headers_problem(span_of("Tenant: a:b\r\n\nUser-Agent:c d\n")));
+}
+
+TEST(a_thousand_idle_pushes_post_no_more_than_a_hundred)
+{
+    const struct settings settings = {.idle_interval_ms = 10000};
+    ck_assert_uint_eq(settings_idle_ms(&settings, 1), 10000);
+    ck_assert_uint_eq(settings_idle_ms(&settings, 100), 10000);
+    ck_assert_uint_eq(settings_idle_ms(&settings, 1000), 100000);
+    ck_assert_uint_eq(settings_idle_ms(&settings, 10000), 100000);
 }
