@@ -3,6 +3,7 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
@@ -141,8 +142,9 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     (void) jet_object_read(&config, label);
     struct span subject = jet_text(&config, "deliver_subject");
     struct span key = key_of(self, namespace_, subject);
+    bool is_new = !has_push(old, key, group);
     entry_add(self->pushes, key, group->stream, group->name)->group_id = group->group_id;
-    if (subject.size != 0 && !has_push(old, key, group)) { /* a client may have subscribed */
+    if (subject.size != 0 && is_new) { /* a client may have subscribed */
         LIST_FOREACH (&self->connections, node) {
             struct jet *jet = LIST_ENTRY(node, struct jet, link);
             if (span_equal(jet->session->namespace_, namespace_)) {
@@ -153,24 +155,42 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     buf_release(&config.bytes);
 }
 
+/* Add the groups that are newer than all in the index. Returns false if another has changed. `old`
+ * has the pushes that subscribers know already. */
+static bool groups_add_new(struct jetstream *self, const struct hash *old)
+{
+    const struct catalog_stream *stream = NULL;
+    const struct catalog_group *group = NULL;
+    uint64_t newest = self->newest_group_id;
+    uint64_t missing = self->groups_sum;
+    self->groups_sum = 0;
+    for (size_t at = 0;
+         (group = catalog_walk_pushes(self->frontd->catalog, &at, &stream)) != NULL;) {
+        uint64_t hash = hash_bytes(group->spec, group->group_id);
+        self->groups_sum += hash;
+        self->newest_group_id = max_u64(self->newest_group_id, group->group_id);
+        if (group->group_id > newest) {
+            group_add(self, old, stream->namespace_, group);
+        } else {
+            missing -= hash;
+        }
+    }
+    return missing == 0;
+}
+
 static void pushes_update(struct wheel_timer *timer, void *ud)
 {
     struct jetstream *self = ud;
-    const struct catalog *catalog = self->frontd->catalog;
-    const struct catalog_stream *stream = NULL;
-    const struct catalog_group *group = NULL;
+    uint64_t revision = catalog_revision(self->frontd->catalog);
     struct hash *old = self->pushes;
-    size_t cursor = 0;
     loop_timer_start(self->frontd->loop, timer, CHECK_MS);
-    if (self->pushes_revision == catalog_revision(catalog)) {
-        return;
+    if (self->pushes_revision != revision && !groups_add_new(self, old)) {
+        self->pushes = hash_new();
+        self->groups_sum = self->newest_group_id = 0;
+        (void) groups_add_new(self, old); /* all are new */
+        table_destroy(&old);
     }
-    self->pushes_revision = catalog_revision(catalog);
-    self->pushes = hash_new();
-    while ((group = catalog_walk_pushes(catalog, &cursor, &stream)) != NULL) {
-        group_add(self, old, stream->namespace_, group);
-    }
-    table_destroy(&old);
+    self->pushes_revision = revision;
 }
 
 static bool has_open_end(struct span matcher)
