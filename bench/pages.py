@@ -6,6 +6,7 @@ import batches
 import peer_programs
 import report
 from comparison import OURS
+from partitions import PARTITIONS, WORKS
 from report import Section
 from single_records import JETSTREAM, WRITERS
 
@@ -39,7 +40,21 @@ def headlines(sections: dict[str, Section], is_cluster: bool) -> str:
     return report.table([corner, *columns], cells)
 
 
+def real_loads(sections: dict[str, Section]) -> str:
+    """The README's tables for records of 1 KiB."""
+    results = sections["partitions"].results
+    cells = [[verb, *(format(results.median(f"{verb}, {name}", OURS), ",.0f")
+                      for name in PARTITIONS)] for verb in WORKS]
+    text = report.table(["the same with librdkafka and 1 KiB", *PARTITIONS], cells)
+    if "production" in sections:
+        text += "With 1 ms for each round trip and each sync:\n\n"
+        text += sections["production"].text.partition("\n\n")[0] + "\n\n"
+    return text
+
+
 def write(text: str, sections: dict[str, Section], versions: str, is_cluster: bool) -> None:
     target = "bench-cluster" if is_cluster else "bench"
     replace(MANUAL, target, text)
-    replace(README, target, f"{headlines(sections, is_cluster)}{versions}.\n\n")
+    tables = headlines(sections, is_cluster) + real_loads(sections)
+    named = versions.partition(", Mosquitto")[0]  # these tables have no column for it
+    replace(README, target, f"{tables}{named}.\n\n")
