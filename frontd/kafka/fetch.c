@@ -54,6 +54,7 @@ struct fetch {
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
     bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
     bool is_admitted; /* by the budget */
+    bool has_dropped; /* a page, which it reads again when it is admitted */
     bool is_reading;  /* a round is open */
     bool is_waiting;  /* for records */
     bool is_slow;
@@ -212,6 +213,21 @@ static void leave_out(struct kafka_call *call, const struct kafka_partition *par
     self->is_full = true;
 }
 
+/* A page may be much larger than expected, or come after its claim was given to others. Returns
+ * whether it must be read again for lack of room. */
+static bool drops_page(struct kafka_call *call, struct kafka_partition *partition, size_t size)
+{
+    struct fetch *self = call->state;
+    if (self->bytes + size <= max_u64(2 * self->claim.bytes, SMALL_BYTES) ||
+        (self->has_dropped && self->is_admitted) || fetch_budget_has_room(call->kafka)) {
+        return false;
+    }
+    self->has_dropped = true;
+    self->is_admitted = false;
+    list_push_back(&self->unread, &partition->waiter.link);
+    return true;
+}
+
 static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct fetch *self = call->state;
@@ -226,6 +242,9 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
         size / max_u64(pb_find_varint(answer->body, READ_OK__COUNT), 1);
     if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
         leave_out(call, partition);
+        return;
+    }
+    if (drops_page(call, partition, size)) {
         return;
     }
     if (size > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call)) {
@@ -345,7 +364,8 @@ static bool ask_partition(struct kafka_call *call, struct kafka_partition *parti
     uint64_t most = 0;
     uint64_t likely = plan_page(call, partition, &most);
     bool fits = *expected == 0 || *expected + likely <= self->bytes_max;
-    bool needs_budget = !self->is_admitted && *expected + likely > SMALL_BYTES;
+    bool needs_budget =
+        !self->is_admitted && (self->has_dropped || *expected + likely > SMALL_BYTES);
     if (self->bytes != 0 && !self->is_reading && (!fits || self->is_slow)) {
         leave_out(call, partition);
     }
@@ -438,8 +458,12 @@ static void fetch_on_timer(struct wheel_timer *timer, void *ud)
 static void list_unread(struct kafka_call *call, bool takes_turns)
 {
     struct fetch *self = call->state;
-    const struct kafka_client *client = open_call_of(call)->client;
+    struct kafka_client *client = open_call_of(call)->client;
     struct list *before = &self->unread;
+    if (hash64_count(client->fetched) > 2 * catalog_stream_count(call->frontd->catalog)) {
+        kafka_fetched_free(client); /* most of its topics were deleted */
+        client->fetched = hash64_new();
+    }
     for (size_t i = 0; i < self->partitions.count; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
         uint64_t key = kafka_partition_key(partition);

@@ -4,16 +4,26 @@
 
 enum { CROWDED_PAUSE_MS = 20 }; /* between two Fetches, while much output is queued */
 
+static bool is_spent(const struct kafka *kafka)
+{
+    return kafka->fetches.bytes >= kafka->frontd->settings->inbound_total_bytes_max / 8;
+}
+
+bool fetch_budget_has_room(const struct kafka *kafka)
+{
+    const struct frontd *frontd = kafka->frontd;
+    return !is_spent(kafka) &&
+           conn_set_outbound_bytes(frontd->conns) <= frontd->settings->outbound_total_bytes_max / 2;
+}
+
 /* When may the next Fetch begin? UINT64_MAX: when others have ended. */
 static uint64_t next_ms(const struct kafka *kafka)
 {
-    const struct frontd *frontd = kafka->frontd;
-    if (kafka->fetches.bytes >= frontd->settings->inbound_total_bytes_max / 8) {
+    if (is_spent(kafka)) {
         return UINT64_MAX;
     }
-    return conn_set_outbound_bytes(frontd->conns) > frontd->settings->outbound_total_bytes_max / 2
-               ? kafka->fetches.admitted_ms + CROWDED_PAUSE_MS
-               : loop_now_ms(frontd->loop);
+    return fetch_budget_has_room(kafka) ? loop_now_ms(kafka->frontd->loop)
+                                        : kafka->fetches.admitted_ms + CROWDED_PAUSE_MS;
 }
 
 static void wake_first(struct kafka *kafka)

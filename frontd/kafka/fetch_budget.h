@@ -17,6 +17,8 @@ struct fetch_claim {
     uint64_t bytes;
 };
 
+/* May a Fetch keep records that it has not claimed? */
+bool fetch_budget_has_room(const struct kafka *kafka);
 /* May the Fetch read now? If not, it waits in the queue. */
 bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim);
 /* The Fetch needs so many bytes from now on, and does not wait. */

@@ -7,6 +7,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -47,6 +48,7 @@ struct reader {
     uint64_t from_ts_us;
     bool is_from_time;
     bool is_from_first;
+    bool is_relative;     /* the request has named no offset */
     bool is_from_end;     /* its offset was counted from the end of the stream */
     bool may_wait;        /* at the end of the stream */
     bool has_waited;      /* for new records */
@@ -432,6 +434,9 @@ void readers_turn(struct readers *self)
             struct reader reader = *queued;
             queued->search = (struct search){0};
             reader_free(queued);
+            if (reader.is_relative && !reader.has_waited) { /* retention may have gone on */
+                reader.offset = max_u64(reader.offset, reader.stream->first_offset);
+            }
             reader.may_wait = false; /* its time must not begin again */
             readers_begin(self, &reader);
             search_release(&reader.search);
@@ -469,6 +474,8 @@ void readers_handle(struct readers *self, const struct bus_link *link, struct bu
         reader.is_from_end = meta.at == RAILGUN__START__AT__AT_LAST_N;
         reader.is_from_first = meta.at == RAILGUN__START__AT__AT_FIRST ||
                                (meta.at == RAILGUN__START__AT__AT_DEFAULT && meta.offset == 0);
+        reader.is_relative = reader.is_from_first || reader.is_from_end ||
+                             meta.at == RAILGUN__START__AT__AT_TIMESTAMP;
         reader.from_ts_us = meta.ts_us;
         refusal.error = reader.is_from_time ? 0 : refusal.error;
     }

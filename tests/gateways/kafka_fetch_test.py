@@ -135,6 +135,26 @@ def test_many_consumers_take_turns(node: Node) -> None:
         assert of_process(node, "frontd-15", "status", "VmHWM") << 10 < 400 * MIB
 
 
+def test_a_large_record_reaches_many_consumers_that_expect_a_small_one(node: Node) -> None:
+    def receive(client: Client) -> list[int]:
+        offsets = [1]
+        advance(client, offsets)
+        return offsets
+
+    with limit_of_unit(node):
+        producer = create(node, "burst", 1, batch(b"x"))
+        clients = [Client(node) for _ in range(900)]
+        for client in clients:
+            ask(client, "burst", [0])
+            advance(client, [0])
+            ask(client, "burst", [1], 60_000)
+        store(producer, "burst", 0, batch(b"x" * 900_000))
+        with ThreadPoolExecutor(8) as pool:
+            assert all(offsets == [2] for offsets in pool.map(receive, clients))
+        peak = of_process(node, "frontd-15", "status", "VmHWM") << 10
+        assert peak < 400 * MIB, peak
+
+
 def test_pages_for_a_hung_frontd_are_limited_and_stop_nobody_else(node: Node) -> None:
     with limit_of_unit(node):
         client = create(node, "pages", 1, *[batch(b"x" * 900_000)] * 20)
