@@ -4,10 +4,12 @@
  * changes nothing, or only locked fields, must not raise the version. */
 #include "adminctl/spec/set.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -33,6 +35,22 @@ static int replicas_check(const Railgun__StreamSpec *wanted, const Railgun__Stre
                       what, (unsigned) stored->replicas);
 }
 
+/* The stream of partition 0 has a label with the number of a Kafka topic's partitions. */
+static void note_partitions(const char *name, const Railgun__StreamSpec *stored)
+{
+    struct span labels = span_of(stored != NULL && stored->labels != NULL ? stored->labels : "");
+    uint64_t count = 0;
+    while (labels.size != 0) {
+        struct span value = str_take(&labels, '\n');
+        if (span_is(str_take(&value, '='), "kafka.partitions") && str_to_u64(value, &count) == 0 &&
+            count > 1) {
+            ctl_note("'%s' is only partition 0 of a Kafka topic with %" PRIu64 " partitions. To "
+                     "change all of them, use a Kafka client or the dashboard",
+                     name, count);
+        }
+    }
+}
+
 /* Read the stored version, and check the replicas. Returns 0 or an exit code. */
 static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const char *group,
                         const char *what, uint64_t *ret_version)
@@ -42,6 +60,9 @@ static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const c
     if (result == 0) {
         *ret_version = group != NULL ? answer->group->version : answer->stream->version;
         result = group != NULL ? 0 : replicas_check(request->stream, answer->stream->spec, what);
+        if (result == 0 && group == NULL && !request->has_version) { /* only in the first try */
+            note_partitions(request->name, answer->stream->spec);
+        }
         SCAN_FREE(&answer);
     }
     return result;

@@ -99,5 +99,8 @@ interface Message {
   headers?: { name?: string; name_base64?: string; value?: string; value_base64?: string }[];
 }
 
+/** `streams` has the name of each partition's stream. */
+interface KafkaTopic { name: string; streams: string[]; isCompacted: boolean }
+
 /** What a view gets. `signal` is aborted when the user leaves the view. */
 interface Route { names: string[]; query: URLSearchParams; signal: AbortSignal }

@@ -85,6 +85,14 @@ export function plan(...effects) {
     ...effects.map((effect) => effect && h("li", {}, effect)));
 }
 
+/**
+ * What the user may not expect of a plan.
+ * @param {(string | false | undefined)[]} texts
+ */
+export function warnings(...texts) {
+  return texts.map((text) => text && h("p", { class: "notice" }, text));
+}
+
 /** @param {import("./dom.js").Attributes} attributes */
 export function textInput(attributes) {
   return h("input",

@@ -89,14 +89,26 @@ export function paths(spec, prefix = "") {
 }
 
 /**
- * The same with values for people. The end of a name tells its unit.
+ * What 0 means in the settings where it is no amount.
+ * @type {Record<string, string | undefined>}
+ */
+export const ZERO = {
+  max_age_ms: "for ever", max_bytes: "no limit", max_records: "no limit",
+  record_max_bytes: "the server's limit", ack_wait_ms: "no limit", inactive_ttl_ms: "never",
+  "dlq.max_failed": "no limit", "dlq.max_distance": "no limit", "dlq.max_age_ms": "no limit",
+  "dlq.breaker_ratio_percent": "never",
+};
+
+/**
+ * The same as `paths`, with values for people. The end of a name tells its unit.
  * @param {Settings} spec @returns {[string, string][]}
  */
 export function settings(spec) {
   return paths(spec).flatMap(([name, value]) => {
     /** @param {unknown} one */
     const show = (one) => {
-      if (typeof one !== "number" || one === 0) return String(one ?? UNKNOWN);
+      if (one === 0) return ZERO[name] ?? "0";
+      if (typeof one !== "number") return String(one ?? UNKNOWN);
       return (name.endsWith("_ms") ? duration : name.endsWith("bytes") ? bytes : count)(one);
     };
     const isList = name.endsWith("_ms") && typeof value === "string" && value !== "";

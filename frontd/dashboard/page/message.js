@@ -90,12 +90,13 @@ export function messageRow(message) {
   };
   const row = h("details", { class: "message", "data-offset": offset, ontoggle: open },
     h("summary", {},
-      h("span", { class: "first" }, topic ?? String(offset)),
-      h("span", { class: "time" }, format.exactTime(ts_us)),
-      h("span", { class: "key" }, key),
-      h("span", { class: "size" }, format.bytes(size)),
-      payload === undefined
-        ? h("span", { class: "unknown" }, "binary") : h("code", {}, payload.slice(0, 200))));
+      h("span", { class: "first", "data-title": topic === undefined ? "Offset" : "Topic" },
+        topic ?? String(offset)),
+      h("span", { class: "time", "data-title": "Time" }, format.exactTime(ts_us)),
+      h("span", { class: "key", "data-title": "Key" }, key),
+      h("span", { class: "size", "data-title": "Size" }, format.bytes(size)),
+      payload === undefined ? h("span", { class: "unknown", "data-title": "Payload" }, "binary")
+        : h("code", { "data-title": "Payload" }, payload.slice(0, 200))));
   return row;
 }
 

@@ -1,9 +1,10 @@
 // Purges streams, and deletes streams, groups and pushes. The user first sees what would be lost.
 import { go } from "./address.js";
 import { get, LISTED_MAX, post, send } from "./api.js";
-import { ask, askByName, plan } from "./dialog.js";
+import { ask, askByName, plan, warnings } from "./dialog.js";
 import { field, h, select } from "./dom.js";
 import * as format from "./format.js";
+import { ifCompacted, topicOf } from "./partitions.js";
 
 const NAMED_MAX = 10; // groups in a plan
 
@@ -16,6 +17,15 @@ function firstOf(sentences) {
 /** @param {string[]} names @returns {Promise<[Stream, GroupItem[]]>} */
 function streamWithGroups(names) {
   return Promise.all([get(names), get([...names, "groups"], { limit: LISTED_MAX })]);
+}
+
+/** @param {Stream} info @param {string} effect on a Kafka topic with several partitions */
+async function kafkaWarnings(info, effect) {
+  const topic = await topicOf(info);
+  const { name, streams } = topic;
+  return warnings(streams.length > 1 &&
+    `This stream is only partition ${streams.indexOf(info.name)} of the Kafka topic ${name}, ` +
+      `which has ${format.plural(streams.length, "partition")}. ${effect}`, ifCompacted(topic));
 }
 
 /** @param {string[]} names @param {(info: Stream) => number} firstKept */
@@ -34,7 +44,8 @@ async function planPurge(names, firstKept) {
       `${format.offsets({ first: info.first_offset, last: before - 1 })}.`,
     `It keeps ${format.plural(kept, "record")}, and all that arrive from now on.`,
     ...firstOf(losses));
-  return askByName(`Purge ${info.name}?`, "Purge", info.name, [effects], async () => {
+  const content = [...await kafkaWarnings(info, "The others keep their records."), effects];
+  return askByName(`Purge ${info.name}?`, "Purge", info.name, content, async () => {
     const { purged = 0 } = await post([...names, "purge"], { before, stream_id: info.stream_id });
     return `${format.plural(purged, "record")} removed.`;
   });
@@ -69,7 +80,9 @@ export async function deleteStream(names) {
       `members: ${format.count(members)}.`)),
     grace > 0 ? `For ${format.duration(grace)}, adminctl stream undelete brings it back.`
       : "This cannot be undone.");
-  askByName(`Delete the stream ${info.name}?`, "Delete", info.name, [effects], async () => {
+  const content = [...await kafkaWarnings(info, "The other streams stay, but the topic will be " +
+    "broken. To delete the whole topic, use a Kafka client."), effects];
+  askByName(`Delete the stream ${info.name}?`, "Delete", info.name, content, async () => {
     if ((await get(names)).stream_id !== info.stream_id) {
       throw new Error("Another stream has this name now. Begin again");
     }

@@ -2,10 +2,11 @@
 // the plan, before anything is changed.
 import { go } from "./address.js";
 import { get, Refusal, send } from "./api.js";
-import { ask, askByName, plan, tell, textInput } from "./dialog.js";
-import { badge, field, h, note, select } from "./dom.js";
+import { ask, askByName, plan, tell, textInput, warnings } from "./dialog.js";
+import { badge, field, h, note, select, textOf } from "./dom.js";
 import * as format from "./format.js";
 import { pairsOf } from "./inputs.js";
+import { askEach, ifCompacted, partitionsOf, topicOf } from "./partitions.js";
 
 /**
  * The path of a setting, its label, and its choices or an example.
@@ -61,7 +62,7 @@ function typed(path, value) {
     : path.endsWith("bytes") ? [[2 ** 30, "GiB"], [2 ** 20, "MiB"], [1, "B"]] : [];
   if (!value || units.length === 0) return String(value || "");
   return String(value).split(",").map(Number).map((number) => {
-    const [size, name] = units.find(([size]) => number % size === 0) ?? [1, ""];
+    const [size, name] = units.find(([size]) => number > 0 && number % size === 0) ?? [1, ""];
     return `${number / size}${name}`;
   }).join(",");
 }
@@ -158,32 +159,71 @@ export function create(kind, stream) {
 /** @param {Difference} difference */
 function differenceItem({ path, current, wanted, class: effect }) {
   /** @param {string} value */
-  const show = (value) => (/^[0-9,]+$/.test(value) && typed(path, value)) || value || "none";
+  const show = (value) => (value === "0" && format.ZERO[path]) ||
+    (/^[0-9,]+$/.test(value) && typed(path, value)) || value || "none";
   return h("span", {}, `${path}: ${show(current)} → ${show(wanted)} `,
     effect in EFFECTS && badge(...EFFECTS[effect]));
 }
 
-/** @param {string[]} names @param {number} version the next one @param {Settings} body */
-async function planChange(names, version, body) {
-  const name = names[names.length - 1];
-  /** @param {import("./address.js").Query} query @returns {Promise<Difference[]>} */
-  const apply = async (query) => {
-    const { result, differences = [] } = await ensure(names, { version, ...query }, body);
-    if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
-    return differences;
-  };
-  const differences = await apply({ mode: "check", allow_data_loss: "true" });
-  if (differences.every((one) => one.class === "locked")) {
+/**
+ * The change of one stream, group or push. `version` is its next one.
+ * @typedef {{names: string[], version: number, body: Settings}} Change
+ */
+
+/**
+ * @param {Change} change @param {import("./address.js").Query} query
+ * @returns {Promise<Difference[]>}
+ */
+async function apply({ names, version, body }, query) {
+  const { result, differences = [] } = await ensure(names, { version, ...query }, body);
+  if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
+  return differences;
+}
+
+/**
+ * The same change for each partition. Kafka shows the settings of partition 0, so it comes last.
+ * @param {Change} own @param {KafkaTopic} topic @returns {Promise<Change[]>}
+ */
+async function forPartitions(own, topic) {
+  const body = { ...own.body, labels: undefined, subjects: undefined }; // they belong to one stream
+  return (await partitionsOf(topic)).reverse().map(({ name, version }) =>
+    (name === own.names[1] ? own : { names: ["streams", name], version: version + 1, body }));
+}
+
+/** @param {Change[]} changes @param {boolean} loses may they remove data? */
+async function applyAll(changes, loses) {
+  for (const [done, one] of changes.entries()) {
+    try {
+      await get(one.names); // if it was deleted since, the change would create it
+      await apply(one, { allow_data_loss: String(loses) });
+    } catch (error) {
+      throw changes.length === 1 ? error : new Error(
+        `${done} of ${changes.length} partitions changed. ${one.names[1]}: ${textOf(error)}`);
+    }
+  }
+  return "The settings are changed.";
+}
+
+/** @param {Change} own @param {KafkaTopic} [topic] of a stream */
+async function planChange(own, topic) {
+  const name = own.names[own.names.length - 1];
+  const isSplit = topic !== undefined && topic.streams.length > 1;
+  const all = isSplit ? await forPartitions(own, topic) : [own];
+  const checks = await askEach(all,
+    (one) => apply(one, { mode: "check", allow_data_loss: "true" }));
+  const changes = all.filter((_, i) => checks[i].some((one) => one.class !== "locked"));
+  const differences = [...new Map(checks.flat().map((one) => [JSON.stringify(one), one])).values()];
+  if (changes.length === 0) {
     throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
   }
   const loses = differences.some((one) => one.class === "shrinks_data");
-  const effects = [plan(...differences.map(differenceItem),
-    `The version becomes ${version}. To change the settings, a program needs a higher one.`)];
-  const act = async () => {
-    await get(names); // if it was deleted since, the change would create it
-    await apply({ allow_data_loss: String(loses) });
-    return "The settings are changed.";
-  };
+  const effects = [...warnings(loses && topic && ifCompacted(topic)), plan(
+    isSplit && `This changes ${changes.length} of the ${topic.streams.length} partitions of the ` +
+      `Kafka topic ${topic.name}.`,
+    ...differences.map(differenceItem),
+    `${isSplit ? "Each gets its next version" : `The version becomes ${own.version}`}. ` +
+      "To change the settings, a program needs a higher one.")];
+  const act = () => applyAll(changes, loses);
   return loses ? askByName(`Change ${name}?`, "Change", name, effects, act)
     : ask(`Change ${name}?`, "Change", effects, act);
 }
@@ -191,9 +231,11 @@ async function planChange(names, version, body) {
 /** @param {string[]} names of a stream, group or push */
 export async function change(names) {
   /** @type {Stream & Group} */
-  const { version, spec = {}, push_state } = await get(names);
+  const info = await get(names);
+  const { version, spec = {}, push_state } = info;
   const kind = names.length === 2 ? "stream" : push_state ? "push" : "group";
   const { elements, wanted } = inputsFor(SETTINGS[kind], spec);
   ask(`Settings of ${names.at(-1)}`, "Show the plan", elements,
-    async () => planChange(names, version + 1, wanted()));
+    async () => planChange({ names, version: version + 1, body: wanted() },
+      kind === "stream" ? await topicOf(info) : undefined));
 }

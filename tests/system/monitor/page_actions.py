@@ -16,6 +16,7 @@ from browser import WAIT_SECONDS, Browser
 from page_tools import MARKUP, Cluster, OtherSite, fits, log_in, offsets_shown, other_site
 
 TOP = "dialog:last-of-type"
+PARTITIONS = ["state", "state._p1", "state._p3", "state._p4"]
 
 
 def info(cluster: Cluster, kind: str, *names: str) -> Any:
@@ -87,13 +88,68 @@ def a_stream_is_created_and_changed_after_a_plan(page: Browser, cluster: Cluster
     assert (spec["max_age_ms"], spec["description"]) == (86400000, MARKUP), spec
     page.click("Change…")
     fill(page, max_records="5")
-    plan_has(page, "max_records")
+    plan_has(page, "max_records: no limit → 5")
     cluster.ctl("stream", "ensure", "jobs", "--version", "9", "--description", "newer")
     fill(page, confirm="jobs")
     page.shows("Somebody has changed it", within=TOP)
     page.click("Back")
     page.click("Cancel")
     page.wait("!$('dialog')")
+
+
+def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Cluster) -> None:
+    """Partition 2 is missing, and the last stream only has a name like a partition."""
+    labels = "kafka.partitions=4\nkafka.config.cleanup.policy=compact"
+    for name in PARTITIONS:
+        cluster.ctl("stream", "ensure", name)
+    cluster.ctl("stream", "set", "state", "--labels", labels)
+
+    def stored(path: str) -> list[object]:
+        return [info(cluster, "stream", name)["spec"].get(path) or None for name in PARTITIONS]
+
+    page.open(f"{cluster.url}/#/streams/state")
+    page.shows("kafka.partitions")
+    page.click("Change…")
+    fill(page, others="subjects=state.x", max_age_ms="1h")
+    plan_has(page, "3 of the 4 partitions of the Kafka topic state", "max_age_ms: for ever → 1h")
+    page.shows("is compacted", within=TOP)
+    cluster.ctl("stream", "ensure", "state._p1", "--version", "9", "--description", "newer")
+    fill(page, confirm="state")
+    page.shows("1 of 3 partitions changed. state._p1: Somebody", within=TOP)
+    assert stored("max_age_ms") == [None, None, 3600000, None]
+    page.click("Back")
+    page.click("Show the plan")
+    plan_has(page, "2 of the 4 partitions")
+    fill(page, confirm="state")
+    done(page, "The settings are changed")
+    assert stored("max_age_ms") == [3600000, 3600000, 3600000, None]
+    command = cluster.command(0, "stream", "set", "state", "max_age=2h")
+    assert b"only partition 0" in subprocess.run(command, capture_output=True, check=True).stderr
+    page.open(f"{cluster.url}/#/streams/state._p1")
+    page.shows("newer")
+    page.click("Change…")
+    fill(page, max_age_ms=" ")
+    plan_has(page, "1h → for ever", "2h → for ever")
+    page.click("Change")
+    done(page, "The settings are changed")
+    assert stored("max_age_ms") == [None] * 4
+
+
+def a_plan_warns_before_it_harms_a_kafka_topic(page: Browser, cluster: Cluster) -> None:
+    for name, partition in zip(PARTITIONS[::-1], (None, 3, 1, 0)):
+        cluster.ctl("pub", name, "x")
+        page.open(f"{cluster.url}/#/streams/{name}")
+        page.wait(f"text('h1').endsWith('{name}')")
+        for clicks in ("Purge…", "Show the plan"), ("Delete…",):
+            for label in clicks:
+                page.click(label)
+            plan_has(page, "1 record")
+            if partition is None:
+                assert "Kafka" not in page.run(f"text('{TOP}')")
+            else:
+                page.shows(f"only partition {partition} of", "state is compacted", within=TOP)
+            page.wait("all('dialog').map((one) => one.close()).length == 0")
+        cluster.ctl("stream", "delete", name, "--now", "--yes", name)
 
 
 def a_group_is_created_and_its_dead_letters_are_handled(page: Browser, cluster: Cluster) -> None:
@@ -299,6 +355,8 @@ CHECKS = [
     a_group_is_created_and_its_dead_letters_are_handled,
     a_push_is_created_retried_and_deleted,
     payloads_are_searched_and_downloaded,
+    a_change_reaches_all_partitions_of_a_kafka_topic,
+    a_plan_warns_before_it_harms_a_kafka_topic,
     a_connection_to_another_node_is_closed,
     graphs_begin_with_the_history_of_the_node,
     a_user_gets_only_what_its_rights_allow,

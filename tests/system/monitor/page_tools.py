@@ -95,6 +95,8 @@ def fits(page: Browser) -> None:
           (!one.ownerSVGElement && one.scrollWidth > one.clientWidth + 1);
       }).map((one) => one.textContent)"""
     page.wait(f"const names = {clipped}; if (names.length) throw Error(names.join('|')); true")
+    page.wait("""all(".message summary > :not(:empty)").every((cell) => /[A-Z]/.test(
+      getComputedStyle(cell, "::before").content) != $(".titles").checkVisibility())""")
 
 
 def log_in(page: Browser, token: str) -> None:
