@@ -197,6 +197,9 @@ static bool client_step(struct kafka_client *self, struct span *input)
     if (!self->is_leaving && take_request(self, input)) {
         return true;
     }
+    if (self->is_leaving && first != NULL) {
+        kafka_fetch_end_wait(&first->call);
+    }
     /* Records that were sent without waiting for a reply are still stored. */
     bool is_producing = first != NULL && first->is_produce;
     if ((self->is_leaving && first == NULL) ||

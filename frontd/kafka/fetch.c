@@ -2,12 +2,16 @@
  * leader. It reads in rounds, and each round asks only for what is likely to fit into the reply.
  * A partition without records waits with ends.h, and needs no Read until its end moves:
  *
+ *   unprobed --Read of its offsets only--> unread
+ *
  *   unread --Read--> has records, or an error
  *    ^  |
  *    |  '--at its end--> waits --the end moves--> woken --.
  *    '------------- while the reply has no records -------'
  */
 #include "frontd/kafka/private.h"
+
+#include <stdlib.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -29,6 +33,7 @@ enum {
     ROUND_READS = 256,
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
+    FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
     SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
 };
 
@@ -41,18 +46,22 @@ struct fetched {
     int64_t first_offset;
     int64_t end_offset;    /* -1: not known */
     uint64_t record_bytes; /* the mean size in its last page */
+    uint64_t read_ms;      /* when the offsets were read */
+    uint64_t page_number;  /* of its last page, among those of the connection */
 };
 
 struct fetch {
     struct kafka_partitions partitions;
-    struct list unread; /* partitions, by the links of their waiters */
+    struct list unprobed; /* partitions, by the links of their waiters */
+    struct list unread;
     struct list woken;
-    size_t unread_count; /* when the first round began */
+    size_t unread_count; /* when they were sorted; 0: not yet */
     uint64_t bytes;      /* of all pages */
     uint64_t bytes_max;
     uint64_t until_ms;
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
     bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
+    bool takes_turns; /* our limit for a reply is lower than the client's */
     bool is_admitted; /* by the budget */
     bool has_dropped; /* a page, which it reads again when it is admitted */
     bool is_reading;  /* a round is open */
@@ -151,7 +160,9 @@ static bool needs_no_read(struct kafka_call *call, struct kafka_partition *parti
     }
     bool is_behind =
         known->first_offset <= partition->offset && partition->offset < known->end_offset;
-    if (is_behind ? !self->is_full : !self->skips_idle || !waits_at_end(call, partition)) {
+    bool is_fresh = loop_now_ms(call->frontd->loop) < known->read_ms + FRESH_MS;
+    if (is_behind ? !self->is_full || !is_fresh
+                  : !self->skips_idle || !waits_at_end(call, partition)) {
         return false;
     }
     partition->first_offset = known->first_offset;
@@ -169,6 +180,7 @@ static void note_offsets(struct kafka_call *call, struct kafka_partition *partit
     if (answer->error == ERR_OUT_OF_RANGE) {
         note_beyond(call, partition, answer);
     }
+    known->read_ms = loop_now_ms(call->frontd->loop);
     partition->error = kafka_error_of(answer->error);
     partition->first_offset = known->first_offset = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
     partition->end_offset = known->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
@@ -193,24 +205,22 @@ static void note_offsets(struct kafka_call *call, struct kafka_partition *partit
     }
 }
 
+/* Has this Fetch found that the partition lacks the client's offset? */
+static bool is_out_of_range(const struct kafka_partition *partition)
+{
+    return partition->end_offset >= 0 && (partition->offset < partition->first_offset ||
+                                          partition->offset > partition->end_offset);
+}
+
 static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
     note_offsets(call, partition, answer);
-    if (!self->is_full && partition->end_offset >= 0 &&
-        partition->offset != partition->end_offset) {
+    if (is_out_of_range(partition) || (!self->is_full && partition->error == KAFKA_OK &&
+                                       partition->offset < partition->end_offset)) {
         list_push_back(&self->unread, &partition->waiter.link);
     }
-}
-
-static void leave_out(struct kafka_call *call, const struct kafka_partition *partition)
-{
-    struct fetch *self = call->state;
-    if (!self->is_full) {
-        open_call_of(call)->client->left_out = kafka_partition_key(partition);
-    }
-    self->is_full = true;
 }
 
 /* A page may be much larger than expected, or come after its claim was given to others. Returns
@@ -241,7 +251,7 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
     partition->known->record_bytes = open_call_of(call)->client->record_bytes =
         size / max_u64(pb_find_varint(answer->body, READ_OK__COUNT), 1);
     if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
-        leave_out(call, partition);
+        self->is_full = true;
         return;
     }
     if (drops_page(call, partition, size)) {
@@ -260,6 +270,7 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
                         : kafka_old_records_write(page, call->in.version >= 2,
                                                   (size_t) partition->bytes_max, &partition->page);
     *call->kafka->fetched += (uint64_t) count;
+    partition->known->page_number = ++open_call_of(call)->client->page_count;
     self->bytes += partition->page.size;
     kafka_call_count(call, partition->page.size);
     kafka_hold_large(call, self->bytes);
@@ -270,6 +281,10 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
 
 static void write_page(struct kafka_call *call, struct kafka_partition *partition)
 {
+    if (partition->error == KAFKA_OK && partition->end_offset < 0 && partition->known != NULL) {
+        partition->first_offset = partition->known->first_offset; /* its Read is too slow */
+        partition->end_offset = partition->known->end_offset;
+    }
     KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
                 PUT(I64, partition->end_offset), PUT(I64, partition->end_offset, .since = 4),
                 PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
@@ -336,6 +351,25 @@ static bool begin_read(struct kafka_call *call, struct kafka_partition *partitio
     return partition->error == KAFKA_OK;
 }
 
+/* The likely size of the partition's records; 0: not known. */
+static uint64_t record_bytes(const struct kafka_call *call, const struct fetched *known)
+{
+    return known->record_bytes != 0 ? known->record_bytes
+                                    : open_call_of(call)->client->record_bytes;
+}
+
+/* Without the offsets, nothing says whether its page will be empty or large. */
+static bool needs_probe(const struct kafka_call *call, const struct kafka_partition *partition)
+{
+    const struct fetched *known = partition->known;
+    if (known == NULL || known->end_offset < 0) {
+        return true;
+    }
+    uint64_t each = record_bytes(call, known);
+    return partition->end_offset < 0 && partition->offset >= known->end_offset &&
+           (each == 0 || each > SMALL_BYTES);
+}
+
 /* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition that
  * is behind gets a large page, because logd reads whole batches from the disk. */
 static uint64_t plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
@@ -343,14 +377,14 @@ static uint64_t plan_page(const struct kafka_call *call, const struct kafka_part
 {
     const struct fetch *self = call->state;
     const struct fetched *known = partition->known;
-    uint64_t most = min_u64((uint64_t) partition->bytes_max, self->bytes_max);
-    uint64_t each =
-        known->record_bytes != 0 ? known->record_bytes : open_call_of(call)->client->record_bytes;
+    uint64_t room = self->bytes_max - min_u64(self->bytes, self->bytes_max / 4 * 3);
+    uint64_t most = min_u64((uint64_t) partition->bytes_max, room);
+    uint64_t each = record_bytes(call, known);
     uint64_t count = known->end_offset > partition->offset
                          ? (uint64_t) known->end_offset - (uint64_t) partition->offset
                          : 1;
     uint64_t behind = each != 0 ? min_u64(count, INT32_MAX) * each : most;
-    uint64_t share = max_u64(self->bytes_max / self->unread_count, PAGE_BYTES_MIN);
+    uint64_t share = max_u64(self->bytes_max / max_u64(self->unread_count, 1), PAGE_BYTES_MIN);
     *ret_most = min_u64(most, max_u64(share, 2 * behind));
     return max_u64(min_u64(behind, most), each); /* a Read brings at least one record */
 }
@@ -367,17 +401,20 @@ static bool ask_partition(struct kafka_call *call, struct kafka_partition *parti
     bool needs_budget =
         !self->is_admitted && (self->has_dropped || *expected + likely > SMALL_BYTES);
     if (self->bytes != 0 && !self->is_reading && (!fits || self->is_slow)) {
-        leave_out(call, partition);
+        self->is_full = true;
     }
-    /* Without the offsets, nothing says whether a page will be empty or large. */
-    bool is_guess = partition->end_offset < 0 && partition->offset >= partition->known->end_offset;
-    if (self->is_full || (is_guess && (likely > SMALL_BYTES || partition->known->end_offset < 0))) {
+    if (is_out_of_range(partition)) { /* the client needs the error, even in a full reply */
+        kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, 1,
+                            on_page);
+        return true;
+    }
+    if (self->is_full || needs_probe(call, partition)) {
         kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
         return true;
     }
     if (!fits || (needs_budget && !fetch_budget_admit(call->kafka, &self->claim))) {
         if (fits && self->bytes != 0) { /* it must not hold records while it waits */
-            leave_out(call, partition);
+            self->is_full = true;
         }
         return false;
     }
@@ -388,6 +425,44 @@ static bool ask_partition(struct kafka_call *call, struct kafka_partition *parti
     return true;
 }
 
+struct turn {
+    uint64_t page_number;
+    struct kafka_partition *partition;
+};
+
+static int turn_compare(const void *left, const void *right)
+{
+    const struct turn *a = left;
+    const struct turn *b = right;
+    if (a->page_number != b->page_number) {
+        return a->page_number < b->page_number ? -1 : 1;
+    }
+    return (a->partition > b->partition) - (a->partition < b->partition);
+}
+
+/* Put the unread partitions in the client's order. But a client that expects larger replies might
+ * never reach some partitions. Then those come first that have had no page for the longest time. */
+static void sort_unread(struct fetch *self)
+{
+    LIST_FOREACH (&self->unread, node) {
+        self->unread_count++;
+    }
+    if (self->unread_count < 2) {
+        return;
+    }
+    struct turn *turns = mem_new_array(self->unread_count, sizeof(*turns));
+    for (size_t i = 0; i < self->unread_count; i++) {
+        struct kafka_partition *each =
+            LIST_ENTRY(list_pop_front(&self->unread), struct kafka_partition, waiter.link);
+        turns[i] = (struct turn){self->takes_turns ? each->known->page_number : 0, each};
+    }
+    qsort(turns, self->unread_count, sizeof(*turns), turn_compare);
+    for (size_t i = 0; i < self->unread_count; i++) {
+        list_push_back(&self->unread, &turns[i].partition->waiter.link);
+    }
+    mem_free(turns);
+}
+
 static void round_done(struct kafka_call *call);
 
 static void fetch_round(struct kafka_call *call)
@@ -395,7 +470,11 @@ static void fetch_round(struct kafka_call *call)
     struct fetch *self = call->state;
     uint64_t expected = self->bytes;
     struct list *node = NULL;
-    for (size_t reads = 0; reads < ROUND_READS && (node = list_pop_front(&self->unread)) != NULL;) {
+    struct list *next = list_is_empty(&self->unprobed) ? &self->unread : &self->unprobed;
+    if (next == &self->unread && self->unread_count == 0) {
+        sort_unread(self);
+    }
+    for (size_t reads = 0; reads < ROUND_READS && (node = list_pop_front(next)) != NULL;) {
         struct kafka_partition *partition = LIST_ENTRY(node, struct kafka_partition, waiter.link);
         /* begin_read brings `known` up to date after a change of the catalogue */
         if (needs_no_read(call, partition) || !begin_read(call, partition) ||
@@ -435,45 +514,52 @@ static void fetch_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct kafka_call *call = ud;
     struct fetch *self = call->state;
-    (void) timer;
     if (self->is_reading) {
         self->is_slow = true;
         fetch_budget_set(call->kafka, &self->claim, self->bytes);
+        if (self->bytes != 0 && !fetch_budget_has_room(call->kafka)) {
+            fetch_reply(call, KAFKA_OK); /* or its pages would keep other Fetches waiting */
+        } else {
+            loop_timer_start(call->frontd->loop, timer, SLOW_MS);
+        }
         return;
     }
     if (self->is_waiting) {
         self->is_waiting = self->is_admitted = self->is_slow = false;
         self->wake_ms = self->until_ms;
-        for (self->unread_count = 0; !list_is_empty(&self->woken); self->unread_count++) {
-            list_push_back(&self->unread, list_pop_front(&self->woken));
-        }
+        self->unread_count = 0;
+        list_take_all(&self->unread, &self->woken);
     }
     fetch_round(call);
 }
 
+void kafka_fetch_end_wait(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    if (call->on_end == fetch_end && self->is_waiting) {
+        self->until_ms = self->wake_ms = 0;
+        loop_timer_start(call->frontd->loop, &self->claim.timer, 0);
+    }
+}
+
 /* --- the request --- */
 
-/* If our limit for a reply is lower than the client's, the client's order might never reach some
- * partitions. Then begin with the one that the last Fetch has left out. */
-static void list_unread(struct kafka_call *call, bool takes_turns)
+static void list_unread(struct kafka_call *call)
 {
     struct fetch *self = call->state;
     struct kafka_client *client = open_call_of(call)->client;
-    struct list *before = &self->unread;
     if (hash64_count(client->fetched) > 2 * catalog_stream_count(call->frontd->catalog)) {
         kafka_fetched_free(client); /* most of its topics were deleted */
         client->fetched = hash64_new();
     }
     for (size_t i = 0; i < self->partitions.count; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
-        uint64_t key = kafka_partition_key(partition);
-        partition->known = hash64_get(client->fetched, key);
+        partition->known = hash64_get(client->fetched, kafka_partition_key(partition));
         partition->waiter = (struct end_waiter){.wake = fetch_wake, .ud = call};
-        before = takes_turns && key == client->left_out ? self->unread.next : before;
         list_init(&partition->waiter.link);
         if (!needs_no_read(call, partition)) {
-            list_insert_before(before, &partition->waiter.link);
-            self->unread_count++;
+            list_push_back(needs_probe(call, partition) ? &self->unprobed : &self->unread,
+                           &partition->waiter.link);
         }
     }
 }
@@ -508,11 +594,13 @@ void kafka_fetch(struct kafka_call *call)
     self->wake_ms = self->until_ms;
     self->skips_idle =
         self->partitions.count >= MANY_PARTITIONS || (wait_ms >= RETRY_MS && bytes_min > 0);
+    self->takes_turns = self->bytes_max < (uint64_t) bytes_max;
+    list_init(&self->unprobed);
     list_init(&self->unread);
     list_init(&self->woken);
     list_init(&self->claim.of_queue);
     wheel_timer_init(&self->claim.timer, fetch_on_timer, call);
-    list_unread(call, self->bytes_max < (uint64_t) bytes_max);
+    list_unread(call);
     call->on_end = fetch_end;
     if (call->in.is_bad) {
         kafka_reply(call);

@@ -2,7 +2,9 @@
  * must never stop them. */
 #include "frontd/kafka/private.h"
 
-enum { CROWDED_PAUSE_MS = 20 }; /* between two Fetches, while much output is queued */
+#include "common/base/minmax.h"
+
+enum { CROWDED_BYTES_PER_MS = 200000 }; /* for all Fetches, while much output is queued */
 
 static bool is_spent(const struct kafka *kafka)
 {
@@ -23,7 +25,7 @@ static uint64_t next_ms(const struct kafka *kafka)
         return UINT64_MAX;
     }
     return fetch_budget_has_room(kafka) ? loop_now_ms(kafka->frontd->loop)
-                                        : kafka->fetches.admitted_ms + CROWDED_PAUSE_MS;
+                                        : kafka->fetches.pause_end_ms;
 }
 
 static void wake_first(struct kafka *kafka)
@@ -44,7 +46,7 @@ bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim)
     }
     bool is_admitted = self->queue.next == &claim->of_queue && next_ms(kafka) <= now_ms;
     if (is_admitted) {
-        self->admitted_ms = now_ms;
+        self->pause_end_ms = now_ms + 1;
         list_remove(&claim->of_queue);
     }
     wake_first(kafka);
@@ -53,7 +55,13 @@ bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim)
 
 void fetch_budget_set(struct kafka *kafka, struct fetch_claim *claim, uint64_t bytes)
 {
-    kafka->fetches.bytes += bytes - claim->bytes;
+    struct fetch_budget *self = &kafka->fetches;
+    if (bytes > claim->bytes) {
+        uint64_t pause_ms = bytes / CROWDED_BYTES_PER_MS;
+        self->pause_end_ms =
+            max_u64(self->pause_end_ms, loop_now_ms(kafka->frontd->loop) + pause_ms);
+    }
+    self->bytes += bytes - claim->bytes;
     claim->bytes = bytes;
     list_remove(&claim->of_queue);
     wake_first(kafka);

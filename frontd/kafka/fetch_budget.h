@@ -7,8 +7,8 @@
 
 struct fetch_budget {
     uint64_t bytes;
-    uint64_t admitted_ms; /* when the last Fetch was admitted */
-    struct list queue;    /* struct fetch_claim */
+    uint64_t pause_end_ms; /* of the pause between two Fetches, while much output is queued */
+    struct list queue;     /* struct fetch_claim */
 };
 
 struct fetch_claim {

@@ -61,7 +61,7 @@ struct kafka_client {
     struct hash64 *seen;      /* see is_reused */
     struct hash64 *fetched;   /* struct fetched, by kafka_partition_key */
     uint64_t record_bytes;    /* the mean size in the last page that was fetched */
-    uint64_t left_out;        /* the key of the first partition for which a Fetch had no room */
+    uint64_t page_count;      /* of all Fetches */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t corr;            /* the last one used */
     uint64_t kept_bytes;      /* of open calls and unsent frames */
@@ -153,6 +153,8 @@ void kafka_metadata(struct kafka_call *call);
 void kafka_produce(struct kafka_call *call);
 void kafka_init_producer_id(struct kafka_call *call);
 void kafka_fetch(struct kafka_call *call);
+/* If the call is a Fetch that waits for records, let it reply soon. */
+void kafka_fetch_end_wait(struct kafka_call *call);
 void kafka_fetched_free(struct kafka_client *client);
 void kafka_list_offsets(struct kafka_call *call);
 void kafka_offset_for_epoch(struct kafka_call *call);

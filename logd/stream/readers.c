@@ -60,7 +60,7 @@ struct reader {
 
 struct readers {
     struct logd *logd;
-    uint32_t waiting;
+    uint32_t waiting;                    /* without those in the queues */
     struct pick pick;                    /* of the current search */
     struct list queues[UNSENT_ACCOUNTS]; /* readers that wait for room */
     struct wheel_timer timer;            /* causes turns while there are some */
@@ -218,8 +218,8 @@ static void reader_free(struct reader *reader)
     struct logd *logd = reader->stream->logd;
     wheel_cancel(loop_wheel(logd->loop), &reader->timer);
     list_remove(&reader->link);
+    logd->readers->waiting -= !list_is_linked(&reader->of_queue);
     list_remove(&reader->of_queue);
-    logd->readers->waiting--;
     search_release(&reader->search);
     mem_free(reader);
 }
@@ -267,6 +267,7 @@ static void reader_queue(struct reader *reader)
     if (!list_is_linked(&reader->of_queue)) {
         wheel_cancel(loop_wheel(logd->loop), &reader->timer);
         list_push_back(&logd->readers->queues[reader->account], &reader->of_queue);
+        logd->readers->waiting--;
         logd->readers->has_queued = true;
         loop_timer_start(logd->loop, &logd->readers->timer, 1);
     }
@@ -430,7 +431,7 @@ void readers_turn(struct readers *self)
         struct list *queue = &self->queues[i];
         for (int left = TURN_READS; left != 0 && !list_is_empty(queue) && unsent_has_room(i);
              left--) {
-            struct reader *queued = LIST_ENTRY(list_pop_front(queue), struct reader, of_queue);
+            struct reader *queued = LIST_ENTRY(queue->next, struct reader, of_queue);
             struct reader reader = *queued;
             queued->search = (struct search){0};
             reader_free(queued);

@@ -16,6 +16,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/ends.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
@@ -312,6 +313,7 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream->next_offset < end) {
         stream->next_offset = end;
         stream->last_ts_us = entry->ts_us;
+        ends_note(stream);
     }
     if (stream->next_proposed < end) {
         stream->next_proposed = end;

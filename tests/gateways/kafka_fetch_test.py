@@ -44,9 +44,10 @@ def create(node: Node, topic: str, partitions: int, *batches: bytes) -> Client:
     return client
 
 
-def ask(client: Client, topic: str, offsets: list[int], wait_ms: int = 0, most: int = MIB) -> None:
+def ask(client: Client, topic: str, offsets: list[int], wait_ms: int = 0, most: int = MIB,
+        total: int = 50 * MIB) -> None:
     wanted = [(partition, offset, most) for partition, offset in enumerate(offsets)]
-    client.send(fetch.FetchRequest[4](-1, wait_ms, 1, 50 * MIB, 0, [(topic, wanted)]))
+    client.send(fetch.FetchRequest[4](-1, wait_ms, 1, total, 0, [(topic, wanted)]))
 
 
 def advance(client: Client, offsets: list[int]) -> list[int]:
@@ -95,6 +96,63 @@ def test_logd_reads_what_is_fetched_and_all_partitions_get_a_turn(node: Node) ->
             assert advance(client, offsets) == [100] * 40
             assert max(offsets) - min(offsets) <= 50
         assert 70 <= metric(node, "logd", "read_cold_total") - before <= 90  # of 80 batches
+
+
+def test_a_quiet_partition_gets_its_turn_in_the_order_of_java(node: Node) -> None:
+    """Java moves each partition that had records to the end of its list."""
+    client, order, large = create(node, "java", 13), list(range(13)), batch(b"x" * 900_000)
+    for partition in order[1:]:
+        store(client, "java", partition, large)
+    for i in range(6):
+        if i == 3:
+            store(client, "java", 0, batch(b"urgent"))
+        wanted = [(partition, 0, MIB) for partition in order]
+        client.send(fetch.FetchRequest[4](-1, 500, 1, 50 * MIB, 0, [("java", wanted)]))
+        served = [each[0] for each in client.receive().topics[0][1] if each[-1]]
+        order = [each for each in order if each not in served] + served
+    assert order[0] != 0
+
+
+def test_the_clients_own_limit_is_filled_in_its_order(node: Node) -> None:
+    large = batch(b"x" * 600_000)
+    client, offsets = create(node, "order", 2, large), [1, 0]
+    for partition, expected in (1, [1, 1]), (0, [2, 1]):
+        store(client, "order", partition, large)
+        ask(client, "order", offsets, total=MIB)
+        advance(client, offsets)
+        assert offsets == expected
+
+    client, offsets = create(node, "trickle", 2), [0, 0]
+    for _ in range(40):
+        store(client, "trickle", 1, batch(*[b"x" * 10_000] * 10))
+    for _ in range(6):
+        store(client, "trickle", 0, batch(b"x"))
+        before = offsets[1]
+        ask(client, "trickle", offsets, total=MIB)
+        advance(client, offsets)
+        assert offsets[1] > before or before == 400
+
+
+def test_a_full_reply_still_has_errors_and_new_ends(node: Node) -> None:
+    def last_partition(offset: int) -> tuple[int, int]:
+        ask(client, "full", [0, 0, offset], total=MIB)
+        _, error, end, *_ = client.receive().topics[0][1][2]
+        return error, end
+
+    client = create(node, "full", 3, batch(b"x" * 900_000))
+    assert last_partition(0) == (0, 1)
+    store(client, "full", 2, batch(b"x"))
+    wait_for(lambda: last_partition(0) == (0, 2))
+    assert last_partition(99) == (1, -1)
+
+
+def test_a_gateway_that_stops_answers_a_waiting_fetch(_: Node) -> None:
+    with Node("--kafka-port", "0") as node:
+        client = create(node, "t", 1)
+        ask(client, "t", [0], 60_000)
+        wait_for(lambda: metric(node, "logd", "reads_total"))
+        node.kill("frontd-15", signal.SIGTERM)
+        assert advance(client, [0]) == [0]
 
 
 @contextmanager
