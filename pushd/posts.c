@@ -26,6 +26,7 @@ struct posts {
     struct list sockets;
     bool allows_loopback;
     uint64_t open_count;
+    uint64_t open_bytes;
 };
 
 struct post {
@@ -177,6 +178,7 @@ struct post *post_start(struct posts *self, const char *url, const struct batch 
     CURLMcode code = curl_multi_add_handle(self->multi, post->curl);
     INVARIANT(code == CURLM_OK);
     self->open_count++;
+    self->open_bytes += batch->body.size;
     return post;
 }
 
@@ -187,6 +189,7 @@ void post_cancel(struct post **self)
         return;
     }
     post->posts->open_count--;
+    post->posts->open_bytes -= post->batch->body.size;
     (void) curl_multi_remove_handle(post->posts->multi, post->curl); /* it was added */
     curl_easy_cleanup(post->curl);
     curl_slist_free_all(post->headers);
@@ -347,6 +350,11 @@ void posts_destroy(struct posts **self)
 void posts_allow_loopback(struct posts *self, bool is_allowed)
 {
     self->allows_loopback = is_allowed;
+}
+
+bool posts_are_full(const struct posts *self)
+{
+    return self->open_bytes >= self->settings->bodies_bytes_max;
 }
 
 uint64_t posts_open_count(const struct posts *self)

@@ -16,6 +16,8 @@ struct posts *posts_new(struct loop *loop, const struct settings *settings);
 void posts_destroy(struct posts **self);
 void posts_allow_loopback(struct posts *self, bool is_allowed);
 uint64_t posts_open_count(const struct posts *self);
+/* Have the open requests reached push.bodies_total? */
+bool posts_are_full(const struct posts *self);
 
 /* Called once, in a later turn. The post no longer exists then. */
 typedef void post_done_fn(void *ud, const struct answer *answer);

@@ -37,6 +37,7 @@ struct push {
     uint64_t refused;     /* `from` of the last batch that led to a move */
     uint64_t join_ms;     /* the pause after the last attempt to join */
     uint64_t join_at_ms;
+    uint64_t full_ms;       /* the last delay of a record for which there was no memory */
     uint64_t probe_at_ms;   /* when an empty batch is due */
     uint64_t wait_until_ms; /* the next records are given back until then, not sent */
 

@@ -14,7 +14,7 @@
 #include "common/run/log.h"
 #include "pushd/private.h"
 
-enum { JOIN_MS_MIN = 100, JOIN_MS_MAX = 5000 };
+enum { JOIN_MS_MIN = 100, JOIN_MS_MAX = 5000, FULL_MS_MIN = 500, FULL_MS_MAX = 4000 };
 
 static void step(void *ud);
 
@@ -81,6 +81,11 @@ static void from_found(struct push *self)
 {
     if (self->batch.first == 0) { /* records are on their way, or wait for their delay */
         batch_release(&self->batch);
+    } else if (self->target.is_single && batch_count(&self->batch) == 0) {
+        /* Nothing is left to try again, and no empty batch can show that the receiver works. */
+        batch_release(&self->batch);
+        self->is_failing = false;
+        self->must_report = true;
     } else if (self->error != 0 || self->member.is_paused || self->context->is_draining) {
         push_try_again(self, self->error != 0 ? AGAIN_MS : 0);
     } else {
@@ -114,8 +119,19 @@ static void fill(struct push *self)
             (void) consumer_nack_unseen(self->member.consumer, record.offset, record.offset, 0);
             break;
         }
+        if (record.raw.size > MEMBER_BATCH_BYTES && posts_are_full(self->context->posts)) {
+            /* It waits in the stream. The delays differ, or all would come again at once. */
+            self->full_ms = backoff_next(self->full_ms, FULL_MS_MIN, FULL_MS_MAX);
+            (void) consumer_nack_unseen(self->member.consumer, record.offset, record.offset,
+                                        self->full_ms +
+                                            hash_bytes(span_of(self->member.group), now_ms(self)) %
+                                                self->full_ms);
+            break;
+        }
+        self->full_ms = 0;
         batch_add(batch, &self->target, &record);
     }
+    consumer_free_taken(self->member.consumer);
     batch->restarts = restarts;
 }
 
@@ -123,7 +139,7 @@ static void send_next(struct push *self)
 {
     member_set_filter(&self->member, &self->target);
     fill(self);
-    if (batch_count(&self->batch) == 0 && self->target.is_single) {
+    if (batch_count(&self->batch) == 0 && self->target.is_single && !self->is_failing) {
         return;
     }
     if (batch_count(&self->batch) == 0 && now_ms(self) < self->probe_at_ms) {

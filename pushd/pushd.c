@@ -28,6 +28,8 @@ static const struct conf_key keys[] = {
     {"push.idle_interval", CONF_DURATION, AT(idle_interval_ms), "10s", 100, 86400000, true,
      "A push without new records posts an empty batch this often, to find a receiver that was set "
      "back. From 100 to 1,000 pushes, the interval grows to ten times this."},
+    {"push.bodies_total", CONF_SIZE, AT(bodies_bytes_max), "192M", 1 << 16, UINT64_C(1) << 36, true,
+     "While the bodies of all open requests are this large, records above 256 KiB wait."},
 };
 
 static const struct conf_table settings_table = {

@@ -13,6 +13,7 @@ struct settings {
     uint64_t timeout_ms;
     uint64_t connect_timeout_ms;
     uint64_t idle_interval_ms;
+    uint64_t bodies_bytes_max;
 };
 
 /* The time between the empty batches of a push. It is longer if there are many pushes. */

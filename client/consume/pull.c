@@ -264,6 +264,13 @@ void consumer_wake(struct rg_consumer *self)
     }
 }
 
+void consumer_free_taken(struct rg_consumer *consumer)
+{
+    if (consumer->walk.left == 0) {
+        walk_close(&consumer->walk);
+    }
+}
+
 bool consumer_is_cumulative(const struct rg_consumer *consumer)
 {
     return atomic_load(&consumer->is_strict) && (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0;

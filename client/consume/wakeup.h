@@ -21,6 +21,10 @@ void consumer_count_close_as_loss(struct rg_consumer *consumer);
 int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                          uint64_t delay_ms);
 
+/* The messages that were taken are no longer needed: free their memory before the next call of
+ * rg_consumer_next. */
+void consumer_free_taken(struct rg_consumer *consumer);
+
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 

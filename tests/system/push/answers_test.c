@@ -244,6 +244,32 @@ TEST_WITH(site, a_push_of_single_payloads_reads_no_offsets_and_replays_dead_lett
     ck_assert(site_got(site, "Railgun-Offset: 1\r\n"));
 }
 
+TEST_WITH(site, a_push_of_single_payloads_stops_failing_when_nothing_is_left_to_try)
+{
+    site_restart(site, "push.idle_interval=100ms");
+    RUN("$A pub orders one; push --format single --dlq dead --dlq-max-failed 1");
+    site_take(site);
+    site_answer(site, "500", "broken");
+    WAIT_INFO("it said: broken");
+    WAIT_INFO("\"running\"");
+    ck_assert(process_said(&site->said, "it said: broken") && !site_has_request(site));
+}
+
+TEST_WITH(site, a_large_record_waits_in_the_stream_while_open_requests_fill_the_memory)
+{
+    site_restart(site, "push.bodies_total=64K");
+    RUN("$A stream ensure other; printf '%0300000d\\n' 1 | $A pub other; "
+        "$A push ensure other first --url $URL");
+    site_take(site);
+    RUN("printf '%0300000d\\nsmall\\n' 1 | $A pub orders; push --dlq dead --dlq-max-failed 1");
+    WAIT_INFO("\"next_try\": \"2");
+    ck_assert(!site_has_request(site) && process_said(&site->said, "\"running\""));
+    site_answer(site, "200", "");
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    TAKE(2, 3, 1);
+}
+
 TEST_WITH(site, a_batch_has_the_headers_of_its_records)
 {
     RUN("$A pub orders x -H trace=7; push");
