@@ -30,6 +30,7 @@
 #include "frontd/catalog/kept_users.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
+#include "frontd/stream/crowd.h"
 #include "frontd/conn/conn.h"
 #include "frontd/dashboard/dashboard.h"
 #include "frontd/dashboard/history.h"
@@ -429,6 +430,7 @@ static void frontd_build(struct frontd *self)
     /* Create these after the connections. At the end of a turn, the connections must write their
      * output first: this may make room for more deliveries. */
     self->channels = channels_new(self);
+    self->crowd = crowd_new(self);
     self->watchers = watchers_new(self);
     self->peers = MEM_NEW(struct peers);
     self->ends = hash64_new();
@@ -515,6 +517,7 @@ static void frontd_stop(void *ud)
     to_logd_destroy(&self->logd);
     web_destroy(&self->web); /* after the requests of its parts have ended */
     certificates_destroy(&self->certificates);
+    crowd_destroy(&self->crowd);
     channels_destroy(&self->channels);
     watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);

@@ -22,6 +22,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
+#include "frontd/stream/crowd.h"
 #include "frontd/stream/to_logd.h"
 
 WEB_FILE(records_json, "frontd/api/records.json");
@@ -234,8 +235,10 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     page_write(&page, &all, &events);
     while ((node = list_pop_front(&self->readers)) != NULL) {
         struct reader *reader = LIST_ENTRY(node, struct reader, of_tail);
-        if (is_read && reader->last_per_key && page.count != 0) {
-            reader_room(reader->call); /* only logd knows which of them are the last ones */
+        /* Only logd knows the last records of keys, and only a reader's own Read takes turns. */
+        if (page.count != 0 &&
+            (reader->last_per_key || crowd_must_wait(reader->call->session, events.size))) {
+            reader_room(reader->call);
         } else if (is_read) {
             reader_take(reader, &page, buf_span(&events));
         } else if (outcome == BUS_OK && reply->meta.size != 0) {

@@ -19,6 +19,7 @@ struct catalog;
 struct certificates;
 struct channels;
 struct conn_set;
+struct crowd;
 struct cut_off;
 struct drain;
 struct exchanges;
@@ -78,6 +79,7 @@ struct frontd {
     struct catalog *catalog;
     struct freshness *freshness; /* is the catalogue outdated? */
     struct channels *channels;
+    struct crowd *crowd;
     struct watchers *watchers;
     struct to_logd *logd;
     struct peers *peers;

@@ -43,7 +43,8 @@ struct request {
     struct audit *audit;         /* set if the request is logged with its outcome (audit.h) */
     int error;                   /* why it was refused; 0: it was not */
     request_done_fn *done;       /* called with the outcome; NULL: a one-way event */
-    /* for held requests: called when the catalogue has reached revision `number` */
+    /* for held requests: called when the catalogue has reached revision `number`, or by
+     * crowd.h */
     void (*resume)(struct request *self);
     bool is_held;
     bool is_session_bound; /* to be sent only in the current session with the daemon */

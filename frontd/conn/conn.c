@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/frame.h"
 
@@ -20,6 +21,7 @@ enum {
     WRITE_BYTES_MAX = 1 << 20, /* most bytes written per connection and turn */
     FRAME_RATE_MIN = 1024,     /* lowest rate of an incomplete frame, in bytes per second */
     CLOSING_MS = 1000,
+    STALLED_MS = 2000,
     SILENT_INTERVALS = 3,
 };
 
@@ -267,16 +269,24 @@ void conn_set_draining(struct conn *self)
 
 /* --- output --- */
 
+bool conn_is_stalled(const struct conn *self)
+{
+    return (self->interest & LOOP_WRITE) != 0 && conn_now_ms(self) >= self->sent_ms + STALLED_MS;
+}
+
 struct largest {
     struct conn *conn;
     uint64_t bytes;
+    bool is_stalled;
 };
 
 static void largest_visit(void *ud, struct conn *conn)
 {
     struct largest *largest = ud;
-    if (conn->out.bytes > largest->bytes && conn_takes_frames(conn)) {
-        *largest = (struct largest){conn, conn->out.bytes};
+    bool is_stalled = conn_is_stalled(conn);
+    if ((is_stalled == largest->is_stalled ? conn->out.bytes > largest->bytes : is_stalled) &&
+        conn_takes_frames(conn)) {
+        *largest = (struct largest){conn, conn->out.bytes, is_stalled};
     }
 }
 
@@ -292,12 +302,16 @@ static void conn_queued(struct conn *self, int result)
                self->out.bytes > self->allowed_bytes) {
         conn_fail(self, ERR_OVERLOADED, "replies are not read");
     } else if (outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max) {
-        struct largest largest = {0};
-        conn_set_each(set, largest_visit, &largest);
-        if (largest.conn != NULL) {
-            set->counts.overloaded++;
-            conn_close(largest.conn);
-        }
+        struct largest largest;
+        do { /* a stalled one may have less than what was just queued */
+            largest = (struct largest){0};
+            conn_set_each(set, largest_visit, &largest);
+            if (largest.conn != NULL) {
+                set->counts.overloaded++;
+                conn_close(largest.conn);
+            }
+        } while (largest.is_stalled &&
+                 outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max);
     }
 }
 
@@ -319,14 +333,18 @@ void conn_send(struct conn *self, const struct span *parts, size_t part_count,
 
 void conn_allow_outbound(struct conn *self, uint64_t bytes)
 {
-    self->allowed_bytes = bytes;
+    self->allowed_bytes = max_u64(self->allowed_bytes, bytes);
+}
+
+void conn_allow_excess(struct conn *self, uint64_t bytes)
+{
+    conn_allow_outbound(self, self->out.bytes + bytes + self->set->options.outbound_bytes_max);
 }
 
 void conn_allow_records(struct conn *self, uint64_t bytes)
 {
-    uint64_t usual = self->set->options.outbound_bytes_max;
-    if (bytes > usual / 4 && self->out.bytes + bytes + usual > self->allowed_bytes) {
-        self->allowed_bytes = self->out.bytes + bytes + usual;
+    if (bytes > self->set->options.outbound_bytes_max / 4) {
+        conn_allow_excess(self, bytes);
     }
 }
 

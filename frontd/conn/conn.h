@@ -78,7 +78,8 @@ struct conn_options {
     uint32_t frame_bytes_max;         /* largest frame after Hello */
     uint64_t outbound_bytes_max;      /* per connection */
     uint64_t inbound_total_bytes_max; /* limit for all connections; frames beyond it are refused */
-    /* limit for all connections; when it is exceeded, the one with the most output is closed */
+    /* limit for all connections; when it is exceeded, the one with the most output is closed, but
+     * stalled ones first */
     uint64_t outbound_total_bytes_max;
 };
 
@@ -146,6 +147,10 @@ void conn_allow_outbound(struct conn *self, uint64_t bytes);
 /* Call it before records are sent that were asked for while there was room. Several may be far
  * larger than expected, and a client that reads must get them. The total limit still applies. */
 void conn_allow_records(struct conn *self, uint64_t bytes);
+/* The same for a record of any size, if it is known to be larger than what was asked for. */
+void conn_allow_excess(struct conn *self, uint64_t bytes);
+/* Has the socket been full for some seconds? */
+bool conn_is_stalled(const struct conn *self);
 uint64_t conn_outbound_bytes(const struct conn *self);
 /* Call on_room when less than half of the allowed output is queued. */
 void conn_want_room(struct conn *self);

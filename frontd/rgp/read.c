@@ -1,13 +1,17 @@
-/* read: reads a page of a stream. Its records are not copied. */
+/* read: reads a page of a stream. Its records are not copied. A page for which a crowd leaves no
+ * room is dropped, and read again in its turn. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/session/shares.h"
+#include "frontd/stream/crowd.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -17,15 +21,67 @@ enum {
     READ_WAIT_MS_MAX = 60000,
 };
 
+static request_done_fn read_done;
+
+/* The request keeps the Read. */
+static void read_send(struct request *request, const struct catalog_stream *stream)
+{
+    struct span read = buf_span(&request->keep);
+    request->done = read_done;
+    buf_reset(&request->meta);
+    to_logd_ask(request->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, read,
+                pb_find_varint(read, READ__WAIT_MS));
+}
+
+static void read_resume(struct request *request)
+{
+    const struct catalog_stream *stream = catalog_find_stream_id(
+        request->frontd->catalog, pb_find_bytes(buf_span(&request->keep), READ__STREAM_ID));
+    if (request->session != NULL && stream != NULL) {
+        read_send(request, stream);
+        return;
+    }
+    if (request->session != NULL) {
+        session_send_error(request->session, request->channel, request->corr, ERR_STREAM_DELETED,
+                           NULL);
+    }
+    (void) crowd_leave(request); /* it has waited */
+    frontd_request_end(request->frontd, request);
+}
+
+/* Returns true if the request now waits for room for a page of this size. */
+static bool read_waits(struct request *request, uint64_t bytes)
+{
+    struct span read = buf_span(&request->keep);
+    /* Kafka's fetches have a budget of their own. */
+    if (strcmp(request->session->outlet->protocol, "kafka") == 0 ||
+        !crowd_must_wait(request->session, bytes)) {
+        return false;
+    }
+    if (pb_find_varint(read, READ__WAIT_MS) != 0 &&
+        pb_find_varint(pb_find_bytes(read, READ__START), START__AT) !=
+            RAILGUN__START__AT__AT_OFFSET) {
+        return false; /* read again, "latest" would be behind the records that it has waited for */
+    }
+    shares_release(request); /* it is not the stream that makes it wait */
+    request->upstream = NULL;
+    crowd_wait(request, max_u64(bytes, request->reply_bytes), read_resume);
+    return true;
+}
+
 static void read_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
     struct session *session = request->session;
+    bool has_waited = crowd_leave(request);
     if (session != NULL && outcome == BUS_OK && reply->status == 0) {
         const char *problem = session_frame_problem(session, reply->meta, reply->body.bytes);
         if (problem != NULL) {
             session_send_error(session, request->channel, request->corr, ERR_TOO_LARGE, problem);
-        } else {
+        } else if (has_waited || !read_waits(request, reply->body.bytes.size)) {
+            if (reply->body.bytes.size > request->reply_bytes) {
+                conn_allow_excess(session->conn, reply->body.bytes.size);
+            }
             session_send_batch(session, request->channel, request->corr,
                                RAILGUN__FRAME__BODY_READ_OK, reply->meta, &reply->body);
         }
@@ -100,13 +156,13 @@ static int read_ask(struct session *self, const struct frame_view *view, Railgun
     if (read->wait_ms > READ_WAIT_MS_MAX) {
         read->wait_ms = READ_WAIT_MS_MAX;
     }
-    struct buf meta = {0};
-    scan_pack(&meta, &read->base);
-    /* this replaces the client's value: if a field appears twice, the last one counts */
-    pb_append_bytes(&meta, READ__STREAM_ID, uuid_span(&stream->id));
-    to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, buf_span(&meta),
-                read->wait_ms);
-    buf_release(&meta);
+    read->has_stream_id = false;
+    scan_pack(&request->keep, &read->base);
+    pb_append_bytes(&request->keep, READ__STREAM_ID, uuid_span(&stream->id));
+    /* If the page is like the last one, it need not be read twice. */
+    if (read->wait_ms != 0 || !read_waits(request, self->page_bytes)) {
+        read_send(request, stream);
+    }
     return 0;
 }
 

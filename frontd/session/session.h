@@ -67,6 +67,7 @@ struct session {
     struct hash64 *by_corr; /* open requests that want an answer; NULL until needed */
     uint64_t publish_bytes; /* bytes of Publish frames without an outcome */
     uint64_t reply_bytes;   /* reserved in the output queue for replies */
+    uint64_t page_bytes;    /* of the last records for it (crowd.h); 0: there were none */
     struct list channels;   /* struct channel */
     uint64_t channel_count;
     struct hash64 *by_number; /* channels by number; NULL until needed */

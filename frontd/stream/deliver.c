@@ -13,6 +13,7 @@
 
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
+#include "frontd/stream/crowd.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
@@ -31,8 +32,29 @@ static void cancel_too_large(struct frontd *frontd, struct channel *channel, con
     buf_release(&cancel);
 }
 
+static void excess_release(struct request *request)
+{
+    (void) crowd_leave(request); /* it has waited */
+    bus_release(request->frontd->bus, request->bus_id);
+    frontd_request_end(request->frontd, request);
+}
+
+/* A record is larger than the consumer's credit, and logd may have one for each other consumer.
+ * Only the credit of the bus can hold those back. */
+static void excess_take(struct session *session, struct bus_message *message)
+{
+    conn_allow_excess(session->conn, message->body.bytes.size);
+    if (crowd_must_wait(session, message->body.bytes.size)) {
+        struct request *request = request_take(session->frontd->requests);
+        request->frontd = session->frontd;
+        request->bus_id = message->ticket;
+        bus_message_hold(message);
+        crowd_wait(request, message->body.bytes.size, excess_release);
+    }
+}
+
 static void deliver_batch(struct frontd *frontd, struct channel *channel,
-                          const struct bus_message *message)
+                          struct bus_message *message)
 {
     struct hot_delivery delivery;
     if (hot_deliver_read(message->meta, &delivery) != 0) {
@@ -45,6 +67,9 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     if (problem != NULL && delivery.count == 1) {
         cancel_too_large(frontd, channel, problem);
         return;
+    }
+    if (channel->credit.delivered_bytes + message->body.bytes.size > channel->credit.told_bytes) {
+        excess_take(channel->session, message);
     }
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);
@@ -77,8 +102,7 @@ static void deliver_cancel(struct channel *channel, struct span cancel)
     attach_refuse(channel, code != 0 && code < 1000 ? -(int) code : ERR_INTERNAL, NULL);
 }
 
-void deliver_message(struct frontd *frontd, struct upstream *logd,
-                     const struct bus_message *message)
+void deliver_message(struct frontd *frontd, struct upstream *logd, struct bus_message *message)
 {
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_LEADS) {
         leaders_learn(frontd->leaders, logd, message->meta);

@@ -8,7 +8,6 @@
 
 /* Handle an event from this logd. Events for consumers that are gone, or at another logd now, are
  * ignored. */
-void deliver_message(struct frontd *frontd, struct upstream *logd,
-                     const struct bus_message *message);
+void deliver_message(struct frontd *frontd, struct upstream *logd, struct bus_message *message);
 
 #endif

@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from http_wire import (
@@ -239,6 +240,18 @@ def crowd() -> None:
     ask("POST", RECORDS, LINES, lines_of(1500, size=100)).json()
     bodies = {b"".join(iter(each.chunk, b"")).replace(b":\n\n", b"") for each in readers}
     assert len(bodies) == 1 and bodies.pop().count(b"data: ") == 1500
+
+
+def large_crowd() -> None:
+    """The output of all connections is limited to 16 MB here."""
+    def offsets(reader: Wire) -> list[bytes]:
+        return re.findall(rb'"offset": (\d+)', b"".join(iter(reader.chunk, b"")))
+
+    readers = [Wire().follow(RECORDS + "?limit=2") for _ in range(60)]
+    with ThreadPoolExecutor(len(readers)) as pool:
+        results = pool.map(offsets, readers)
+        ask("POST", RECORDS, LINES, lines_of(2, size=900_000)).json()
+        assert list(results) == [[b"1", b"2"]] * len(readers)
 
 
 def protocol() -> None:

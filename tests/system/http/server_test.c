@@ -63,6 +63,11 @@ TEST_WITHIN(http_events_of_a_burst_reach_many_readers_within_the_limit_of_output
     run_case(NODE_UP("frontd limits.outbound_total=64M"), "crowd");
 }
 
+TEST_WITHIN(http_readers_of_large_records_take_turns_and_are_not_closed, LONG)
+{
+    run_case(NODE_UP("frontd limits.outbound_total=16M"), "large_crowd");
+}
+
 TEST_WITHIN(http_connections_are_kept_pipelined_and_may_be_old_or_half_closed, LONG)
 {
     run_case(NODE_UP(), "protocol");

@@ -432,6 +432,32 @@ TEST(conn_set_closes_the_connection_with_the_most_output_when_the_total_is_full)
     (void) close(fds[1]);
 }
 
+TEST(conn_set_closes_a_stalled_connection_before_one_with_more_output)
+{
+    static const uint8_t zeros[1500 * KIB];
+    struct conn_options options = options_default;
+    struct fixture f CLOSED_BY(fixture_close);
+    struct fixture large = {0};
+    int fds[2];
+    options.outbound_bytes_max = options.outbound_total_bytes_max = sizeof(zeros);
+    fixture_open(&f, &options);
+    conn_greeted(f.conn, 3600000);
+    conn_send(f.conn, &(struct span){zeros, MIB}, 1, NULL);
+    for (int i = 0; i < 2; i++) {
+        clock_skip()->monotonic_us += 3000000;
+        loop_wake(f.loop);
+        loop_turn(f.loop);
+    }
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    large.conn = conn_new(f.set, fds[0], &events, &large);
+    conn_send(large.conn, &(struct span){zeros, sizeof(zeros)}, 1, NULL);
+    ck_assert_int_eq(conn_state(f.conn), CONN_CLOSED);
+    ck_assert_int_eq(conn_state(large.conn), CONN_CONNECTED);
+    conn_abort(large.conn);
+    fixture_turn(&f);
+    (void) close(fds[1]);
+}
+
 TEST(conn_reports_room_only_when_asked)
 {
     struct fixture f CLOSED_BY(fixture_close);
