@@ -1,6 +1,7 @@
 /* spec: the configuration of a stream, a consumer group or an exchange, as values described by one
- * table: fields, limits, defaults and classes. All functions use the table, so a new field is a new
- * row.
+ * table: fields, limits, defaults and classes. The functions here all use that table. But a new
+ * field is more than a row: it also belongs in an enum below, in client.proto, in the libraries,
+ * in common/show/fields.c and in the options of adminctl.
  *
  * A replay of the log uses defaults and classes. So rows may be added, and `built` may become true,
  * but a default or class never changes after a release. */
