@@ -8,15 +8,18 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum {
     /* A window keeps KEEP_ENTRIES applied entries, or up to LAG_ENTRIES while a follower lags. */
     KEEP_ENTRIES = 1024,
     KEEP_BYTES = 4 << 20,
-    KEEP_BYTES_LOW = 64 << 10, /* used while all windows together are too large */
+    KEEP_BYTES_LOW = 64 << 10, /* at most, while all windows together are too large */
     LAG_ENTRIES = 16384,
     LAG_BYTES = 64 << 20,
     LAG_US = 1000000, /* do not wait for a follower that was silent for this long */
+    LAG_FACTOR = 3,   /* for followers that lag, all windows may take this many times their limit */
+    ENTRY_OVERHEAD = 256, /* its place in the trail, and the headers of its payload and message */
 };
 
 /* --- life --- */
@@ -68,21 +71,21 @@ void core_touch(struct core *self)
 
 /* --- the log in memory --- */
 
-static uint32_t payload_bytes(const struct core *self, raft_index index)
+static uint32_t entry_cost(const struct core *self, raft_index index)
 {
-    return (uint32_t) raft_trail_at(&self->trail, index)->payload.bytes.size;
+    return (uint32_t) raft_trail_at(&self->trail, index)->payload.bytes.size + ENTRY_OVERHEAD;
 }
 
 int core_put(struct core *self, raft_index index, const struct raft_entry *entry,
              const struct raft_trail_note *note, const struct slice *payload)
 {
     for (raft_index i = index; i <= self->trail.last; i++) {
-        self->trail_bytes -= payload_bytes(self, i);
+        self->trail_bytes -= entry_cost(self, i);
     }
     int error = raft_trail_put(&self->trail, index, entry, payload);
     if (error == 0) {
         raft_trail_at(&self->trail, index)->note = *note;
-        self->trail_bytes += payload_bytes(self, index);
+        self->trail_bytes += entry_cost(self, index);
     }
     self->replica->last_index = self->trail.last;
     return error;
@@ -144,6 +147,7 @@ int core_begin(struct core *self, raft_index suspect_from, raft_index last)
         self->is_copying = false;
         self->hard.restored = false;
     }
+    (void) core_count_bytes(self);
     boot.compacted = self->trail.base;
     boot.compacted_term = self->trail.base_term;
     self->trail.snapshot = (struct raft_snapshot){self->trail.base, self->trail.base_term, 0};
@@ -189,20 +193,27 @@ static raft_index slowest(const struct core *self)
     return match;
 }
 
-/* Update the total size of all windows. Returns how many bytes of applied entries this window may
- * keep. */
-static uint64_t count_bytes(struct core *self)
+/* How many bytes one window may have, if all together should not exceed `total`. */
+static uint64_t share_of(const struct replica_set *set, uint64_t total)
+{
+    return set->window_bytes > total ? total / hash64_count(set->groups) : UINT64_MAX;
+}
+
+uint64_t core_count_bytes(struct core *self)
 {
     struct replica_set *set = self->replica->set;
     set->window_bytes += self->trail_bytes - self->counted_bytes;
     self->counted_bytes = self->trail_bytes;
-    return set->window_bytes > set->window_bytes_max ? KEEP_BYTES_LOW : KEEP_BYTES;
+    uint64_t share = share_of(set, set->window_bytes_max);
+    /* half of it, because a window grows to twice this size before it shrinks */
+    return share == UINT64_MAX ? KEEP_BYTES : min_u64(share / 2, KEEP_BYTES_LOW);
 }
 
 /* Remove from memory the applied entries that no follower needs. */
 static void shrink(struct core *self)
 {
-    uint64_t keep = count_bytes(self);
+    const struct replica_set *set = self->replica->set;
+    uint64_t keep = core_count_bytes(self);
     const struct raft_trail *trail = &self->trail;
     raft_index applied = self->replica->commit_index;
     raft_index edge = trail->base;
@@ -211,17 +222,20 @@ static void shrink(struct core *self)
     if (applied - edge <= 2 * (raft_index) KEEP_ENTRIES && bytes <= 2 * keep) {
         return;
     }
-    bool may_wait = trail->last - edge <= LAG_ENTRIES && bytes <= LAG_BYTES;
+    bool may_wait = trail->last - edge <= LAG_ENTRIES && bytes <= LAG_BYTES &&
+                    bytes <= share_of(set, LAG_FACTOR * set->window_bytes_max);
     raft_index upto = may_wait ? slowest(self) : applied;
     while (edge < upto && (applied - edge > KEEP_ENTRIES || bytes > keep)) {
-        bytes -= payload_bytes(self, ++edge);
+        bytes -= entry_cost(self, ++edge);
     }
     if (edge > trail->base && raft_compacted(self->raft, edge) == 0) {
         raft_trail_compact(&self->trail, edge);
         self->trail.snapshot = (struct raft_snapshot){edge, trail->base_term, 0};
         self->trail_bytes = bytes;
-        /* Write the hard state, so that a restart reads only later entries. */
-        (void) core_write_hard(self, &wseq);
+        (void) core_count_bytes(self);
+        if (self->hard.commit != applied) { /* so that a restart reads only later entries */
+            (void) core_write_hard(self, &wseq);
+        }
     }
 }
 
@@ -331,6 +345,9 @@ bool core_turn(struct core *self)
     struct raft_output output;
     bool is_busy = false;
     self->in_turn = true;
+    if (replica_leads(self->replica) && self->write_left == 0 && !self->is_stopped) {
+        shrink(self); /* a follower may have caught up since the last commit */
+    }
     while (self->raft != NULL && !self->is_closed && !set->poisoned) {
         if (self->write_left != 0 && !core_write(self)) {
             is_busy = true;

@@ -196,9 +196,14 @@ static int on_found(void *ud, const struct journal_entry *frame, uint64_t positi
             raft_members_decode(frame->payload.bytes.data, frame->payload.bytes.size, &members);
         entry.members = &members;
     }
+    /* A reference would keep all that was read with the frame: mostly entries of other groups. */
+    struct payload *copy = payload_copy(frame->payload.bytes);
+    reading->error = copy == NULL ? ERR_NO_MEMORY : reading->error;
     if (reading->error == 0) {
-        reading->error = core_put(self, frame->index, &entry, &note, &frame->payload);
+        struct slice payload = {copy, payload_span(copy)};
+        reading->error = core_put(self, frame->index, &entry, &note, &payload);
     }
+    payload_unref(&copy);
     if (reading->error == 0) {
         struct raft_trail_entry *own = raft_trail_at(&self->trail, frame->index);
         own->place = position;
@@ -209,8 +214,8 @@ static int on_found(void *ud, const struct journal_entry *frame, uint64_t positi
 
 /* Find the last index that is not kept in memory after a restart, and its term. Some committed
  * entries are kept for members that lack them. After a restart of all members, a leader may have to
- * send these entries before it can commit anything. */
-static raft_index find_base(const struct replica_found *found, raft_term *ret_term)
+ * send these entries before it can commit anything. They take at most `room` bytes. */
+static raft_index find_base(const struct replica_found *found, uint64_t room, raft_term *ret_term)
 {
     const struct replica_hard *hard = &found->hard;
     raft_index lowest = hard->commit > REACH_BACK ? hard->commit - REACH_BACK : 1;
@@ -226,6 +231,10 @@ static raft_index find_base(const struct replica_found *found, raft_term *ret_te
     }
     while (i > 0 && base > lowest && found->extents[i - 1].last_index + 1 >= base) {
         const struct extent *extent = &found->extents[--i];
+        if (extent->own_bytes > room) {
+            break;
+        }
+        room -= extent->own_bytes;
         base = extent->first_index > lowest ? extent->first_index : lowest;
         *ret_term = extent->term;
     }
@@ -235,7 +244,7 @@ static raft_index find_base(const struct replica_found *found, raft_term *ret_te
 int core_read(struct core *self, const struct replica_found *found, raft_index *ret_last)
 {
     raft_term term;
-    raft_index base = find_base(found, &term);
+    raft_index base = find_base(found, core_count_bytes(self), &term);
     const struct replica_hard *hard = &found->hard;
     struct reading reading = {self, 0};
     int error = 0;

@@ -28,7 +28,7 @@ struct replica_set {
     struct list dirty; /* replicas that have something to do at the end of the turn */
     struct buf out;
     struct core_message *incoming;
-    uint64_t window_bytes; /* bytes of payloads in memory, of all replicas */
+    uint64_t window_bytes; /* memory of the entries of all replicas */
     uint64_t window_bytes_max;
     struct hash64 *full_nodes; /* a set: other nodes whose disks are full */
 };
@@ -166,6 +166,9 @@ bool core_turn(struct core *self);
 int core_begin(struct core *self, raft_index suspect_from, raft_index last);
 int core_put(struct core *self, raft_index index, const struct raft_entry *entry,
              const struct raft_trail_note *note, const struct slice *payload);
+/* Update the total size of all windows. Returns how many bytes of applied entries this window may
+ * keep. */
+uint64_t core_count_bytes(struct core *self);
 int core_propose(struct core *self, const struct journal_entry *entry, uint64_t *ret_index);
 /* Tell the owner when the replica has become the leader, or is no longer the leader. */
 void core_tell(struct core *self);
