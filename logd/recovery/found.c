@@ -274,9 +274,9 @@ void founds_give_up(struct stream *stream)
               stream->log_group);
 }
 
-int founds_open(const struct founds *self, struct stream *stream, bool is_damaged)
+int founds_open(struct founds *self, struct stream *stream, bool is_damaged)
 {
-    const struct found *found = founds_get(self, stream);
+    struct found *found = founds_get(self, stream);
     uint32_t incarnation = found != NULL ? found->found.hard.id.incarnation : 0;
     if (incarnation == 0 || incarnation < stream->incarnation || found->is_damaged || is_damaged ||
         founds_is_damaged(self, stream)) {
@@ -288,6 +288,7 @@ int founds_open(const struct founds *self, struct stream *stream, bool is_damage
         return 0; /* the replica begins when the catalogue names its group's founders */
     }
     int error = place_open(stream, found->found.hard.id, &found->found, NULL);
+    replica_found_release(&found->found); /* now, or all extents would be in memory twice */
     if (error != 0) {
         log_error("a replica of a stream cannot be opened",
                   "log_group=%" PRIu64 " error=%s action=\"not started\"", stream->log_group,

@@ -46,7 +46,7 @@ uint64_t founds_end_offset(const struct founds *self, const struct stream *strea
 /* Open the replica after the stream has applied the committed entries. `is_damaged`: some of these
  * entries could not be read. A replica with a damaged log stays closed, because it could vote twice
  * or differ from the other replicas. Returns 0, or an error that has been logged. */
-int founds_open(const struct founds *self, struct stream *stream, bool is_damaged);
+int founds_open(struct founds *self, struct stream *stream, bool is_damaged);
 /* The stream's replica is damaged, and stays closed. */
 void founds_give_up(struct stream *stream);
 

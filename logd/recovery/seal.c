@@ -23,6 +23,7 @@ enum {
     TURN_RUNS = 32,
     PAUSE_MS = 5000,       /* after an error */
     DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
+    EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
     LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
 };
 
@@ -73,6 +74,19 @@ void sealer_destroy(struct sealer **self)
 
 /* --- what is due --- */
 
+/* How much of a journal of this size may stay, if only the memory of its extents counts. If many
+ * streams write small entries in turn, each entry has an extent that is nearly as large. */
+static uint64_t most_for_extents(const struct logd *logd, uint64_t bytes)
+{
+    uint64_t count = 0;
+    uint64_t count_max = logd->options.seal_above / EXTENT_PARTS / sizeof(struct extent);
+    const struct stream *stream;
+    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+        count += stream->extents.count;
+    }
+    return count > count_max ? bytes / count * count_max : bytes;
+}
+
 /* The journal should be released up to this position; 0: it is small enough. If the disk needs
  * room, only the file that is being written is kept. */
 static uint64_t due_position(const struct logd *logd)
@@ -87,6 +101,7 @@ static uint64_t due_position(const struct logd *logd)
     }
     uint64_t seq = stats.first_seq;
     uint64_t bytes = journal_file_bytes(logd->journal, seq, last);
+    most = min_u64(most, most_for_extents(logd, bytes));
     while (bytes > most && seq + 1 < last) {
         bytes -= journal_file_bytes(logd->journal, seq, seq);
         seq++;

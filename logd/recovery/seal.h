@@ -6,6 +6,8 @@
  * the records, and a thread compresses and stores them (chunk/job.h). Streams with many records get
  * files of their own, others share one. Then trim_extents decides what the journal may release.
  *
+ * The oldest files are also due while the extents of all streams take too much memory.
+ *
  * If the disk is full and most of the journal is removed, copies may use half of disk_free. */
 #ifndef LOGD_RECOVERY_SEAL_H
 #define LOGD_RECOVERY_SEAL_H

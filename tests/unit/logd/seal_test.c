@@ -100,6 +100,32 @@ TEST(many_streams_with_a_few_old_records_share_one_file)
     }
 }
 
+TEST(a_small_journal_is_sealed_if_its_extents_take_too_much_memory)
+{
+    struct node node CLOSED_BY(node_end);
+    struct answer answers[SMALL_STREAMS];
+    seal_early(&node);
+    node.options.seal_above = 4 << 20;
+    for (uint64_t s = 0; s < SMALL_STREAMS; s++) {
+        catalog_stream_append(&node.changes, NODE_STREAM + s, 1, (struct span){0});
+    }
+    node_start(&node);
+    uint64_t next = 1;
+    for (uint64_t upto = node_last_file(&node) + 2; node_last_file(&node) < upto; next++) {
+        struct slice batch CLOSED_BY(slice_release) = batch_make("r", next, 1, 300);
+        for (uint64_t s = 0; s < SMALL_STREAMS; s++) {
+            node_send(&node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, NODE_STREAM + s, (struct span){0},
+                      &batch, &answers[s]);
+        }
+        for (uint64_t s = 0; s < SMALL_STREAMS; s++) {
+            node_wait(&node, &answers[s]);
+            answer_clear(&answers[s]);
+        }
+    }
+    wait_sealed(&node);
+    node_check_records(&node, NODE_STREAM, 1, next, 0);
+}
+
 static bool has_joined(void *ud)
 {
     const struct node *node = ud;
