@@ -143,7 +143,7 @@ static void fetch_wake(struct end_waiter *waiter, bool has_moved)
 static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
 {
     const struct fetched *known = partition->known;
-    return partition->offset == known->end_offset &&
+    return known->end_offset >= 0 && partition->offset == known->end_offset &&
            ends_wait(call->frontd, known->log_group, (uint64_t) known->first_offset + 1,
                      (uint64_t) known->end_offset + 1, &partition->waiter);
 }
