@@ -253,6 +253,7 @@ static bool is_first_record_lost(void *ud)
 /* Otherwise their readers and groups would wait for ever. */
 TEST_WITHIN(records_that_are_damaged_on_all_replicas_and_missing_in_the_store_are_lost, 60)
 {
+    struct depot others[TRIO] = {0};
     struct scene scene = {0};
     scene_begin(&scene, 1 << 30);
     trio_run_until(&scene.trio, has_chunks_everywhere, &scene);
@@ -268,7 +269,16 @@ TEST_WITHIN(records_that_are_damaged_on_all_replicas_and_missing_in_the_store_ar
         ck_assert_int_eq(fseek(file, place->position + place->head_bytes + 20, SEEK_SET), 0);
         ck_assert(fputs("damage", file) >= 0 && fclose(file) == 0);
         cold_drop(node->logd->cold, TRIO_STREAM);
+        if (i != scene.leader) { /* a follower, too, must hear that the store lacks the records */
+            depot_open(&others[i], node);
+        }
     }
     trio_run_until(&scene.trio, is_first_record_lost, &scene);
+    for (unsigned i = 1; i < TRIO; i++) {
+        depot_close(&others[(scene.leader + i) % TRIO]);
+    }
     scene_end(&scene);
+    for (unsigned i = 1; i < TRIO; i++) {
+        depot_end(&others[(scene.leader + i) % TRIO]);
+    }
 }
