@@ -556,7 +556,10 @@ static bool catalog_has_lost(const struct catalog_client *self, const struct str
            hash64_get(self->named_streams, stream->log_group) == NULL;
 }
 
-static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
+/* A replica also learns of groups from its stream's log, which may be ahead of the snapshot. Those
+ * have numbers from `next_group_id` on. It is 0 if raftd is too old to send it. */
+static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
+                                 uint64_t next_group_id)
 {
     struct logd *logd = self->logd;
     self->progress->went_back = !catalog_may_forget(self, revision);
@@ -575,6 +578,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision)
         for (size_t at = 0; at + 8 <= gone.size; at += 8) {
             uint64_t group_id = bytes_get_u64(gone.data + at);
             if (hash64_get(self->named_groups, group_id) == NULL &&
+                (next_group_id == 0 || group_id < next_group_id) &&
                 !cluster_skipped_has(&logd->mode.group_ids, group_id) &&
                 !catalog_has_lost(self, group_index_find(logd->groups, group_id))) {
                 catalog_delete_group(self, group_id);
@@ -692,7 +696,8 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     place_end(logd);
     if (!head.more) {
         if (self->progress->in_snapshot) {
-            catalog_end_snapshot(self, head.revision);
+            catalog_end_snapshot(self, head.revision,
+                                 pb_find_varint(changes, CATALOG_CHANGES__NEXT_GROUP_ID));
         }
         if (head.revision > self->progress->revision) {
             self->progress->revision = head.revision;

@@ -116,7 +116,9 @@ static struct watch_snapshot *watch_snapshot_make(struct watch *self)
     snapshot->revision = self->revision;
     (void) watch_snapshot_part(snapshot); /* send at least one part, even for an empty catalogue */
     catalog_pack_all(self->catalog, watch_snapshot_add, snapshot);
-    watch_put_users_checksum(self, &snapshot->parts[snapshot->part_count - 1]);
+    struct buf *last = &snapshot->parts[snapshot->part_count - 1];
+    watch_put_users_checksum(self, last);
+    pb_append_varint(last, CATALOG_CHANGES__NEXT_GROUP_ID, catalog_next_group_id(self->catalog));
     for (size_t i = 0; i < snapshot->part_count; i++) {
         pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__REVISION, snapshot->revision);
         pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__RESET, i == 0);

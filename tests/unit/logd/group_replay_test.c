@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
@@ -212,4 +213,25 @@ TEST_WITH(node, a_group_missing_in_a_complete_snapshot_is_deleted)
     node->mute = true;
     node_start(node);
     ck_assert_uint_eq(groups_count(node_stream(node, NODE_STREAM)->groups), 0);
+}
+
+static bool has_revision(void *ud)
+{
+    const struct node *node = ud;
+    return node->logd->catalog_progress.revision == node->revision;
+}
+
+TEST_WITH(node, a_group_that_is_newer_than_a_snapshot_stays)
+{
+    consume(node, 100);
+    for (uint64_t next = GROUP; next <= GROUP + 1; next++) {
+        ck_assert_ptr_nonnull(group_index_find(node->logd->groups, GROUP));
+        node->revision += 100;
+        snapshot_begin(&node->changes, node->revision, false);
+        catalog_stream_append(&node->changes, NODE_STREAM, 1, (struct span){0});
+        pb_append_varint(&node->changes, CATALOG_CHANGES__NEXT_GROUP_ID, next);
+        node_send_changes(node, &node->changes);
+        node_run_until(node, has_revision, node);
+    }
+    node_run_until(node, group_is_gone, node);
 }

@@ -86,6 +86,7 @@ static void follower_apply(struct follower *self, const Railgun__CatalogChanges 
         ck_assert_uint_gt(changes->revision, self->revision); /* revisions must rise */
     }
     self->revision = changes->revision;
+    ck_assert((changes->next_group_id != 0) == (self->is_in_snapshot && !changes->more));
     self->is_in_snapshot = self->is_in_snapshot && changes->more;
     bool deletes =
         changes->n_streams_deleted + changes->n_groups_deleted + changes->n_exchanges_deleted > 0;
