@@ -137,7 +137,8 @@ TEST_WITHIN(all_daemons_killed_at_once_lose_nothing_acknowledged, 120)
 
 TEST_WITHIN(a_shared_group_with_delays_and_dead_letters_keeps_its_promises_in_a_storm, 120)
 {
-    run((struct storm){WITH_IDS(DEAD_LETTERS, .nack_delay_ms = 200), .kills = 12, .calm = 15000});
+    /* The delay must outlast a restart, or a forgotten one would not show. */
+    run((struct storm){WITH_IDS(DEAD_LETTERS, .nack_delay_ms = 1000), .kills = 12, .calm = 15000});
 }
 
 TEST_WITHIN(a_strict_exclusive_group_with_dead_letters_keeps_its_promises_in_a_storm, 120)
