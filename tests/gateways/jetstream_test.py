@@ -155,7 +155,8 @@ def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
         "GOCACHE": str(build_dir().parent / "go-cache"),
         "CGO_ENABLED": "0",
     }
-    run("go", "run", HERE / "jetstream.go", node.address("nats"), env=env)
+    run("go", "build", "-o", node.dir / "jetstream", HERE / "jetstream.go", env=env)
+    run(node.dir / "jetstream", node.address("nats"))
     assert node.adminctl("read", "GO", "--key", "go.job", "-f", "%p,") == "0,1,2,,"
     assert json.loads(node.adminctl("group", "info", "GO", "pull", "-o", "json"))["floor"] == 3
 
