@@ -19,7 +19,7 @@ WRITERS = {"one record a request, 1 connection": 1, "one record a request, 256 c
 def idle_events(settings: Settings, programs: str) -> dict[str, str]:
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    count = min(settings.scaled(10_000), files // 2)
+    count = min(settings.scaled(5000), files // 2)  # viewers get only a part of the connections
     with Railgun(settings, programs) as node, contextlib.ExitStack() as stack:
         output_of([*node.ctl(), "stream", "ensure", "idle"])
         memory = node.memory()
