@@ -1,4 +1,4 @@
-/* fetch: Fetch, without fetch sessions. Its Reads do not wait, so all offsets come from the stream's
+/* fetch: Fetch, without fetch sessions. Its Reads do not wait, so all offsets come from the
  * leader. It reads in rounds, and each round asks only for what is likely to fit into the reply.
  * A partition without records waits with ends.h, and needs no Read until its end moves:
  *
@@ -370,8 +370,8 @@ static bool needs_probe(const struct kafka_call *call, const struct kafka_partit
            (each == 0 || each > SMALL_BYTES);
 }
 
-/* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition that
- * is behind gets a large page, because logd reads whole batches from the disk. */
+/* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition
+ * that is behind gets a large page, because logd reads whole batches from the disk. */
 static uint64_t plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
                           uint64_t *ret_most)
 {
