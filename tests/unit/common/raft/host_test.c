@@ -1,5 +1,5 @@
 /* Tests of a host through its interface: requests and their answers, members, metrics. Restarts and
- * failures are in host_failure_test.c. docs/internals/testing.md lists their features. */
+ * failures are in host_failure_test.c. */
 #include <stdio.h>
 #include <string.h>
 
