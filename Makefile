@@ -43,8 +43,8 @@ ARCHIVES := common/base common/wire common/access common/show common/chunk commo
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
-PB_HDR := $(PROTOS:%.proto=$(GEN)/%.pb-c.h) $(GEN)/common/wire/fields.h
-PB_OBJ := $(PROTOS:%.proto=$(B)/%.pb-c.o)
+PB_HDR := $(PROTOS:%.proto=$(GEN)/%.pb-c.h) $(PROTOS:%.proto=$(GEN)/%.view.h) $(GEN)/common/wire/fields.h
+PB_OBJ := $(PROTOS:%.proto=$(B)/%.pb-c.o) $(PROTOS:%.proto=$(B)/%.view.o)
 
 objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 # The objects of a program's modules, which are the folders directly below the program's folder.
@@ -70,6 +70,7 @@ stand_on = $(if $(under_$(1)),$(foreach a,$(under_$(1)),$(call archive,$(a))),$(
 EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 
 .SECONDARY:
+.DELETE_ON_ERROR:
 .PHONY: all programs lib examples deps demo clean format help
 
 all: programs lib examples ## build everything but the tests
@@ -91,10 +92,13 @@ $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto | build/deps
 $(GEN)/common/wire/fields.h: common/wire/fields.awk $(PB_SRC)
 	$(Q)awk -f $^ > $@
 
-$(B)/%.pb-c.o: $(GEN)/%.pb-c.c | $(PB_HDR)
+$(GEN)/%.view.c $(GEN)/%.view.h &: common/wire/view.awk $(GEN)/%.pb-c.c
+	$(Q)awk -f $^
+
+$(PB_OBJ): $(B)/%.o: $(GEN)/%.c | $(PB_HDR)
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(CC) -std=c17 -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
+	$(Q)$(CC) -std=c17 -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
 
 # --- objects, archives, programs ---
 $(B)/%.o: %.c | $(PB_HDR)

@@ -50,7 +50,9 @@ uint8_t *buf_detach(struct buf *self, size_t *ret_size);
 
 /* Free the memory; the buf is empty and usable afterwards. */
 void buf_release(struct buf *self);
-/* The same for a secret: overwrite the content first. */
+/* Declare an empty buf that is released when its block ends. Never copy it as a struct. */
+#define LOCAL_BUF(name) __attribute__((cleanup(buf_release))) struct buf name = {0}
+/* Like buf_release, for a secret: overwrite the content first. */
 void buf_erase(struct buf *self);
 
 #endif

@@ -362,3 +362,10 @@ void scan_pack(struct buf *out, const ProtobufCMessage *message)
     INVARIANT(written == size);
     buf_advance(out, size);
 }
+
+void scan_free_local(void *pointer)
+{
+    ProtobufCMessage *message = NULL;
+    memcpy(&message, pointer, sizeof(message));
+    scan_free(&message);
+}

@@ -47,4 +47,8 @@ void scan_pack(struct buf *out, const ProtobufCMessage *message);
     scan_unpack((bytes), &lower##__descriptor, NULL, (ProtobufCMessage **) (void *) (ret_message))
 #define SCAN_FREE(message) scan_free((ProtobufCMessage **) (void *) (message))
 
+/* Declare a pointer, at first NULL, to an unpacked message that is freed when the block ends. */
+#define LOCAL_MESSAGE(type, name) __attribute__((cleanup(scan_free_local))) type *name = NULL
+void scan_free_local(void *pointer);
+
 #endif
