@@ -60,7 +60,7 @@ struct completing {
  * (may be NULL). */
 static void offer(struct completing *self, const char *prefix, const char *word, const char *about)
 {
-    struct buf all = {0};
+    LOCAL_BUF(all);
     buf_printf(&all, "%s%s", prefix, word);
     if (strncmp(buf_text(&all), self->typed, strlen(self->typed)) == 0) {
         buf_append(&self->out, buf_span(&all));
@@ -69,7 +69,6 @@ static void offer(struct completing *self, const char *prefix, const char *word,
         }
         buf_append_byte(&self->out, '\n');
     }
-    buf_release(&all);
 }
 
 /* --- names from the node --- */
@@ -77,7 +76,7 @@ static void offer(struct completing *self, const char *prefix, const char *word,
 static void offer_names(struct completing *self, Railgun__Kind kind, const char *stream)
 {
     Railgun__List request = RAILGUN__LIST__INIT;
-    Railgun__ListOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ListOk, answer);
     request.has_kind = true;
     request.kind = kind;
     memcpy(&request.stream, &stream, sizeof(request.stream)); /* casts away const */
@@ -93,7 +92,6 @@ static void offer_names(struct completing *self, Railgun__Kind kind, const char 
             offer(self, "", name, item->description);
         }
     }
-    SCAN_FREE(&answer);
 }
 
 /* Offer values that fit the placeholder in the help ("STREAM", "GROUP"). `first` is the command's

@@ -193,7 +193,7 @@ static void append_command(void *ud, const char *name, const struct command_help
 
 static int print_page(struct ctl *ctl)
 {
-    struct buf page = {0};
+    LOCAL_BUF(page);
     buf_append_text(
         &page, ".TH ADMINCTL 1 \"\" \"Railgun " RAILGUN_VERSION
                "\" \"Railgun\"\n.SH NAME\nadminctl \\- operate Railgun: nodes, streams, consumer "
@@ -209,7 +209,6 @@ static int print_page(struct ctl *ctl)
     buf_append_text(&page, ".SH ENVIRONMENT\n.TP\nRAILGUN_SERVER\nThe node to connect to if "
                            "neither \\-\\-server nor \\-\\-dir is given.\n");
     int result = output_write(buf_span(&page));
-    buf_release(&page);
     return result == ERR_IO ? CTL_FAILED : CTL_OK;
 }
 

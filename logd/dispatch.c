@@ -5,9 +5,8 @@
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/base/answer.h"
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
@@ -64,9 +63,9 @@ static uint64_t request_revision(const struct bus_message *message)
 {
     switch (message->type) {
     case RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH:
-        return pb_find_varint(message->meta, LOG_PUBLISH__REVISION);
+        return log_publish_view(message->meta).revision;
     case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
-        return pb_find_varint(message->meta, LOG_ATTACH__REVISION);
+        return log_attach_view(message->meta).revision;
     default:
         return 0;
     }

@@ -8,6 +8,7 @@
 #include "common/replica/voters.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
@@ -57,11 +58,10 @@ static uint64_t read_progress(const struct stream *stream)
 /* What the reconciler needs. */
 static void put_load(const struct stream *stream, struct buf *out)
 {
-    pb_append_varint(out, STREAM_REPORT__BYTES,
-                     chunks_local_bytes(stream->logd->chunks, &stream->id) +
-                         extents_live_bytes(&stream->extents));
-    pb_append_varint(out, STREAM_REPORT__RATE, stream_rate(stream));
-    pb_append_varint(out, STREAM_REPORT__PROGRESS, read_progress(stream));
+    VIEW_WRITE(out, stream_report,
+               WITH(bytes, chunks_local_bytes(stream->logd->chunks, &stream->id) +
+                               extents_live_bytes(&stream->extents)),
+               WITH(rate, stream_rate(stream)), WITH(progress, read_progress(stream)));
 }
 
 static void put_disk(const struct logd *logd, struct buf *out)
@@ -69,8 +69,8 @@ static void put_disk(const struct logd *logd, struct buf *out)
     struct statvfs disk;
     if (fstatvfs(logd->dir_fd, &disk) == 0) { /* as df: blocks that are reserved do not count */
         uint64_t used = disk.f_blocks - disk.f_bfree;
-        pb_append_varint(out, DAEMON_REPORT__DISK_BYTES, (used + disk.f_bavail) * disk.f_frsize);
-        pb_append_varint(out, DAEMON_REPORT__DISK_USED, used * disk.f_frsize);
+        VIEW_WRITE(out, daemon_report, WITH(disk_bytes, (used + disk.f_bavail) * disk.f_frsize),
+                   WITH(disk_used, used * disk.f_frsize));
     }
 }
 
@@ -88,10 +88,9 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     struct raft_id leader = replica_leader(stream->replica);
     bool leads = stream_leads(stream);
     if (!leads && is_learner(stream->replica)) {
-        size_t item = pb_begin(out, STREAM_REPORTS__STREAMS);
-        pb_append_varint(out, STREAM_REPORT__LOG_GROUP, stream->log_group);
-        pb_append_varint(out, STREAM_REPORT__LEADER, 0);
-        pb_end(out, item);
+        VIEW_WRITE(out, stream_reports,
+                   WITH_MESSAGE(streams, stream_report, WITH(log_group, stream->log_group),
+                                WITH(leader, 0)));
     }
     if (!leads && (leader.node == 0 || leader.node == replica_id(stream->replica).node ||
                    !is_silent(ask, leader.node))) {
@@ -99,15 +98,13 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     }
     replica_voters_read(stream->replica, &voters);
     size_t item = pb_begin(out, STREAM_REPORTS__STREAMS);
-    pb_append_varint(out, STREAM_REPORT__LOG_GROUP, stream->log_group);
-    pb_append_varint(out, STREAM_REPORT__TERM, replica_term(stream->replica));
+    VIEW_WRITE(out, stream_report, WITH(log_group, stream->log_group),
+               WITH(term, replica_term(stream->replica)));
     for (unsigned i = 0; i < voters.count; i++) {
         pb_append_varint(out, STREAM_REPORT__VOTERS, voters.nodes[i]);
     }
-    pb_append_varint(out, STREAM_REPORT__CAUGHT_UP, voters.caught_up);
-    if (voters.is_changing) {
-        pb_append_varint(out, STREAM_REPORT__CHANGING, 1);
-    }
+    VIEW_WRITE(out, stream_report, WITH(caught_up, voters.caught_up),
+               .changing = voters.is_changing);
     if (!leads) {
         pb_append_varint(out, STREAM_REPORT__LEADER, leader.node);
     } else {
@@ -130,13 +127,12 @@ static void put_missing(const struct logd *logd, struct buf *out)
     for (size_t at = 0;
          named < MISSING_STREAMS_MAX && (stream = hash64_next(logd->streams, &at)) != NULL;) {
         if (count_missing(stream) != 0 && ranges_lowest(stream->ship.missing, &range)) {
-            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
-            pb_append_varint(out, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST);
-            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, count_missing(stream));
-            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
-            pb_append_varint(out, DAEMON_PROBLEM__FIRST, range.first);
-            pb_append_varint(out, DAEMON_PROBLEM__LAST, range.last);
-            pb_end(out, problem);
+            VIEW_WRITE(out, daemon_report,
+                       WITH_MESSAGE(problems, daemon_problem,
+                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST),
+                                    WITH(number, count_missing(stream)),
+                                    WITH(log_group, stream->log_group), WITH(first, range.first),
+                                    WITH(last, range.last)));
             named++;
         }
     }
@@ -161,11 +157,9 @@ static void put_stuck(const struct logd *logd, struct buf *out)
     uint64_t count = 0;
     for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
         if (outputs_are_stuck(stream) && count++ < STUCK_STREAMS_MAX) {
-            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
-            pb_append_varint(out, DAEMON_PROBLEM__KIND, kind);
-            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, 1);
-            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
-            pb_end(out, problem);
+            VIEW_WRITE(out, daemon_report,
+                       WITH_MESSAGE(problems, daemon_problem, WITH(kind, kind), .number = 1,
+                                    WITH(log_group, stream->log_group)));
         }
     }
     daemon_report_problem(out, kind, count > STUCK_STREAMS_MAX ? count - STUCK_STREAMS_MAX : 0);
@@ -182,12 +176,11 @@ static void put_pushes(const struct logd *logd, struct buf *out)
         bool is_own = has_replica(stream) && stream->groups != NULL && stream_leads(stream);
         uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
         if (lost != 0) {
-            size_t problem = pb_begin(out, DAEMON_REPORT__PROBLEMS);
-            pb_append_varint(out, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST);
-            pb_append_varint(out, DAEMON_PROBLEM__NUMBER, lost);
-            pb_append_bytes(out, DAEMON_PROBLEM__CAUSE, span_of(name));
-            pb_append_varint(out, DAEMON_PROBLEM__LOG_GROUP, stream->log_group);
-            pb_end(out, problem);
+            VIEW_WRITE(out, daemon_report,
+                       WITH_MESSAGE(problems, daemon_problem,
+                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST),
+                                    WITH(number, lost), WITH(cause, span_of(name)),
+                                    WITH(log_group, stream->log_group)));
             named++;
         }
     }

@@ -354,7 +354,7 @@ static void logd_on_save_timer(struct wheel_timer *timer, void *ud)
 
 static int logd_read_cluster(struct logd *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int error = small_file_load(self->options.data_dir, CLUSTER_FILE, &text);
     if (error == 0) {
         while (text.size > 0 && text.data[text.size - 1] == '\n') {
@@ -364,7 +364,6 @@ static int logd_read_cluster(struct logd *self)
     } else if (error == ERR_NOT_FOUND) {
         error = 0;
     }
-    buf_release(&text);
     if (error != 0) {
         log_error("the cluster id cannot be read",
                   "file=%s/%s error=%s reason=\"%s\" action=\"not started\"",

@@ -29,7 +29,7 @@ static bool take_offset(struct parser *parser, uint64_t *ret_offset)
 /* Is the body a JSON object whose field of this name is an offset? */
 static bool find_offset(struct span body, const char *name, uint64_t *ret_offset)
 {
-    struct buf json = {0};
+    LOCAL_BUF(json);
     struct text field;
     bool is_found = false;
     text_decode(body, &json);
@@ -43,7 +43,6 @@ static bool find_offset(struct span body, const char *name, uint64_t *ret_offset
             parser_skip(&parser);
         }
     }
-    buf_release(&json);
     return is_found && parser.problem == NULL;
 }
 

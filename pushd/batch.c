@@ -209,7 +209,7 @@ static void append_secrets(struct batch *self, const Railgun__PushEntry *entry)
 
 void batch_finish(struct batch *self, const struct target *target, uint64_t now_s)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     if (!self->is_single) {
         wrap_records(self, target);
     }
@@ -229,7 +229,6 @@ void batch_finish(struct batch *self, const struct target *target, uint64_t now_
     append_signature(&self->headers, target->entry->secret, buf_span(&content));
     append_signature(&self->headers, target->entry->old_secret, buf_span(&content));
     buf_append_byte(&self->headers, 0);
-    buf_release(&content);
 }
 
 void batch_release(struct batch *self)

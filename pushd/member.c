@@ -8,8 +8,8 @@
 
 #include "client/consume/wakeup.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum { SCAN_LOOK_MS = 10, SCAN_IDLE_MAX = 1000 };
@@ -210,7 +210,7 @@ int member_end_delay(struct member *self)
 static int ask_report(struct member *self, Railgun__PushReport *report, Railgun__PushReport *stored)
 {
     Railgun__GroupControl control = RAILGUN__GROUP_CONTROL__INIT;
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
@@ -222,12 +222,11 @@ static int ask_report(struct member *self, Railgun__PushReport *report, Railgun_
     scan_pack(&request, &control.base);
     int error = rg_raw_request(self->client, FRAME__GROUP_CONTROL, request.data, request.size,
                                &field, &answer, &size);
-    struct span fields = pb_find_bytes(span_make(answer, size), GROUP_CONTROL_OK__REPORT);
-    stored->failing = pb_find_varint(fields, PUSH_REPORT__FAILING) != 0;
-    stored->agreed = (uint32_t) pb_find_varint(fields, PUSH_REPORT__AGREED);
-    stored->foreign = pb_find_varint(fields, PUSH_REPORT__FOREIGN) != 0;
+    struct span fields = group_control_ok_view(span_make(answer, size)).report;
+    stored->failing = push_report_view(fields).failing;
+    stored->agreed = push_report_view(fields).agreed;
+    stored->foreign = push_report_view(fields).foreign;
     rg_free(answer);
-    buf_release(&request);
     return noted(self, error);
 }
 

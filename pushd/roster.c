@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -30,28 +31,26 @@ struct roster {
 /* Append the page after the group *after, and advance that; to 0 after the last page. */
 static int ask_page(struct roster *self, uint64_t *after)
 {
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
     pb_append_varint(&request, LIST__KIND, RAILGUN__KIND__KIND_GROUP);
     pb_append_varint(&request, LIST__LIMIT, 1); /* an older frontd lists groups instead */
-    size_t query = pb_begin(&request, LIST__TO_SERVE);
-    pb_append_varint(&request, PUSH_QUERY__REVISION, self->revision);
-    pb_append_varint(&request, PUSH_QUERY__AFTER, *after);
-    pb_end(&request, query);
+    VIEW_WRITE(
+        &request, list,
+        WITH_MESSAGE(to_serve, push_query, WITH(revision, self->revision), WITH(after, *after)));
     int error = rg_raw_request(self->client, FRAME__LIST, request.data, request.size, &field,
                                &answer, &size);
-    struct span page = pb_find_bytes(span_make(answer, size), LIST_OK__TO_SERVE);
+    struct span page = list_ok_view(span_make(answer, size)).to_serve;
     if (*after == 0) { /* what changes between two pages is asked for again */
-        self->pages_revision = pb_find_varint(page, PUSH_PAGE__REVISION);
+        self->pages_revision = push_page_view(page).revision;
     }
-    *after = pb_find_varint(page, PUSH_PAGE__MORE) != 0
-                 ? pb_find_varint(pb_find_bytes(page, PUSH_PAGE__ENTRIES), PUSH_ENTRY__GROUP_ID)
+    *after = push_page_view(page).more
+                 ? push_entry_view(pb_find_bytes(page, PUSH_PAGE__ENTRIES)).group_id
                  : 0;
     buf_append(&self->pages, page);
     rg_free(answer);
-    buf_release(&request);
     return error;
 }
 
@@ -120,7 +119,7 @@ static void on_asked(void *ud)
     struct roster *self = ud;
     if (self->error == 0) {
         posts_allow_loopback(self->context->posts,
-                             pb_find_varint(buf_span(&self->pages), PUSH_PAGE__ONLY_LOOPBACK) != 0);
+                             push_page_view(buf_span(&self->pages)).only_loopback);
     }
     if (self->error == 0 && self->pages_revision != self->revision) {
         take_pages(self);

@@ -9,6 +9,7 @@
 #include "common/bus/bundle.h"
 #include "common/run/log.h"
 #include "common/store/steady.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/base/barrier.h"
@@ -237,14 +238,13 @@ static void raftd_on_follow(void *ud, uint32_t leader)
 static void raftd_forget_asks(struct raftd *self, uint64_t first, uint64_t last)
 {
     uint64_t ticket;
-    struct buf token = {0};
+    LOCAL_BUF(token);
     while (asks_take_any(self->asks, first, last, &ticket)) {
         /* the token is not sent to anybody */
         (void) joining_token(self->joining, ticket, &token);
         /* the sender may be gone */
         (void) bus_reply_error(raftd_bus(self), ticket, ERR_TIMEOUT, NULL);
     }
-    buf_release(&token);
 }
 
 static void raftd_on_cut(void *ud, uint64_t from)
@@ -267,7 +267,7 @@ static void raftd_on_behind(void *ud)
 void raftd_take_copy(struct raftd *self, struct span copy)
 {
     struct replica_hard base;
-    struct span log = pb_find_bytes(copy, CATALOG_COPY__LOG);
+    struct span log = catalog_copy_view(copy).log;
     int error = replica_hard_decode(log, 0, &base);
     if (error == 0 && base.commit <= replica_commit_index(catalog_log_replica(self->parts.log))) {
         return; /* the log has caught up meanwhile */

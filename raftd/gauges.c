@@ -4,8 +4,10 @@
 #include <inttypes.h>
 
 #include "common/http/prometheus.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "raftd/health/reasons.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
@@ -59,8 +61,7 @@ static struct span verdict_of(const struct raftd *raftd)
 
 static uint64_t read_health(void *ud)
 {
-    struct span state =
-        pb_find_bytes(pb_find_bytes(verdict_of(ud), VERDICT__HEALTH), HEALTH__STATE);
+    struct span state = health_view(verdict_view(verdict_of(ud)).health).state;
     return span_is(state, health_state_name(HEALTH_OK))          ? HEALTH_OK
            : span_is(state, health_state_name(HEALTH_NO_QUORUM)) ? HEALTH_NO_QUORUM
                                                                  : HEALTH_DEGRADED;
@@ -86,12 +87,12 @@ void gauges_put_health(void *ud, struct buf *out)
     static const char name[] = "railgun_health_reason";
     prometheus_begin(out, name, metrics_help(name), "gauge");
     for (enum reason_kind kind = 0; kind < REASON_KINDS; kind++) {
-        struct span rest = pb_find_bytes(verdict_of(ud), VERDICT__HEALTH);
+        struct span rest = verdict_view(verdict_of(ud)).health;
         struct pb_field field;
         uint64_t count = 0;
         while (pb_next(&rest, &field) == 1) {
             count += field.number == HEALTH__REASONS &&
-                     span_is(pb_find_bytes(field.bytes, HEALTH_REASON__KIND), reason_name(kind));
+                     span_is(health_reason_view(field.bytes).kind, reason_name(kind));
         }
         buf_printf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reason_name(kind), count);
     }

@@ -181,12 +181,11 @@ static int raftd_open_membership(struct raftd *self)
     int error = membership_open(&options, &self->membership);
     if (error == 0 && self->secret->is_set && !self->has_identity &&
         catalog_nodes(self->parts.catalog) == NULL) { /* others with the secret may join */
-        struct buf detail = {0};
+        LOCAL_BUF(detail);
         error = membership_begin(self->membership, &detail);
         if (error != 0) {
             log_error("no other node can join", "reason=\"%s\"", buf_text(&detail));
         }
-        buf_release(&detail);
     }
     return error;
 }

@@ -8,6 +8,7 @@
 #include "common/base/rand.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
@@ -97,10 +98,9 @@ static void changes_write(struct router *router, struct buf *out)
     LIST_FOREACH (&self->exchanges, node) {
         struct exchange *exchange = LIST_ENTRY(node, struct exchange, of_changed);
         size_t change = pb_begin(out, ROUTE_CHANGES__CHANGES);
-        size_t name = pb_begin(out, ROUTE_CHANGE__EXCHANGE);
-        pb_append_bytes(out, ROUTE_EXCHANGE__NAMESPACE, exchange->namespace_);
-        pb_append_bytes(out, ROUTE_EXCHANGE__NAME, exchange->name);
-        pb_end(out, name);
+        VIEW_WRITE(out, route_change,
+                   WITH_MESSAGE(exchange, route_exchange, WITH(namespace_, exchange->namespace_),
+                                WITH(name, exchange->name)));
         buf_append(out, buf_span(&exchange->changed));
         pb_end(out, change);
         buf_release(&exchange->changed);
@@ -123,24 +123,20 @@ static void changes_send(struct router *router, struct frontd *frontd, const str
         frontd_send(router, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_CHANGES, buf_span(meta), shared);
         return;
     }
-    struct buf own = {0};
+    LOCAL_BUF(own);
     buf_append(&own, buf_span(meta));
-    pb_append_varint(&own, ROUTE_CHANGES__READY, 1);
-    if (frontd->round != 0) {
-        pb_append_varint(&own, ROUTE_CHANGES__ROUND, frontd->round);
-    }
+    VIEW_WRITE(&own, route_changes, .ready = true, .round = frontd->round);
     frontd->wants_ready = false;
     frontd->round = 0;
     frontd->settled = seq;
     frontd_send(router, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_CHANGES, buf_span(&own), NULL);
-    buf_release(&own);
 }
 
 void changes_tell(struct router *router)
 {
     struct changes *self = &router->changes;
-    struct buf number = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(number);
+    LOCAL_BUF(meta);
     struct payload *shared = NULL;
     self->seq++;
     self->batch++;
@@ -165,8 +161,6 @@ void changes_tell(struct router *router)
         }
     }
     payload_unref(&shared);
-    buf_release(&number);
-    buf_release(&meta);
 }
 
 bool changes_are_many(const struct changes *self)

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -50,11 +51,11 @@ static void info_put_groups(const struct exchange *exchange, struct buf *out)
     }
     qsort(groups, count, sizeof(*groups), info_compare);
     for (size_t i = 0; i < count && i < INFO_GROUPS_MAX; i++) {
-        size_t group = pb_begin(out, EXCHANGE_INFO__GROUPS);
-        pb_append_bytes(out, ES_GROUP_INFO__NAME, span_make(groups[i]->name, groups[i]->size));
-        pb_append_varint(out, ES_GROUP_INFO__MEMBERS, groups[i]->members);
-        pb_append_varint(out, ES_GROUP_INFO__STICKY_BY_KEY, groups[i]->is_sticky);
-        pb_end(out, group);
+        VIEW_WRITE(out, exchange_info,
+                   WITH_MESSAGE(groups, es_group_info,
+                                WITH(name, span_make(groups[i]->name, groups[i]->size)),
+                                WITH(members, groups[i]->members),
+                                WITH(sticky_by_key, groups[i]->is_sticky)));
     }
     mem_free(groups);
 }
@@ -68,15 +69,13 @@ int handle_info(struct router *self, const struct router_message *message)
         return result;
     }
     const struct exchange *exchange = exchanges_find(self->exchanges, namespace_, name);
-    struct buf meta = {0};
-    pb_append_bytes(&meta, EXCHANGE_INFO__NAME, name);
-    pb_append_varint(&meta, EXCHANGE_INFO__SUBSCRIPTIONS,
-                     exchange != NULL ? exchange->subscriptions : 0);
-    pb_append_varint(&meta, EXCHANGE_INFO__MATCHERS, exchange != NULL ? exchange->matchers : 0);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, exchange_info, WITH(name, name),
+               WITH(subscriptions, exchange != NULL ? exchange->subscriptions : 0),
+               WITH(matchers, exchange != NULL ? exchange->matchers : 0));
     if (exchange != NULL) {
         info_put_groups(exchange, &meta);
     }
     self->out.reply(self->out.ud, message->ticket, 0, buf_span(&meta));
-    buf_release(&meta);
     return 0;
 }

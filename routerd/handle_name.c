@@ -2,6 +2,7 @@
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
@@ -73,14 +74,13 @@ int handle_resolve(struct router *self, const struct router_message *message)
     if (result < 0) {
         return result;
     }
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     result = names_resolve(self->names, naming.namespace_, naming.name, &owner);
     if (result == 0) {
-        pb_append_varint(&meta, ROUTE_RESOLVE_OK__FRONTD,
-                         numbers_name(&self->numbers, owner.frontd));
-        pb_append_fixed64(&meta, ROUTE_RESOLVE_OK__REQUEST, owner.request);
+        VIEW_WRITE(&meta, route_resolve_ok,
+                   WITH(frontd, numbers_name(&self->numbers, owner.frontd)),
+                   WITH(request, owner.request));
     }
     self->out.reply(self->out.ud, message->ticket, result, buf_span(&meta));
-    buf_release(&meta);
     return 0;
 }

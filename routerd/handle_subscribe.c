@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/route.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
@@ -69,14 +70,11 @@ static int one_read(struct span rest, struct buf *set, struct one *ret_one)
 static void subscribe_reject(struct router *self, struct frontd *frontd, const struct one *one,
                              int error, const char *detail)
 {
-    struct buf meta = {0};
-    pb_append_varint(&meta, ROUTE_REJECTED__SERIAL, one->serial);
-    pb_append_fixed64(&meta, ROUTE_REJECTED__ID, one->spec.id);
-    pb_append_varint(&meta, ROUTE_REJECTED__CODE, (uint64_t) -error);
-    pb_append_bytes(&meta, ROUTE_REJECTED__DETAIL, span_of(detail));
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, route_rejected, WITH(serial, one->serial), WITH(id, one->spec.id),
+               WITH(code, (uint32_t) -error), WITH(detail, span_of(detail)));
     self->counts.rejected++;
     frontd_send(self, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_REJECTED, buf_span(&meta), NULL);
-    buf_release(&meta);
 }
 
 /* If there is no room, remove subscriptions of lost sessions and try again. */

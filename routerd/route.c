@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/matcher/matcher.h"
 
@@ -197,9 +198,9 @@ static void route_write_group(struct route_maker *self, const struct touched *to
         route_put_id(self, self->members[at].frontd, self->members[at].id);
     }
     buf_reset(&self->group);
-    pb_append_bytes(&self->group, ROUTE_GROUP__NAME,
-                    span_make(touched->group->name, touched->group->size));
-    pb_append_varint(&self->group, ROUTE_GROUP__STICKY_BY_KEY, touched->group->is_sticky);
+    VIEW_WRITE(&self->group, route_group,
+               WITH(name, span_make(touched->group->name, touched->group->size)),
+               WITH(sticky_by_key, touched->group->is_sticky));
     route_write_members(self, &self->group, ROUTE_GROUP__MEMBERS);
     pb_append_bytes(&self->route, ROUTE__GROUPS, buf_span(&self->group));
 }

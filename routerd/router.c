@@ -107,10 +107,9 @@ void router_frontd_live(struct router *self, unsigned instance, bool is_live)
 static void router_tell_routerds(struct router *self, struct frontd *frontd)
 {
     if (self->routerds != 0 && router_is_remote(self, frontd)) {
-        struct buf meta = {0};
+        LOCAL_BUF(meta);
         pb_append_varint(&meta, ROUTE_ROUTERDS__INSTANCES, self->routerds);
         frontd_send(self, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_ROUTERDS, buf_span(&meta), NULL);
-        buf_release(&meta);
     }
 }
 
@@ -151,10 +150,9 @@ void router_up(struct router *self, unsigned instance, uint64_t epoch)
     frontd->sent = self->changes.seq;
     /* the frontd need not confirm changes that are older than its session */
     frontd->applied = self->changes.seq;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, ROUTE_RESET__SEQ, self->changes.seq);
     frontd_send(self, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_RESET, buf_span(&meta), NULL);
-    buf_release(&meta);
     router_tell_routerds(self, frontd);
 }
 
@@ -389,11 +387,10 @@ void router_confirm(struct router *self)
         }
         uint64_t serial = 0;
         if (frontd->waiting_count > 0 && frontd_take(frontd, floor, &serial)) {
-            struct buf meta = {0};
+            LOCAL_BUF(meta);
             pb_append_varint(&meta, ROUTE_CONFIRMED__SERIAL, serial);
             frontd_send(self, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_CONFIRMED, buf_span(&meta),
                         NULL);
-            buf_release(&meta);
         }
     }
 }

@@ -10,8 +10,10 @@
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "tierd/follow.h"
 #include "tierd/transfers.h"
 
@@ -45,18 +47,17 @@ struct serve {
 
 static void tell(const struct serve *self, struct bus_link *link)
 {
-    struct buf meta = {0};
-    pb_append_varint(&meta, TIER_STATE__IS_SET, self->is_set);
-    pb_append_varint(&meta, TIER_STATE__WORKS, self->is_set && self->problem[0] == '\0');
-    pb_append_bytes(&meta, TIER_STATE__PROBLEM, span_of(self->problem));
-    pb_append_bytes(&meta, TIER_STATE__CACHE_PROBLEM, span_of(self->cache_problem));
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, tier_state, WITH(is_set, self->is_set),
+               WITH(works, self->is_set && self->problem[0] == '\0'),
+               WITH(problem, span_of(self->problem)),
+               WITH(cache_problem, span_of(self->cache_problem)));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_STATE, .meta = buf_span(&meta)};
     bool is_wanted = strncmp(bus_link_name(link), LOGD, sizeof(LOGD) - 1) == 0 ||
                      strcmp(bus_link_name(link), "raftd-0") == 0;
     if (is_wanted && bus_event(link, &out) != 0) {
         bus_link_close(link); /* the next session gets the state */
     }
-    buf_release(&meta);
 }
 
 static void tell_all(const struct serve *self)
@@ -178,7 +179,7 @@ static void answer(struct serve *self, struct job *job)
         [JOB_DELETE] = RAILGUN__BUS_TYPE__BUS_TIER_DELETE,
         [JOB_CHECK] = RAILGUN__BUS_TYPE__BUS_TIER_CHECK,
     };
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = types[job->kind]};
     int error = job->error;
     if (error == 0 && job->kind == JOB_GET) {
@@ -196,7 +197,6 @@ static void answer(struct serve *self, struct job *job)
         (void) bus_reply_error(self->bus, job->ticket, error, job->problem);
     }
     slice_release(&out.body);
-    buf_release(&meta);
 }
 
 static void count(struct serve *self, const struct job *job)
@@ -291,7 +291,7 @@ static int read_request(const struct bus_message *message, struct job *job)
     if (job->kind == JOB_CHECK) {
         error = follow_read_address(message->meta, &name, &job->credentials, &job->cache);
         job->address = name.size != 0 ? mem_text(name.data, name.size) : NULL;
-        job->only_reads = pb_find_varint(message->meta, STORE_ADDRESS__ONLY_READ) != 0;
+        job->only_reads = store_address_view(message->meta).only_read;
         return error;
     }
     if (job->kind == JOB_LIST) {

@@ -16,6 +16,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "tierd/store/check.h"
 
 enum {
@@ -111,7 +112,7 @@ static int check_cache(const struct cache_settings *settings, struct buf *proble
 /* Test a store, a cache, or those in use, with connections of their own. @thread worker */
 static void run_check(struct transfers *transfers, struct job *job)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     struct credentials credentials = job->credentials;
     struct cache_settings cache = job->cache;
     char *address = job->address != NULL ? mem_strdup(job->address) : NULL;
@@ -139,7 +140,6 @@ static void run_check(struct transfers *transfers, struct job *job)
     (void) snprintf(job->problem, sizeof(job->problem), "%s%s", subject, buf_text(&problem));
     credentials_clear(&credentials);
     explicit_bzero(&cache, sizeof(cache));
-    buf_release(&problem);
     mem_free(address);
 }
 
@@ -149,7 +149,7 @@ static void worker_update(struct worker *self, struct job *job)
     struct transfers *transfers = self->transfers;
     struct credentials credentials;
     struct cache_settings cache;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     char *address = NULL;
     lock(transfers);
     if (self->version != transfers->version || self->store == NULL) {
@@ -178,17 +178,14 @@ static void worker_update(struct worker *self, struct job *job)
     }
     credentials_clear(&credentials);
     explicit_bzero(&cache, sizeof(cache));
-    buf_release(&problem);
     mem_free(address);
 }
 
 static void put_object(void *ud, const char *name, uint64_t size)
 {
     struct buf *out = ud;
-    size_t begin = pb_begin(out, TIER_LIST_OK__OBJECTS);
-    pb_append_bytes(out, TIER_OBJECT__NAME, span_of(name));
-    pb_append_varint(out, TIER_OBJECT__SIZE, size);
-    pb_end(out, begin);
+    VIEW_WRITE(out, tier_list_ok,
+               WITH_MESSAGE(objects, tier_object, WITH(name, span_of(name)), WITH(size, size)));
 }
 
 static int run_list(struct store *store, struct job *job)

@@ -214,7 +214,7 @@ static struct span header_text(const uint8_t header[BLOCK], size_t at, size_t si
 static void read_long_path(const struct archive *self, const struct archive_file *file, bool is_pax,
                            struct buf *path)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     bool is_read = file->size <= READ_BYTES && archive_read(self, file, &content) == 0;
     if (is_read && !is_pax) {
         buf_reset(path);
@@ -235,7 +235,6 @@ static void read_long_path(const struct archive *self, const struct archive_file
         }
         at += size;
     }
-    buf_release(&content);
 }
 
 /* `path` is empty, or what an earlier header has said. */
@@ -332,7 +331,7 @@ static int find_files(struct archive *self, struct buf *path, struct buf *proble
 static int check_sum(const struct archive *self, const struct archive_file *file, const char *line,
                      struct buf *problem)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     uint8_t sum[SUM_BYTES];
     char text[SUM_TEXT + 1];
     int error = archive_read(self, file, &content);
@@ -348,7 +347,6 @@ static int check_sum(const struct archive *self, const struct archive_file *file
                        file->position, file->position + file->size);
         }
     }
-    buf_release(&content);
     return error;
 }
 
@@ -370,7 +368,7 @@ static int by_name_and_position(const void *a, const void *b)
 static int take_folder(struct archive *self, struct buf *sums, struct buf *problem)
 {
     struct archive_file found = {0};
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     size_t count = 0;
     for (size_t i = 0; i < self->count; i++) {
         const struct archive_file *file = &self->files[i];
@@ -394,7 +392,6 @@ static int take_folder(struct archive *self, struct buf *sums, struct buf *probl
     self->count = count;
     int error = archive_read(self, &found, &bytes);
     text_decode(buf_span(&bytes), sums);
-    buf_release(&bytes);
     return error;
 }
 
@@ -484,8 +481,8 @@ static int open_file(const char *path, struct buf *problem)
 int archive_open(const char *path, struct archive *ret_archive, struct buf *problem)
 {
     struct archive self = {.fd = open_file(path, problem)};
-    struct buf sums = {0};
-    struct buf long_path = {0};
+    LOCAL_BUF(sums);
+    LOCAL_BUF(long_path);
     if (self.fd < 0) {
         buf_append_text(problem, problem->size == 0 ? strerror(errno) : "");
         return ERR_IO;
@@ -493,8 +490,6 @@ int archive_open(const char *path, struct archive *ret_archive, struct buf *prob
     int error = find_files(&self, &long_path, problem);
     error = error == 0 ? take_folder(&self, &sums, problem) : error;
     error = error == 0 ? check_sums(&self, buf_span(&sums), problem) : error;
-    buf_release(&long_path);
-    buf_release(&sums);
     if (error != 0) {
         archive_close(&self);
         return error;

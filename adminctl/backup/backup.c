@@ -46,7 +46,7 @@ struct writing {
 static int describe_group(struct writing *self, const char *name)
 {
     char what[320];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     (void) snprintf(what, sizeof(what), "back up group '%.255s'", name);
     int result = ask_describe(self->ctl, self->backup.name, name, what, &answer);
     if (result != 0) {
@@ -65,14 +65,13 @@ static int describe_group(struct writing *self, const char *name)
     buf_append(&group->note, span_make(answer->group->note.data, answer->group->note.len));
     group->spec = answer->group->spec;
     answer->group->spec = NULL;
-    SCAN_FREE(&answer);
     return 0;
 }
 
 static int describe_groups(struct writing *self)
 {
     struct rg_groups groups = {0};
-    struct buf after = {0};
+    LOCAL_BUF(after);
     int result = 0;
     do {
         int error = rg_group_list(self->ctl->client, self->backup.name,
@@ -93,7 +92,6 @@ static int describe_groups(struct writing *self)
             break;
         }
     } while (result == 0);
-    buf_release(&after);
     return result;
 }
 
@@ -102,7 +100,7 @@ static int describe(struct writing *self)
 {
     struct backup *backup = &self->backup;
     char what[320];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = describe_groups(self);
     (void) snprintf(what, sizeof(what), "back up stream '%.255s'", backup->name);
     result = result == 0 ? ask_describe(self->ctl, backup->name, NULL, what, &answer) : result;
@@ -126,7 +124,6 @@ static int describe(struct writing *self)
     backup->next_offset = stream->next_offset;
     backup->spec = stream->spec;
     answer->stream->spec = NULL;
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -140,7 +137,7 @@ static int fail_writing(int error)
 
 static int write_chunk(struct writing *self)
 {
-    struct buf chunk = {0};
+    LOCAL_BUF(chunk);
     char name[ARCHIVE_NAME_SIZE];
     if (self->chunk == NULL) {
         return 0;
@@ -149,7 +146,6 @@ static int write_chunk(struct writing *self)
     chunk_writer_destroy(&self->chunk);
     (void) snprintf(name, sizeof(name), "%020" PRIu64 BACKUP_CHUNK_END, self->chunk_first);
     error = error == 0 ? archive_write(&self->archive, name, buf_span(&chunk)) : error;
-    buf_release(&chunk);
     return error == 0 ? 0 : fail_writing(error);
 }
 
@@ -314,7 +310,7 @@ static void settle(struct writing *self)
 
 static int write_archive(struct writing *self)
 {
-    struct buf json = {0};
+    LOCAL_BUF(json);
     int result = write_records(self);
     if (result != 0) {
         return result;
@@ -322,7 +318,6 @@ static int write_archive(struct writing *self)
     settle(self);
     backup_write(&self->backup, &json);
     int error = archive_write(&self->archive, BACKUP_DESCRIPTION, buf_span(&json));
-    buf_release(&json);
     error = error == 0 ? archive_write_end(&self->archive) : error;
     return error != 0 ? fail_writing(error) : 0;
 }

@@ -141,7 +141,7 @@ int stream_export(struct ctl *ctl, int argc, char **argv)
 static int check_stream(struct ctl *ctl, const char *stream)
 {
     char what[320];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     (void) snprintf(what, sizeof(what), "import to stream '%.255s'", stream);
     int result = ask_describe(ctl, stream, NULL, what, &answer);
     if (result != 0) {
@@ -155,7 +155,6 @@ static int check_stream(struct ctl *ctl, const char *stream)
                             "--skip 0. If its first N lines are stored, add --skip N",
                             stream, records);
     }
-    SCAN_FREE(&answer);
     return result;
 }
 

@@ -51,13 +51,12 @@ static void put_spec(struct output *out, const ProtobufCMessage *spec)
 
 static void put_note(struct output *out, const struct backup_group *group)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     json_base64(&text, buf_span(&group->note));
     output_text(out, "note_base64", buf_span(&text));
     if (group->has_note_floor) {
         output_number(out, "note_floor", group->note_floor);
     }
-    buf_release(&text);
 }
 
 void backup_write(const struct backup *self, struct buf *json)

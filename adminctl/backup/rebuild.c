@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -33,7 +34,7 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
         (!request->stream->has_replicas && request->stream->subjects == NULL)) {
         return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
     }
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
                             (ProtobufCMessage **) (void *) ret_answer, &refusal);
     if (error == ERR_BAD_CONFIG && request->stream->subjects != NULL && refusal != NULL &&
@@ -47,7 +48,6 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     if (!request->stream->has_replicas || (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED)) {
         return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
     }
-    SCAN_FREE(&refusal);
     request->stream->has_replicas = false;
     int result = ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
     if (result == 0) {
@@ -92,7 +92,7 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
 {
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec spec = *backup->spec;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.version = backup->version;
     request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
@@ -113,7 +113,6 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
     *ret_is_new = answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     (void) uuid_from_bytes(span_make(answer->stream_id.data, answer->stream_id.len),
                            ret_id); /* the server sends it */
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -121,14 +120,13 @@ int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
 {
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.version = version;
     request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
     request.stream = &spec;
     spec.has_restoring = true;
     int result = ensure(ctl, stream, &request, &answer);
-    SCAN_FREE(&answer);
     if (result != 0) {
         return result;
     }
@@ -148,21 +146,19 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
     if (!group->has_note || (group->has_note_floor && group->note_floor != group->position)) {
         return 0;
     }
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
-    pb_append_bytes(&request, GROUP_CONTROL__STREAM, span_of(stream));
-    pb_append_bytes(&request, GROUP_CONTROL__GROUP, span_of(group->name));
-    pb_append_varint(&request, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
-    pb_append_bytes(&request, GROUP_CONTROL__NOTE, buf_span(&group->note));
+    VIEW_WRITE(&request, group_control, WITH(stream, span_of(stream)),
+               WITH(group, span_of(group->name)), WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR),
+               WITH(note, buf_span(&group->note)));
     if (group->has_note_floor) {
         pb_append_varint(&request, GROUP_CONTROL__FLOOR, group->note_floor);
     }
     int error = rg_raw_request(ctl->client, FRAME__GROUP_CONTROL, request.data, request.size,
                                &field, &answer, &size);
     rg_free(answer);
-    buf_release(&request);
     if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||
         error == ERR_FENCED) { /* a consumer has joined already */
         ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
@@ -224,7 +220,7 @@ static int ask_restore(struct ctl *ctl, const struct buf *request, uint64_t *ret
     int error = rg_raw_request(ctl->client, ASK_RESTORE, request->data, request->size, &field,
                                &answer, &size);
     if (error == 0) {
-        *ret_next = pb_find_varint(span_make(answer, size), RESTORE_OK__NEXT_OFFSET);
+        *ret_next = restore_ok_view(span_make(answer, size)).next_offset;
     }
     rg_free(answer);
     return error;
@@ -233,14 +229,13 @@ static int ask_restore(struct ctl *ctl, const struct buf *request, uint64_t *ret
 int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
                  uint64_t *next)
 {
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + RETRY_MS;
     if (message_is_stopped()) {
         return ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
     }
-    pb_append_bytes(&request, RESTORE__STREAM, span_of(stream));
-    pb_append_bytes(&request, RESTORE__STREAM_ID, uuid_span(id));
-    pb_append_varint(&request, RESTORE__BASE_OFFSET, *next);
+    VIEW_WRITE(&request, restore, WITH(stream, span_of(stream)), WITH(stream_id, uuid_span(id)),
+               WITH(base_offset, *next));
     buf_append(&request, fields);
     int error = ask_restore(ctl, &request, next);
     while (error < 0 && (error == RG_ERR_TIMEOUT || rg_error_is_retryable(error)) &&
@@ -248,7 +243,6 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
         (void) poll(NULL, 0, PAUSE_MS);
         error = ask_restore(ctl, &request, next);
     }
-    buf_release(&request);
     return error == 0
                ? 0
                : ctl_fail(ctl, error, rg_last_error(ctl->client),
@@ -258,11 +252,10 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
 /* Anything but UNKNOWN_FRAME is an answer to the request. */
 int rebuild_check(struct ctl *ctl, const char *stream)
 {
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint64_t next = 0;
     pb_append_bytes(&request, RESTORE__STREAM, span_of(stream));
     int error = ask_restore(ctl, &request, &next);
-    buf_release(&request);
     if (error == ERR_UNKNOWN_FRAME) {
         return ctl_refuse(error, "this server cannot restore streams: upgrade it");
     }

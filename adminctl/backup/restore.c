@@ -11,6 +11,7 @@
 #include "common/base/str.h"
 #include "common/chunk/chunk.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -51,14 +52,13 @@ struct restoring {
 /* Send the piece, and set `next` to what the server has then. */
 static int send_piece(struct restoring *self)
 {
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint64_t before = self->next;
     buf_append(&request, buf_span(&self->times));
     pb_append_bytes(&request, RESTORE__BATCH, buf_span(&self->batch));
     int result =
         rebuild_send(self->ctl, self->stream, &self->stream_id, buf_span(&request), &self->next);
     pace_step(&self->pace, self->next > before ? self->next - before : 0);
-    buf_release(&request);
     buf_reset(&self->times);
     buf_reset(&self->batch);
     self->count = 0;
@@ -81,10 +81,9 @@ static int add_records(struct restoring *self, const struct chunk_batch *batch)
                               self->path, sent);
         }
         if (self->count == 0 || self->ts_us != batch->ts_us) {
-            size_t mark = pb_begin(&self->times, RESTORE__TIMES);
-            pb_append_varint(&self->times, TIME_MARK__AFTER, self->count);
-            pb_append_fixed64(&self->times, TIME_MARK__TS_US, batch->ts_us);
-            pb_end(&self->times, mark);
+            VIEW_WRITE(&self->times, restore,
+                       WITH_MESSAGE(times, time_mark, WITH(after, self->count),
+                                    WITH(ts_us, batch->ts_us)));
             self->time_count++;
         }
         self->ts_us = batch->ts_us;
@@ -247,7 +246,7 @@ static int choose_max_age(struct restoring *self)
 static int continue_stream(struct restoring *self)
 {
     char what[320];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     uint64_t ts_us = 0;
     (void) snprintf(what, sizeof(what), "restore stream '%.255s'", self->stream);
     int result = ask_describe(self->ctl, self->stream, NULL, what, &answer);
@@ -281,7 +280,6 @@ static int continue_stream(struct restoring *self)
     }
     (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len),
                            &self->stream_id); /* the server sends it */
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -298,7 +296,7 @@ static int create_stream(struct restoring *self)
 /* Check the whole file, and read what it says about the stream. */
 static int read_backup(struct restoring *self)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = archive_open(self->path, &self->archive, &problem);
     const struct archive_file *description = NULL;
     self->next = 0;
@@ -323,7 +321,6 @@ static int read_backup(struct restoring *self)
     } else if (self->next == 0) {
         self->next = self->backup.next_offset; /* there are no records */
     }
-    buf_release(&problem);
     return error;
 }
 

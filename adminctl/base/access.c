@@ -65,7 +65,7 @@ static int connect_socket(struct ctl *ctl, const char *path)
 
 void access_connect_owner(struct ctl *ctl)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     bool was_quiet = ctl->is_quiet;
     request.has_op = 1;
@@ -78,22 +78,19 @@ void access_connect_owner(struct ctl *ctl)
         (void) connect_socket(ctl, answer->local_socket); /* the next request says what is wrong */
     }
     ctl->is_quiet = was_quiet;
-    SCAN_FREE(&answer);
 }
 
 bool access_is_denied(struct ctl *ctl, const char *verb, const char *resource)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__CAN;
     access_set_text(&request.verb, verb);
     access_set_text(&request.resource, resource);
-    bool is_denied = rg_server_address(ctl->client)[0] != '\0' &&
-                     ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
-                     !answer->allowed;
-    SCAN_FREE(&answer);
-    return is_denied;
+    return rg_server_address(ctl->client)[0] != '\0' &&
+           ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
+           !answer->allowed;
 }
 
 static void put_closed(const Railgun__AccessOk *answer, struct buf *out)
@@ -108,7 +105,7 @@ static void put_closed(const Railgun__AccessOk *answer, struct buf *out)
 static void put_addresses(const char *own, const Railgun__AccessOk *answer,
                           struct access_node *node)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     bool is_open = answer->others_open || !client_address_is_loopback(own);
     size_t count = 0;
     for (size_t i = 0; i <= answer->n_peers && count < ADDRESSES_NAMED; i++) {
@@ -124,12 +121,11 @@ static void put_addresses(const char *own, const Railgun__AccessOk *answer,
         put_closed(answer, &text);
     }
     (void) snprintf(node->closed, sizeof(node->closed), "%s", buf_text(&text));
-    buf_release(&text);
 }
 
 int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     int result = access_whoami(ctl, &answer);
     if (result != 0) {
         return result;
@@ -144,13 +140,12 @@ int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
     if (!is_root(answer) && answer->local_socket != NULL) {
         result = connect_socket(ctl, answer->local_socket);
     } /* without a socket, the next request is refused, and its error says why */
-    SCAN_FREE(&answer);
     return result;
 }
 
 int access_change(struct ctl *ctl, const Railgun__Access *request, const char *what)
 {
-    ProtobufCMessage *answer = NULL;
+    LOCAL_MESSAGE(ProtobufCMessage, answer);
     Railgun__Error *refusal = NULL;
     int error = ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
                             &answer, &refusal);
@@ -165,7 +160,6 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
     if (error != 0) {
         return ask_explain(ctl, error, refusal, what);
     }
-    scan_free(&answer);
     return 0;
 }
 
@@ -187,7 +181,7 @@ int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const
 
 void access_put_roles(struct output *out, const Railgun__User *user)
 {
-    struct buf roles = {0};
+    LOCAL_BUF(roles);
     for (size_t i = 0; i < user->n_roles; i++) {
         buf_printf(&roles, "%s%s", i > 0 ? "," : "", user->roles[i]);
     }
@@ -197,7 +191,6 @@ void access_put_roles(struct output *out, const Railgun__User *user)
         buf_printf(&roles, "%s%s", i > 0 ? "; " : "", user->rules[i]);
     }
     output_text(out, "rules", buf_span(&roles));
-    buf_release(&roles);
 }
 
 /* The name after which the next page begins; NULL: there is none. */
@@ -219,11 +212,11 @@ static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const ch
                                               .memory_factor = 64,
                                               .memory_extra = 1 << 20};
     Railgun__Access next = *request;
-    struct buf pages = {0}; /* encoded messages are joined by appending them */
+    LOCAL_BUF(pages); /* encoded messages are joined by appending them */
     int result = 0;
     next.after = mem_strdup("");
     while (next.after != NULL) {
-        Railgun__AccessOk *page = NULL;
+        LOCAL_MESSAGE(Railgun__AccessOk, page);
         result = ASK(ctl, ASK_ACCESS, &next, railgun__access_ok, what, &page);
         MEM_FREE(next.after);
         if (page != NULL) {
@@ -231,13 +224,11 @@ static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const ch
             next.after = end != NULL ? mem_strdup(end) : NULL;
             scan_pack(&pages, &page->base);
         }
-        SCAN_FREE(&page);
     }
     if (result == 0 && scan_unpack(buf_span(&pages), &railgun__access_ok__descriptor, &limits,
                                    (ProtobufCMessage **) (void *) ret_answer) != 0) {
         result = what != NULL ? ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot %s", what) : CTL_FAILED;
     }
-    buf_release(&pages);
     return result;
 }
 
@@ -246,20 +237,19 @@ int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *wh
 {
     /* One answer has the order that scripts know; pages are in the order of names. If the list is
      * too long for one answer, or the request fails, the pages get it or print the error. */
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = ctl_connect(ctl);
     if (result == 0 && ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
                                    (ProtobufCMessage **) (void *) ret_answer, &refusal) != 0) {
         result = fetch_pages(ctl, request, what, ret_answer);
     }
-    SCAN_FREE(&refusal);
     return result;
 }
 
 int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__USERS;
     access_set_text(&request.user, name);
@@ -277,6 +267,5 @@ int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
         put(out, answer->users[i]);
     }
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }

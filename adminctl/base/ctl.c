@@ -80,7 +80,7 @@ static int exit_of(int error)
 /* Print one error to standard error. `remedy` may be NULL. */
 static void say(int error, const struct buf *message, const char *remedy)
 {
-    struct buf line = {0};
+    LOCAL_BUF(line);
     if (error_format == OUTPUT_JSON) {
         buf_printf(&line, "{\"error\": \"%s\", \"code\": %d, \"message\": ", err_name(error),
                    error < 0 ? -error : error);
@@ -99,7 +99,6 @@ static void say(int error, const struct buf *message, const char *remedy)
         buf_append_byte(&line, '\n');
     }
     (void) fwrite(line.data, 1, line.size, stderr);
-    buf_release(&line);
 }
 
 static void append_formatted(struct buf *out, const char *format, va_list arguments)
@@ -113,7 +112,7 @@ static void append_formatted(struct buf *out, const char *format, va_list argume
 
 int ctl_usage(const char *format, ...)
 {
-    struct buf message = {0};
+    LOCAL_BUF(message);
     char remedy[96];
     va_list arguments;
     va_start(arguments, format);
@@ -122,26 +121,24 @@ int ctl_usage(const char *format, ...)
     (void) snprintf(remedy, sizeof(remedy), "see adminctl %s%s--help", command_name,
                     command_name[0] != 0 ? " " : "");
     say(ERR_USAGE, &message, remedy);
-    buf_release(&message);
     return CTL_USAGE;
 }
 
 int ctl_refuse(int error, const char *format, ...)
 {
-    struct buf message = {0};
+    LOCAL_BUF(message);
     va_list arguments;
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
     va_end(arguments);
     say(error, &message, NULL);
-    buf_release(&message);
     return exit_of(error);
 }
 
 void ctl_note(const char *format, ...)
 {
-    struct buf message = {0};
-    struct buf line = {0};
+    LOCAL_BUF(message);
+    LOCAL_BUF(line);
     va_list arguments;
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
@@ -154,8 +151,6 @@ void ctl_note(const char *format, ...)
         buf_printf(&line, "adminctl: %s\n", buf_text(&message));
     }
     (void) fwrite(line.data, 1, line.size, stderr);
-    buf_release(&line);
-    buf_release(&message);
 }
 
 /* The usual remedy of TIMEOUT is for a publish. Returns NULL if the error has none. */
@@ -175,7 +170,7 @@ static const char *remedy_of(int error)
 
 int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
 {
-    struct buf message = {0};
+    LOCAL_BUF(message);
     va_list arguments;
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
@@ -183,7 +178,6 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
                detail != NULL && detail[0] != 0 ? detail : err_text(error));
     say(error, &message, remedy != NULL ? remedy : remedy_of(error));
-    buf_release(&message);
     return exit_of(error);
 }
 
@@ -232,14 +226,12 @@ int ctl_fail(const struct ctl *ctl, int error, const char *detail, const char *f
                              ? "ask an administrator for the permission; or, if you are one, end "
                                "the login that was used: adminctl login --forget"
                              : NULL;
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     if (error == ERR_TIER_UNAVAILABLE) {
         store_reason(ctl, detail, &reason);
         detail = buf_text(&reason);
     }
-    int exit_code = ctl_fail_with(error, detail, remedy, "%s", text);
-    buf_release(&reason);
-    return exit_code;
+    return ctl_fail_with(error, detail, remedy, "%s", text);
 }
 
 /* Find the node that `up` starts by default, in the folder "run" below `dir`. Returns its folder,
@@ -427,13 +419,12 @@ int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
 /* If the connected node has closed its client port because it was removed, print a note. */
 static void tell_if_removed(struct ctl *ctl)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     bool was_quiet = ctl->is_quiet;
     ctl->is_quiet = true;
     if (access_whoami(ctl, &answer) == 0 && answer->refusal != NULL) {
         ctl_note("%s; its data are kept", answer->refusal);
     }
-    SCAN_FREE(&answer);
     ctl->is_quiet = was_quiet;
 }
 

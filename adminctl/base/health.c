@@ -115,7 +115,7 @@ static void put_lines(struct buf *out, const Railgun__HealthReason *reason)
 
 int health_finish(const struct ctl *ctl, struct output **out, const Railgun__ClusterOk *answer)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (ctl->format == OUTPUT_JSON) {
         output_list(*out, "reasons");
         for (size_t i = 0; i < reason_count(answer); i++) {
@@ -130,6 +130,5 @@ int health_finish(const struct ctl *ctl, struct output **out, const Railgun__Clu
         put_lines(&text, answer->health->reasons[i]);
     }
     (void) output_write(buf_span(&text)); /* main reports a failure */
-    buf_release(&text);
     return output_is_lost() ? CTL_FAILED : CTL_OK;
 }

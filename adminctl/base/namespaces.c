@@ -25,7 +25,7 @@ int namespaces_walk(struct ctl *ctl, const Railgun__List *request, const char *w
     page.has_kind = true;
     page.after = after;
     for (bool more = true; result == 0 && more;) {
-        Railgun__ListOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__ListOk, answer);
         result = ASK(ctl, ASK_LIST, &page, railgun__list_ok, what, &answer);
         more = result == 0 && answer->more && answer->n_items > 0;
         for (size_t i = 0; result == 0 && i < answer->n_items; i++) {
@@ -37,7 +37,6 @@ int namespaces_walk(struct ctl *ctl, const Railgun__List *request, const char *w
                 result = visit(ud, item);
             }
         }
-        SCAN_FREE(&answer);
     }
     return result;
 }
@@ -61,15 +60,13 @@ const char *namespaces_what(const struct ctl *ctl, const char *verb, const char 
 static bool is_too_old(struct ctl *ctl)
 {
     Railgun__List request = RAILGUN__LIST__INIT;
-    Railgun__ListOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__ListOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.has_kind = request.has_limit = true;
     request.kind = RAILGUN__KIND__KIND_NAMESPACE;
     request.limit = 1;
     int error = ask_quietly(ctl, ASK_LIST, &request.base, &railgun__list_ok__descriptor,
                             (ProtobufCMessage **) (void *) &answer, &refusal);
-    SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
     return error == ERR_BAD_REQUEST;
 }
 
@@ -171,8 +168,8 @@ static void add_name(struct buf *names, const char *name)
 /* Visit the namespaces that are wanted, and name those that are left out. */
 static void visit_listed(struct visiting *self, struct ctl *ctl, const struct namespaces *all)
 {
-    struct buf unwanted = {0};
-    struct buf given_up = {0};
+    LOCAL_BUF(unwanted);
+    LOCAL_BUF(given_up);
     for (size_t i = 0; i < all->count; i++) {
         const struct namespace_item *item = &all->items[i];
         bool is_wanted = ctl->namespace_ == NULL || strcmp(ctl->namespace_, item->name) == 0;
@@ -197,8 +194,6 @@ static void visit_listed(struct visiting *self, struct ctl *ctl, const struct na
         ctl_note("these namespaces are left out, because --namespace is given: %s",
                  buf_text(&unwanted));
     }
-    buf_release(&unwanted);
-    buf_release(&given_up);
 }
 
 int namespaces_each_stream(struct ctl *ctl, namespaces_stream_fn *visit, void *ud)

@@ -19,7 +19,7 @@
 
 int new_file_open(struct new_file *self, const char *path, unsigned mode)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     *self = (struct new_file){.path = path, .fd = -1};
     if (fs_has_file(AT_FDCWD, path)) {
         errno = EEXIST;
@@ -27,7 +27,6 @@ int new_file_open(struct new_file *self, const char *path, unsigned mode)
     }
     buf_printf(&name, "%s.incomplete-%08" PRIx32, path, (uint32_t) entropy_u64());
     self->incomplete = mem_strdup(buf_text(&name));
-    buf_release(&name);
     self->fd = open(self->incomplete, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     return self->fd >= 0 ? 0 : -1;
 }

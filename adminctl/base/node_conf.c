@@ -19,8 +19,8 @@ void node_conf_read(const char *dir, const char *daemon, const char *key, struct
 {
     char path[NODE_PATH_MAX];
     char part[64];
-    struct buf text = {0};
-    struct buf problem = {0}; /* not printed: the daemon reports mistakes in its file */
+    LOCAL_BUF(text);
+    LOCAL_BUF(problem); /* not printed: the daemon reports mistakes in its file */
     config_t config;
     unsigned line = 0;
     const char *value = NULL;
@@ -36,8 +36,6 @@ void node_conf_read(const char *dir, const char *daemon, const char *key, struct
     if (fd >= 0) {
         (void) close(fd); /* nothing was written, so no data can be lost */
     }
-    buf_release(&problem);
-    buf_release(&text);
 }
 
 static bool is_same_folder(const char *a, const char *b)
@@ -68,8 +66,8 @@ static void written_for(const char *dir, const char *daemon, struct buf *out)
 
 int node_conf_own_data(const char *dir, const char *daemon, struct buf *out, struct buf *problem)
 {
-    struct buf other = {0};
-    struct buf data = {0};
+    LOCAL_BUF(other);
+    LOCAL_BUF(data);
     int result = 0;
     written_for(dir, daemon, &other);
     if (other.size != 0) {
@@ -90,17 +88,15 @@ int node_conf_own_data(const char *dir, const char *daemon, struct buf *out, str
             result = ERR_BAD_CONFIG;
         }
     }
-    buf_release(&data);
-    buf_release(&other);
     return result;
 }
 
 void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out)
 {
     static const char mark[] = "$NODE_DIR/";
-    struct buf data = {0};
-    struct buf run = {0};
-    struct buf problem = {0}; /* not printed: the start of the daemon reports the problem */
+    LOCAL_BUF(data);
+    LOCAL_BUF(run);
+    LOCAL_BUF(problem); /* not printed: the start of the daemon reports the problem */
     if (node_conf_own_data(dir, daemon, &data, &problem) != 0 || data.size == 0) {
         node_conf_read(dir, daemon, "data_dir", &data);
         node_conf_read(dir, daemon, "run_dir", &run);
@@ -113,7 +109,4 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out)
     } else {
         buf_append_text(out, path);
     }
-    buf_release(&run);
-    buf_release(&problem);
-    buf_release(&data);
 }

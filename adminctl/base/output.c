@@ -46,9 +46,7 @@ int output_close(void)
 
 int output_finish(struct output **self)
 {
-    struct buf out = {0};
+    LOCAL_BUF(out);
     output_render(self, &out);
-    int result = output_write(buf_span(&out)) == ERR_IO ? ERR_IO : 0;
-    buf_release(&out);
-    return result;
+    return output_write(buf_span(&out)) == ERR_IO ? ERR_IO : 0;
 }

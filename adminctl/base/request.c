@@ -43,7 +43,7 @@ static void note_unconfirmed(const ProtobufCMessageDescriptor *answer_type, stru
 {
     const ProtobufCFieldDescriptor *list =
         protobuf_c_message_descriptor_get_field_by_name(answer_type, "unconfirmed");
-    struct buf nodes = {0};
+    LOCAL_BUF(nodes);
     struct pb_field field;
     while (list != NULL && pb_next(&answer, &field) == 1) {
         if (field.number == list->id && field.type == PB_VARINT) {
@@ -55,14 +55,13 @@ static void note_unconfirmed(const ProtobufCMessageDescriptor *answer_type, stru
                  "hears of the change. See `adminctl cluster status`",
                  buf_text(&nodes));
     }
-    buf_release(&nodes);
 }
 
 int ask_quietly(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *request,
                 const ProtobufCMessageDescriptor *answer_type, ProtobufCMessage **ret_answer,
                 Railgun__Error **ret_refusal)
 {
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     uint32_t answer_field = 0;
     void *body = NULL;
     size_t size = 0;
@@ -71,7 +70,6 @@ int ask_quietly(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *r
     scan_pack(&packed, request);
     int error = rg_raw_request(ctl->client, (uint32_t) field, packed.data, packed.size,
                                &answer_field, &body, &size);
-    buf_release(&packed);
     if (error < 0 && body != NULL && answer_field == FRAME__ERROR) {
         /* If the Error cannot be parsed, *ret_refusal stays NULL. */
         (void) SCAN_UNPACK(span_make(body, size), railgun__error, ret_refusal);
@@ -149,7 +147,7 @@ int ask_describe(struct ctl *ctl, const char *name, const char *group, const cha
 int ask_delete(struct ctl *ctl, const char *name, const char *group)
 {
     Railgun__Delete request = RAILGUN__DELETE__INIT;
-    Railgun__DeleteOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DeleteOk, answer);
     char what[320];
     request.has_kind = true;
     request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_EXCHANGE;
@@ -157,14 +155,12 @@ int ask_delete(struct ctl *ctl, const char *name, const char *group)
     memcpy(&request.group, &group, sizeof(request.group)); /* casts away const */
     (void) snprintf(what, sizeof(what), "delete %s '%.255s'", group != NULL ? "group" : "exchange",
                     group != NULL ? group : name);
-    int result = ASK(ctl, ASK_DELETE, &request, railgun__delete_ok, what, &answer);
-    SCAN_FREE(&answer);
-    return result;
+    return ASK(ctl, ASK_DELETE, &request, railgun__delete_ok, what, &answer);
 }
 
 int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uuid *ret_id)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, name, NULL, what, &answer);
     if (result != 0) {
         return result;
@@ -174,7 +170,6 @@ int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uu
     if (uuid_from_bytes(span_make(id->data, id->len), ret_id) < 0) {
         result = refuse_answer(ctl, ERR_PROTOCOL, "the answer has no stream ID", what);
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -189,7 +184,7 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
     request->has_kind = true;
     request->after = after;
     while (more) {
-        Railgun__ListOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__ListOk, answer);
         request->has_counts = request->counts;
         int result = ASK(ctl, ASK_LIST, request, railgun__list_ok, what, &answer);
         if (result != 0) {
@@ -214,7 +209,6 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
             ctl_note("not all are shown: use --prefix to see the others");
             more = false;
         }
-        SCAN_FREE(&answer);
     }
     if (lacks_counts && !request->deleted) {
         ctl_note("some numbers are unknown, because no leader of their stream answers: see "

@@ -31,20 +31,18 @@ static int open_folder(const char *dir, const char *part)
 static int file_read(const char *dir, const char *part, const char *name, config_t *ret_config,
                      struct buf *problem)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int fd = open_folder(dir, part);
     int result = fd < 0 ? fd : fs_read_file(fd, name, SCALE_FILE_MAX, &text);
     fs_close(fd);
     if (result == 0) {
         unsigned line = 0;
-        struct buf reason = {0};
+        LOCAL_BUF(reason);
         result = conf_text_parse(buf_span(&text), ret_config, &line, &reason);
         if (result < 0) {
             buf_printf(problem, "line %u: %s", line, buf_text(&reason));
         }
-        buf_release(&reason);
     }
-    buf_release(&text);
     return result;
 }
 
@@ -127,7 +125,7 @@ int scale_read(const char *dir, struct scale *ret_scale, struct buf *problem)
 
 int scale_write(const char *dir, const struct scale *scale)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_printf(&text,
                "# How many of each this node runs, 1 to %d. Written by adminctl up --frontd N "
                "--routerd N.\nfrontd = %u;\nrouterd = %u;\n",
@@ -154,14 +152,12 @@ int scale_write(const char *dir, const struct scale *scale)
                        scale_protocols[i], scale_protocols[i], scale->gateway[i]);
         }
     }
-    int result = file_write(dir, "etc/.", scale_file, &text);
-    buf_release(&text);
-    return result;
+    return file_write(dir, "etc/.", scale_file, &text);
 }
 
 int scale_state_write(const char *dir, const struct scale_state *state, const char *daemons)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_printf(&text,
                "# What adminctl up runs here. Do not edit.\npid = %d;\nfrontd = %u;\nrouterd = "
                "%u;\nsettled = %s;\nfailing = \"",
@@ -172,15 +168,13 @@ int scale_state_write(const char *dir, const struct scale_state *state, const ch
         buf_append_byte(&text, is_plain ? (uint8_t) *at : *at == '"' ? '\'' : ' ');
     }
     buf_printf(&text, "\";\n%s", daemons);
-    int result = file_write(dir, ".", state_file, &text);
-    buf_release(&text);
-    return result;
+    return file_write(dir, ".", state_file, &text);
 }
 
 int scale_state_read(const char *dir, struct scale_state *ret_state)
 {
     struct scale_state state = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     const char *failing = "";
     const char *is_settled = "";
     config_t config;
@@ -198,7 +192,6 @@ int scale_state_read(const char *dir, struct scale_state *ret_state)
         (void) snprintf(state.failing, sizeof(state.failing), "%s", failing);
         config_destroy(&config);
     }
-    buf_release(&problem);
     if (result == 0) {
         *ret_state = state;
     }

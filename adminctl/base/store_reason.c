@@ -12,8 +12,8 @@
 void store_reason(const struct ctl *ctl, const char *detail, struct buf *out)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     struct ctl asking = *ctl;
     bool has_reason = false;
     request.has_op = true;
@@ -30,6 +30,4 @@ void store_reason(const struct ctl *ctl, const char *detail, struct buf *out)
     if (has_reason) {
         buf_printf(out, ": %s", answer->store->problem);
     }
-    SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
 }

@@ -37,7 +37,7 @@ static const char *find_elsewhere(const char *name, const char *typed)
 
 static int refuse_verb(const char *name, const struct verb *verbs, size_t count, const char *typed)
 {
-    struct buf names = {0};
+    LOCAL_BUF(names);
     struct suggest suggest;
     const char *synonym = typed != NULL ? suggest_synonym(typed) : NULL;
     const char *elsewhere = find_elsewhere(name, typed);
@@ -61,7 +61,6 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
         result =
             ctl_usage("unknown command '%s %s'; choose one of: %s", name, typed, buf_text(&names));
     }
-    buf_release(&names);
     return result;
 }
 

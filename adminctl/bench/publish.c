@@ -147,7 +147,7 @@ static int ensure_with_ids(struct ctl *ctl, char *name)
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
     Railgun__DedupSpec dedup = RAILGUN__DEDUP_SPEC__INIT;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     dedup.has_mode = true;
     dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL;
     dedup.has_shrink_when_full = true;
@@ -159,7 +159,6 @@ static int ensure_with_ids(struct ctl *ctl, char *name)
     request.stream = &spec;
     int result =
         ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "ensure a stream with ids", &answer);
-    SCAN_FREE(&answer);
     return result == 0 ? 0 : RG_ERR_BAD_CONFIG;
 }
 

@@ -73,7 +73,7 @@ static void compare(const Railgun__AccessOk *now, const struct users *copy)
 static void tell_tokens(struct ctl *ctl, struct span master_key)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__AccessOk *now = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, now);
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__USERS;
     if (access_fetch(ctl, &request, NULL, &now) == 0 && now->n_users != 0) {
@@ -85,7 +85,6 @@ static void tell_tokens(struct ctl *ctl, struct span master_key)
         }
         users_destroy(&copy);
     }
-    SCAN_FREE(&now);
 }
 
 /* --- streams --- */
@@ -134,8 +133,8 @@ static struct hash *list_known(const struct census *census)
 static bool name_unknown(struct ctl *ctl, struct span master_key,
                          const struct lost_folders *folders, struct hash *known)
 {
-    struct buf names = {0};
-    struct buf problems = {0};
+    LOCAL_BUF(names);
+    LOCAL_BUF(problems);
     size_t count = 0;
     int result = 0;
     for (size_t i = 0; result == 0 && i < folders->count; i++) {
@@ -156,10 +155,7 @@ static bool name_unknown(struct ctl *ctl, struct span master_key,
                  "resume`, `adminctl restore` gets them back",
                  count, buf_text(&names), count > NAMED_MAX ? ", ..." : "");
     }
-    bool is_complete = result == 0 && problems.size == 0;
-    buf_release(&problems);
-    buf_release(&names);
-    return is_complete;
+    return result == 0 && problems.size == 0;
 }
 
 static void tell_streams(struct ctl *ctl, struct span master_key)
@@ -182,14 +178,13 @@ static void tell_streams(struct ctl *ctl, struct span master_key)
 
 void aftermath_compare_store(struct ctl *ctl)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (ask_store(ctl, &answer) == 0 && answer->store != NULL && answer->store->address != NULL) {
         ProtobufCBinaryData key = answer->store->master_key;
         tell_tokens(ctl, span_make(key.data, key.len));
         tell_streams(ctl, span_make(key.data, key.len));
         OPENSSL_cleanse(key.data, key.len);
     }
-    SCAN_FREE(&answer);
 }
 
 /* --- nodes --- */
@@ -197,7 +192,7 @@ void aftermath_compare_store(struct ctl *ctl)
 void aftermath_tell_nodes(struct ctl *ctl)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__STATUS;
     if (ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, NULL, &answer) == 0 &&
@@ -206,5 +201,4 @@ void aftermath_tell_nodes(struct ctl *ctl)
                  "nodes: `adminctl cluster token` here, then `adminctl up --join TOKEN` there, "
                  "with an empty folder");
     }
-    SCAN_FREE(&answer);
 }

@@ -150,7 +150,7 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
     const Railgun__ClusterPlan *plan = answer->plan;
     bool is_json = ctl->format == OUTPUT_JSON;
     struct output *out = output_new(ctl->format);
-    struct buf text = {0};
+    LOCAL_BUF(text);
     output_object(out, NULL);
     put_settings(out, ctl, answer->settings);
     output_number(out, "moving", plan->move_count);
@@ -181,7 +181,6 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
         put_wait_lines(&text, plan->waits[i]);
     }
     (void) output_write(buf_span(&text)); /* main reports a failure */
-    buf_release(&text);
     return output_is_lost() ? CTL_FAILED : CTL_OK;
 }
 
@@ -194,7 +193,7 @@ int cluster_plan(struct ctl *ctl, int argc, char **argv)
         "numbers of each node count the moves as done. `load` is in percent of the mean; `down` "
         "counts towards repair_after."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -206,7 +205,6 @@ int cluster_plan(struct ctl *ctl, int argc, char **argv)
                            : ctl_refuse(ERR_TIMEOUT, "cannot %s: its leader is new", what);
     }
     result = result == 0 ? plan_show(ctl, answer) : result;
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -250,7 +248,7 @@ int cluster_set(struct ctl *ctl, int argc, char **argv)
         "many nodes each node talks to directly; an even number from 2 to 1000 (default 16)."};
     struct options_result args;
     Railgun__ClusterSettings settings = RAILGUN__CLUSTER_SETTINGS__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, OPTIONS_ARGUMENTS_MAX, &args)) {
         return args.exit_code;
     }
@@ -271,6 +269,5 @@ int cluster_set(struct ctl *ctl, int argc, char **argv)
     output_object(out, NULL);
     put_settings(out, ctl, answer->settings);
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }

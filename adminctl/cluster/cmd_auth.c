@@ -23,7 +23,7 @@
 
 static int show_who(struct ctl *ctl)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     int result = access_whoami(ctl, &answer);
     if (result != 0) {
         return result;
@@ -41,7 +41,6 @@ static int show_who(struct ctl *ctl)
     output_text(out, "namespace", span_of(user->namespace_ != NULL ? user->namespace_ : ""));
     output_text(out, "server", span_of(rg_server_address(ctl->client)));
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -66,7 +65,7 @@ static int auth_can(struct ctl *ctl, int argc, char **argv)
         "ensure or manage. Exit code 6: it is not."};
     struct options_result args;
     Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
         return args.exit_code;
     }
@@ -89,7 +88,6 @@ static int auth_can(struct ctl *ctl, int argc, char **argv)
     output_flag(out, "allowed", is_allowed);
     output_text(out, "reason", span_of(answer->reason != NULL ? answer->reason : ""));
     output_end(out);
-    SCAN_FREE(&answer);
     result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
     return result != CTL_OK || is_allowed ? result : CTL_DENIED;
 }

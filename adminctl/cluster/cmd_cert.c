@@ -26,7 +26,7 @@ static int cert_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, c
 /* Send the request, and print the certificate authorities that its answer lists. */
 static int cert_show(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, const char *what)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = cert_ask(ctl, op, pin, what, &answer);
     if (result != 0) {
         return result;
@@ -42,7 +42,6 @@ static int cert_show(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, 
         output_end(out);
     }
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -67,7 +66,7 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
         "they must trust these. The certificates of the nodes name their host, their advertised "
         "addresses, and localhost."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -80,7 +79,6 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
         const char *text = answer->authorities[i]->certificate;
         result = output_write(span_of(text != NULL ? text : "")) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -100,14 +98,13 @@ static int cert_rotate(struct ctl *ctl, int argc, char **argv)
 /* Is this the newest authority? New connection strings have its pin. Returns 0 or an exit code. */
 static int find_newest(struct ctl *ctl, const char *pin, bool *ret_is_newest)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = cert_ask(ctl, RAILGUN__CLUSTER__OP__AUTHORITIES, NULL,
                           "list the certificate authorities", &answer);
     if (result == 0 && answer->n_authorities > 1) { /* the node refuses to end the last one */
         const char *newest = answer->authorities[answer->n_authorities - 1]->pin;
         *ret_is_newest = newest != NULL && strcmp(newest, pin) == 0;
     }
-    SCAN_FREE(&answer);
     return result;
 }
 

@@ -175,7 +175,7 @@ static int node_ls(struct ctl *ctl, int argc, char **argv)
 {
     const struct command_help help = {"adminctl node ls", "List the nodes of the cluster."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -185,7 +185,6 @@ static int node_ls(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     put_nodes(out, NULL, answer);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -196,7 +195,7 @@ static const uint64_t USES_ANY = UINT64_MAX;
 static int token_make(struct ctl *ctl, uint64_t ttl_ms, uint64_t uses)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__INVITE;
     request.has_ttl_ms = 1;
@@ -208,22 +207,20 @@ static int token_make(struct ctl *ctl, uint64_t ttl_ms, uint64_t uses)
     if (result != 0) {
         return result;
     }
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (ctl->format == OUTPUT_JSON) {
         buf_printf(&text, "{\"token\": \"%s\"}\n", answer->token);
     } else {
         buf_printf(&text, "%s\n", answer->token);
     }
     result = output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
-    buf_release(&text);
-    SCAN_FREE(&answer);
     return result;
 }
 
 static int token_ls(struct ctl *ctl)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__TOKENS;
     int result = access_connect_root(ctl, NULL);
@@ -250,7 +247,6 @@ static int token_ls(struct ctl *ctl)
         output_end(out);
     }
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -258,7 +254,7 @@ static int token_revoke(struct ctl *ctl, const char *id)
 {
     char *end = NULL;
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__REVOKE;
     request.has_token_id = 1;
@@ -271,7 +267,6 @@ static int token_revoke(struct ctl *ctl, const char *id)
     if (result != 0) {
         return result;
     }
-    SCAN_FREE(&answer);
     struct output *out = output_new(ctl->format);
     output_object(out, NULL);
     output_text(out, "id", span_of(id));

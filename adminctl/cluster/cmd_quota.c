@@ -49,7 +49,7 @@ static int quota_ls(struct ctl *ctl, int argc, char **argv)
         "List the namespaces that have limits, and how much of them is used. Streams, groups "
         "and bytes are counted every 10 s; connections are those of the frontd that answers."};
     struct options_result args;
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -77,14 +77,13 @@ static int quota_ls(struct ctl *ctl, int argc, char **argv)
         output_end(out);
     }
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
 /* Start with the limits that the namespace has. */
 static int quota_read(struct ctl *ctl, const char *namespace_, Railgun__Quota *quota)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     int result = quota_fetch(ctl, namespace_, &answer);
     for (size_t i = 0; result == 0 && i < answer->n_quotas; i++) {
         if (strcmp(answer->quotas[i]->namespace_, namespace_) == 0) {
@@ -95,7 +94,6 @@ static int quota_read(struct ctl *ctl, const char *namespace_, Railgun__Quota *q
             quota->bytes = answer->quotas[i]->bytes;
         }
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -104,8 +102,8 @@ static bool is_unused(struct ctl *ctl, const char *namespace_)
 {
     Railgun__Access users = RAILGUN__ACCESS__INIT;
     Railgun__List streams = RAILGUN__LIST__INIT;
-    Railgun__AccessOk *known = NULL;
-    Railgun__ListOk *found = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, known);
+    LOCAL_MESSAGE(Railgun__ListOk, found);
     struct ctl other = *ctl; /* to list streams, a client must belong to their namespace */
     other.client = NULL;
     other.namespace_ = namespace_;
@@ -125,8 +123,6 @@ static bool is_unused(struct ctl *ctl, const char *namespace_)
         is_empty = strcmp(known->users[i]->namespace_, namespace_) != 0;
     }
     rg_close(&other.client);
-    SCAN_FREE(&known);
-    SCAN_FREE(&found);
     return is_empty;
 }
 

@@ -142,7 +142,7 @@ struct rest {
 /* Returns false if the state cannot be read now. */
 static bool rest_read(struct ctl *ctl, uint64_t node, struct rest *ret_rest)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     unsigned voters = 0;
     ctl->is_quiet = true;
     int result = health_ask_once(ctl, NULL, &answer);
@@ -160,9 +160,7 @@ static bool rest_read(struct ctl *ctl, uint64_t node, struct rest *ret_rest)
     for (size_t i = 0; i < answer->n_leads; i++) {
         ret_rest->streams += answer->leads[i]->node == node ? answer->leads[i]->streams : 0;
     }
-    bool is_known = !answer->no_quorum;
-    SCAN_FREE(&answer);
-    return is_known;
+    return !answer->no_quorum;
 }
 
 /* `rest` is NULL if the state cannot be read. */
@@ -198,7 +196,7 @@ static int wait_for(struct ctl *ctl, uint64_t node, uint64_t until_ms)
 /* Say which streams cannot be used while the node is down. */
 static void put_unavailable(struct output *out, uint64_t node, const Railgun__ClusterOk *answer)
 {
-    struct buf names = {0};
+    LOCAL_BUF(names);
     output_number(out, "unavailable_streams", answer->needed_by_count);
     output_list(out, "unavailable");
     for (size_t i = 0; i < answer->n_needed_by; i++) {
@@ -215,7 +213,6 @@ static void put_unavailable(struct output *out, uint64_t node, const Railgun__Cl
                  answer->needed_by_count == 1 ? "stream is" : "streams are", buf_text(&names),
                  answer->needed_by_count > answer->n_needed_by ? ", ..." : "");
     }
-    buf_release(&names);
 }
 
 static Railgun__Cluster request_about(Railgun__Cluster__Op op, uint64_t node)
@@ -266,7 +263,7 @@ int drain_node(struct ctl *ctl, int argc, char **argv)
         "while it is down."};
     struct options_result args;
     uint64_t node = 0;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
         return args.exit_code;
     }
@@ -287,7 +284,6 @@ int drain_node(struct ctl *ctl, int argc, char **argv)
     output_text(out, "result", span_of(result == 0 ? "drained" : "still leads"));
     put_unavailable(out, node, answer);
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : result;
 }
 
@@ -296,7 +292,7 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
                     const char *done)
 {
     Railgun__Cluster request = request_about(op, node);
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     char what[64];
     (void) snprintf(what, sizeof(what), "%s node %" PRIu64, verb, node);
     int result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
@@ -308,7 +304,6 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
     output_number(out, "node", node);
     output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -365,7 +360,7 @@ static bool is_electing(const Railgun__Health *health)
 /* After a node was removed, say what that means for the streams. */
 static void tell_rest(struct ctl *ctl)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     ctl->is_quiet = true; /* the node was removed, even if this request fails */
     bool is_known = health_ask_once(ctl, NULL, &answer) == 0;
     uint64_t until_ms = now_ms() + ELECTION_MS;
@@ -384,24 +379,21 @@ static void tell_rest(struct ctl *ctl)
                  count, count == 1 ? "stream has" : "streams have");
     }
     ctl->is_quiet = false;
-    SCAN_FREE(&answer);
 }
 
 static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint64_t timeout_ms)
 {
     Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__REMOVE_NODE, node);
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     char what[64];
     request.has_accept_loss = request.accept_loss = accepts_loss;
     (void) snprintf(what, sizeof(what), "remove node %" PRIu64, node);
     message_catch_stop(); /* the node may get drained: never end without saying it */
-    int result = ask_until(
+    return ask_until(
         ctl, &request, now_ms() + timeout_ms, what,
         "start, reconnect or undrain the other node, or remove that one first. If both are "
         "lost for good, add --accept-loss, then: adminctl stream repair --all",
         &answer);
-    SCAN_FREE(&answer);
-    return result;
 }
 
 int remove_node(struct ctl *ctl, int argc, char **argv)

@@ -55,7 +55,7 @@ static int explain(struct ctl *ctl, int error, Railgun__Error *refusal, const ch
 static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *what, const char *done)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Error *refusal = NULL;
     request.has_op = 1;
     request.op = op;
@@ -64,7 +64,6 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     /* Version 0.1.0 does not know the request. Later ones go to the highest level that they know. */
     if (op == RAILGUN__CLUSTER__OP__UPGRADE &&
         (error == ERR_BAD_REQUEST || (error == 0 && answer->level < CLUSTER_LEVEL_NEWEST))) {
-        SCAN_FREE(&answer);
         SCAN_FREE(&refusal);
         return ctl_refuse(ERR_UNSUPPORTED,
                           "cannot %s: the node that leads the catalogue has an older version. "
@@ -79,7 +78,6 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
                             "the level is raised, but node %" PRIu32
                             " has not confirmed it. Start that node, and run the command again",
                             answer->unconfirmed[0]);
-        SCAN_FREE(&answer);
         return result;
     }
     struct output *out = output_new(ctl->format);
@@ -95,7 +93,6 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     if (op == RAILGUN__CLUSTER__OP__RESUME && !answer->unchanged) {
         aftermath_tell_nodes(ctl);
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -162,19 +159,18 @@ static bool read_lost(const char *text, uint32_t lost[CLUSTER_NODES_MAX], size_t
 
 static void put_nodes(struct output *out, const char *name, const uint32_t *nodes, size_t count)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     for (size_t i = 0; i < count; i++) {
         buf_printf(&text, "%s%" PRIu32, i != 0 ? "," : "", nodes[i]);
     }
     output_text_as(out, name, buf_span(&text), count != 0 ? buf_text(&text) : "-");
-    buf_release(&text);
 }
 
 static void put_streams(struct output *out, const char *name, char *const *streams, size_t named,
                         uint32_t count)
 {
-    struct buf all = {0};
-    struct buf some = {0};
+    LOCAL_BUF(all);
+    LOCAL_BUF(some);
     char count_name[64];
     for (size_t i = 0; i < named; i++) {
         buf_printf(&all, "%s%s", i != 0 ? "," : "", streams[i]);
@@ -186,8 +182,6 @@ static void put_streams(struct output *out, const char *name, char *const *strea
     (void) snprintf(count_name, sizeof(count_name), "streams_%s", name);
     output_number(out, count_name, count);
     output_text_as(out, name, buf_span(&all), buf_text(&some));
-    buf_release(&some);
-    buf_release(&all);
 }
 
 static int show(const struct ctl *ctl, const Railgun__Cluster *request, const char *result,
@@ -263,8 +257,8 @@ static void tell_next_steps(struct ctl *ctl, const Railgun__Cluster *request)
 
 static int recover(struct ctl *ctl, const Railgun__Cluster *request)
 {
-    Railgun__ClusterOk *answer = NULL;
-    Railgun__ClusterOk *end = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    LOCAL_MESSAGE(Railgun__ClusterOk, end);
     int result = access_connect_root(ctl, NULL);
     result = result != 0 ? result : insist(ctl, request, false, &answer);
     if (result != 0) {
@@ -293,8 +287,6 @@ static int recover(struct ctl *ctl, const Railgun__Cluster *request)
     } else if (result == 0) {
         tell_next_steps(ctl, request);
     }
-    SCAN_FREE(&end);
-    SCAN_FREE(&answer);
     return result;
 }
 

@@ -50,12 +50,11 @@ static void find_folders(struct folders *self, const char *dir)
         return;
     }
     for (size_t i = 0; i < FOLDERS_MAX; i++) {
-        struct buf data = {0};
+        LOCAL_BUF(data);
         if (node_path(dir, daemons[i], path) != 0 || !add_folder(self, path)) {
             node_conf_data_dir(dir, daemons[i], &data);
             (void) add_folder(self, buf_text(&data)); /* a node may have lost one of the two */
         }
-        buf_release(&data);
     }
 }
 

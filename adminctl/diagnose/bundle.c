@@ -36,10 +36,9 @@ static void append_without_tokens(struct buf *out, struct span text)
 
 void bundle_add(struct buf *tar, const char *name, struct span content, uint64_t time_s)
 {
-    struct buf clean = {0};
+    LOCAL_BUF(clean);
     append_without_tokens(&clean, content);
     archive_append(tar, name, buf_span(&clean), time_s);
-    buf_release(&clean);
 }
 
 /* --- settings --- */
@@ -66,11 +65,10 @@ static void append_setting(const config_setting_t *setting, const char *path, bo
     for (int i = 0; i < config_setting_length(setting); i++) {
         const config_setting_t *part = config_setting_get_elem(setting, (unsigned) i);
         const char *name = config_setting_name(part);
-        struct buf part_path = {0};
+        LOCAL_BUF(part_path);
         buf_printf(&part_path, "%s%s%s", path, path[0] != '\0' ? "." : "",
                    name != NULL ? name : "");
         append_setting(part, buf_text(&part_path), is_hidden || is_secret(name), out);
-        buf_release(&part_path);
     }
 }
 
@@ -78,12 +76,11 @@ void bundle_settings(struct span text, struct buf *out)
 {
     config_t config;
     unsigned line = 0;
-    struct buf problem = {0}; /* not added to the archive: it may contain a secret value */
+    LOCAL_BUF(problem); /* not added to the archive: it may contain a secret value */
     if (conf_text_parse(text, &config, &line, &problem) == 0) {
         append_setting(config_root_setting(&config), "", false, out);
         config_destroy(&config);
     } else {
         buf_printf(out, "not readable: there is a mistake in line %u\n", line);
     }
-    buf_release(&problem);
 }

@@ -63,8 +63,8 @@ static void add_commands(const struct ctl *ctl, const struct place *place, uint6
         {"RUN", place->run},
     };
     for (size_t i = 0; i < PARTS; i++) {
-        struct buf command = {0};
-        struct buf text = {0};
+        LOCAL_BUF(command);
+        LOCAL_BUF(text);
         char name[100];
         buf_printf(&command, "exec 2>&1; %s", parts[i].command);
         /* if the command fails, its output says why */
@@ -72,17 +72,15 @@ static void add_commands(const struct ctl *ctl, const struct place *place, uint6
                         sizeof(variables) / sizeof(variables[0]), &text, PART_BYTES_MAX);
         (void) snprintf(name, sizeof(name), FOLDER "%s", parts[i].name);
         bundle_add(tar, name, buf_span(&text), now_s);
-        buf_release(&text);
-        buf_release(&command);
     }
 }
 
 static void add_configuration(const struct place *place, uint64_t now_s, struct buf *tar)
 {
-    struct buf out = {0};
+    LOCAL_BUF(out);
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
         char path[NODE_PATH_MAX + 64];
-        struct buf text = {0};
+        LOCAL_BUF(text);
         (void) snprintf(path, sizeof(path), "%s/%s.conf", place->etc, node_daemons[i]);
         int fd = open(path, O_RDONLY | O_CLOEXEC);
         buf_printf(&out, "== %s\n", path);
@@ -94,10 +92,8 @@ static void add_configuration(const struct place *place, uint64_t now_s, struct 
         if (fd >= 0) {
             (void) close(fd); /* nothing was written, so no data can be lost */
         }
-        buf_release(&text);
     }
     bundle_add(tar, FOLDER "configuration.txt", buf_span(&out), now_s);
-    buf_release(&out);
 }
 
 /* Create the file; an existing one stays as it is. Returns 0 or an errno. */
@@ -152,8 +148,8 @@ static int debug_bundle(struct ctl *ctl, int argc, char **argv)
         "node, too."};
     struct options_result args;
     struct place place = {0};
-    struct buf tar = {0};
-    struct buf archive = {0};
+    LOCAL_BUF(tar);
+    LOCAL_BUF(archive);
     char path[NODE_PATH_MAX];
     time_t now_s = time(NULL);
     struct tm parts_of_now;
@@ -180,8 +176,6 @@ static int debug_bundle(struct ctl *ctl, int argc, char **argv)
                             : ctl_fail_with(ERR_IO, strerror(error), "give another FILE",
                                             "cannot write '%s'", file);
     }
-    buf_release(&archive);
-    buf_release(&tar);
     return result;
 }
 

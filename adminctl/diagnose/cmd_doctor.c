@@ -97,11 +97,10 @@ static bool is_running(const struct place *place, const char *name)
 
 static void add_hung(struct doctor *doctor, const struct place *place, const char *name)
 {
-    struct buf pids = {0};
+    LOCAL_BUF(pids);
     place_put_pids(place, name, &pids);
     doctor_add(doctor, "daemon", "read its log; if it hangs, kill -9 makes it start again",
                "%s runs, but does not answer%s", name, buf_text(&pids));
-    buf_release(&pids);
 }
 
 /* --- the cluster --- */
@@ -134,20 +133,19 @@ static void check_health(struct doctor *doctor, const Railgun__ClusterOk *status
     }
     for (size_t i = 0; status->health != NULL && i < status->health->n_reasons; i++) {
         const Railgun__HealthReason *reason = status->health->reasons[i];
-        struct buf problem = {0};
+        LOCAL_BUF(problem);
         health_put_problem(reason, &problem);
         if (!is_found(doctor, reason, own)) {
             doctor_add(doctor, "cluster", reason->remedy != NULL ? reason->remedy : "", "%s: %s",
                        reason->state != NULL ? reason->state : "", buf_text(&problem));
         }
-        buf_release(&problem);
     }
 }
 
 /* This may be intended, so it is only a note. */
 static void note_closed_nodes(const Railgun__ClusterOk *status)
 {
-    struct buf closed = {0};
+    LOCAL_BUF(closed);
     bool has_open = false;
     for (size_t i = 0; i < status->n_nodes; i++) {
         const char *client = status->nodes[i]->client;
@@ -167,14 +165,13 @@ static void note_closed_nodes(const Railgun__ClusterOk *status)
                  "frontd.conf",
                  buf_text(&closed));
     }
-    buf_release(&closed);
 }
 
 /* Ask frontd which daemons are not ready, and for the state of the cluster. */
 static void check_states(struct doctor *doctor, struct ctl *ctl, const struct place *place,
                          Railgun__ClusterOk **ret_status)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     const char *dir = ctl->dir;
     ctl->is_quiet = true;
     ctl->dir = place->dir[0] != '\0' ? place->dir : NULL;
@@ -222,7 +219,6 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         doctor_add(doctor, "cluster", "adminctl cluster status",
                    "the state of the cluster cannot be read");
     }
-    SCAN_FREE(&answer);
 }
 
 /* --- the machine --- */
@@ -230,9 +226,9 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
 static void check_port(struct doctor *doctor, const struct place *place)
 {
     struct scale scale = {0};
-    struct buf port = {0};
-    struct buf address = {0};
-    struct buf problem = {0}; /* not printed here: `up` reports the problem */
+    LOCAL_BUF(port);
+    LOCAL_BUF(address);
+    LOCAL_BUF(problem); /* not printed here: `up` reports the problem */
     uint64_t number = PORT_DEFAULT;
     if (place->dir[0] != '\0') {
         node_conf_read(place->dir, "frontd", "listen.port", &port);
@@ -251,15 +247,12 @@ static void check_port(struct doctor *doctor, const struct place *place)
         doctor_check_port(doctor, address.size != 0 ? buf_text(&address) : "127.0.0.1",
                           (uint16_t) number);
     }
-    buf_release(&problem);
-    buf_release(&address);
-    buf_release(&port);
 }
 
 /* A frontd that runs reports this itself, in the health. */
 static void check_certificate(struct doctor *doctor, const struct place *place)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     if (place->dir[0] != '\0') {
         certificate_check(place->dir, &problem);
     }
@@ -267,7 +260,6 @@ static void check_certificate(struct doctor *doctor, const struct place *place)
         doctor_add(doctor, "certificate", "correct the files, or their paths in frontd.conf", "%s",
                    buf_text(&problem));
     }
-    buf_release(&problem);
 }
 
 /* --- the command --- */
@@ -302,7 +294,7 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     struct options_result args;
     struct place place = {0};
     struct doctor doctor = {0};
-    Railgun__ClusterOk *status = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -330,15 +322,13 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     } else {
         check_certificate(&doctor, &place);
     }
-    struct buf failing = {0};
+    LOCAL_BUF(failing);
     if (!has_finding(&doctor, "daemon") && place_put_failing(&place, &failing)) {
         doctor_add(&doctor, "daemon", "read its log; it is started again every few seconds", "%s",
                    buf_text(&failing));
     }
-    buf_release(&failing);
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
     result = print(ctl, &doctor);
     doctor_release(&doctor);
-    SCAN_FREE(&status);
     return result == 0 ? exit_code : CTL_FAILED;
 }

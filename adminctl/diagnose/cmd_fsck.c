@@ -40,10 +40,9 @@ static void find_folders(const char *dir, struct folders *self)
         }
     }
     for (size_t i = 0; i < FOLDERS_MAX && self->count <= i; i++) {
-        struct buf data = {0};
+        LOCAL_BUF(data);
         node_conf_data_dir(dir, daemons[i], &data);
         add_folder(self, buf_text(&data));
-        buf_release(&data);
     }
 }
 

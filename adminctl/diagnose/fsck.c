@@ -353,7 +353,7 @@ static void read_chunks(struct fsck *self)
 /* Each line has the number of a log group, and the last incarnation that this disk has removed. */
 static void take_removed(struct fsck *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (small_file_load(self->dir, "removed-replicas", &text) != 0) {
         return;
     }
@@ -369,7 +369,6 @@ static void take_removed(struct fsck *self)
             break;
         }
     }
-    buf_release(&text);
 }
 
 static void report_place(struct fsck *self, const struct place *place)

@@ -83,7 +83,7 @@ struct showing {
 
 static int events_show(struct showing *self, struct rg_watch *watch)
 {
-    struct buf out = {0};
+    LOCAL_BUF(out);
     int result = 0;
     while (self->count > 0 && !message_is_stopped() && !message_output_is_closed()) {
         struct rg_watch_event event;
@@ -115,7 +115,6 @@ static int events_show(struct showing *self, struct rg_watch *watch)
             break;
         }
     }
-    buf_release(&out);
     return result;
 }
 

@@ -209,7 +209,7 @@ static int check_target(struct stage *self)
 {
     struct ctl *ctl = self->member.ctl;
     struct rg_stream_info info;
-    struct buf resource = {0};
+    LOCAL_BUF(resource);
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     Railgun__AccessOk *answer = NULL;
     buf_printf(&resource, "stream:%s", self->target);
@@ -227,7 +227,6 @@ static int check_target(struct stage *self)
                         "cannot publish to stream '%s'", self->target);
     }
     SCAN_FREE(&answer);
-    buf_release(&resource);
     return code;
 }
 

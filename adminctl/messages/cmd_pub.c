@@ -300,7 +300,7 @@ static int take_expect(const struct pub_options *options, struct rg_expect *ret_
  * everything again. */
 static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *ret_record_max)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     *ret_deduplicates = true;
     *ret_record_max = 0;
     if (self->ctl->client == NULL ||
@@ -311,7 +311,6 @@ static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *r
     const Railgun__DedupSpec *dedup = spec != NULL ? spec->dedup : NULL;
     *ret_deduplicates = dedup != NULL && dedup->mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
     *ret_record_max = spec != NULL ? spec->record_max_bytes : 0;
-    SCAN_FREE(&answer);
 }
 
 /* The library keeps no detail of a publish in the background. If the stream is refused at once, a
@@ -319,8 +318,8 @@ static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *r
 static void ask_why(struct pub *self)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    ProtobufCMessage *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(ProtobufCMessage, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_STREAM;
     memcpy(&request.name, &self->stream, sizeof(request.name)); /* casts away const */
@@ -329,8 +328,6 @@ static void ask_why(struct pub *self)
     if (error == self->error && refusal != NULL && refusal->detail != NULL) {
         (void) snprintf(self->detail, sizeof(self->detail), "%s", refusal->detail);
     }
-    scan_free(&answer);
-    SCAN_FREE(&refusal);
 }
 
 /* Print which line failed and why. `us`: how long publishing took. Returns an exit code. */

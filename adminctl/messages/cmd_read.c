@@ -86,7 +86,7 @@ int cmd_get(struct ctl *ctl, int argc, char **argv)
         "Print the newest record with this key. Exit code 3 if the stream has none."};
     struct options_result args;
     struct rg_record *record = NULL;
-    struct buf out = {0};
+    LOCAL_BUF(out);
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
         return args.exit_code;
@@ -119,7 +119,6 @@ int cmd_get(struct ctl *ctl, int argc, char **argv)
         format_record(&out, format, record);
     }
     result = output_write(buf_span(&out));
-    buf_release(&out);
     rg_record_free(&record);
     return result != 0 ? CTL_FAILED : CTL_OK;
 }

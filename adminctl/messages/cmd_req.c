@@ -154,7 +154,7 @@ int cmd_req(struct ctl *ctl, int argc, char **argv)
     if (replies == 0 || replies > 65535 || wait_ms == 0 || wait_ms > 600000) {
         return ctl_usage("req: --replies is 1 to 65535, --wait 1ms to 10m");
     }
-    struct buf keep = {0};
+    LOCAL_BUF(keep);
     struct rg_es_message message = {.topic = args.arguments[0],
                                     .key = message_bytes(key),
                                     .headers = headers,
@@ -162,17 +162,14 @@ int cmd_req(struct ctl *ctl, int argc, char **argv)
     int error =
         message_payload(args.count == 2 ? args.arguments[1] : NULL, &keep, &message.payload);
     if (error < 0) {
-        buf_release(&keep);
         return ctl_fail(ctl, error, NULL, "cannot read standard input");
     }
     int result = ctl_connect(ctl);
     if (result != 0) {
-        buf_release(&keep);
         return result;
     }
     options.timeout_ms = (uint32_t) wait_ms;
     options.max_replies = (uint32_t) replies;
     result = ask_and_print(ctl, &message, &options, format);
-    buf_release(&keep);
     return result;
 }

@@ -48,7 +48,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         ctl_note("reconnecting: %s", event->detail); /* planned, so no error */
         return;
     }
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_append_text(&text, names[event->type]);
     if (event->first != 0) {
         buf_printf(&text, " [%llu, %llu]", (unsigned long long) event->first,
@@ -64,7 +64,6 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         buf_printf(&text, ": %s", event->detail);
     }
     ctl_note("%s", buf_text(&text));
-    buf_release(&text);
 }
 
 static int check_mode(struct member *self)
@@ -144,7 +143,7 @@ int member_join(struct member *self, const char *stream, unsigned flags)
 
 void member_describe(struct member *self, const char *stream)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     if (self->group == NULL || self->options.ephemeral ||
         ask_describe(self->ctl, stream, self->group, NULL, &answer) != 0) {
         return;
@@ -157,7 +156,6 @@ void member_describe(struct member *self, const char *stream)
         self->lacks_dead_letters =
             spec->dlq == NULL || spec->dlq->stream == NULL || spec->dlq->stream[0] == 0;
     }
-    SCAN_FREE(&answer);
 }
 
 bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
@@ -166,7 +164,7 @@ bool member_exec(const struct member *self, const struct rg_record *record, stru
     char offset[32];
     char attempt[32];
     char epoch[32];
-    struct buf key = {0};
+    LOCAL_BUF(key);
     (void) snprintf(offset, sizeof(offset), "%llu", (unsigned long long) record->offset);
     (void) snprintf(attempt, sizeof(attempt), "%u", record->attempt);
     (void) snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long) record->epoch);
@@ -175,10 +173,8 @@ bool member_exec(const struct member *self, const struct rg_record *record, stru
                                               {"RAILGUN_ATTEMPT", attempt},
                                               {"RAILGUN_EPOCH", epoch},
                                               {"RAILGUN_KEY", buf_text(&key)}};
-    bool is_ok = exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables),
-                          output, output_max);
-    buf_release(&key);
-    return is_ok;
+    return exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables), output,
+                    output_max);
 }
 
 uint64_t member_retry_ms(const struct member *self, const struct rg_record *record)

@@ -12,7 +12,7 @@
 static void path_read(const char *dir, const char *key, struct buf *path, struct buf *problem)
 {
     static const char mark[] = "$NODE_DIR/";
-    struct buf given = {0};
+    LOCAL_BUF(given);
     node_conf_read(dir, "frontd", key, &given);
     bool is_below = strncmp(buf_text(&given), mark, strlen(mark)) == 0;
     buf_printf(path, "%s%s", is_below ? dir : "",
@@ -20,13 +20,12 @@ static void path_read(const char *dir, const char *key, struct buf *path, struct
     if (problem->size == 0 && buf_text(path)[0] == '/' && access(buf_text(path), R_OK) < 0) {
         buf_printf(problem, "%s: cannot read %s: %s", key, buf_text(path), strerror(errno));
     }
-    buf_release(&given);
 }
 
 void certificate_check(const char *dir, struct buf *problem)
 {
-    struct buf chain = {0};
-    struct buf key = {0};
+    LOCAL_BUF(chain);
+    LOCAL_BUF(key);
     path_read(dir, "tls.certificate", &chain, problem);
     path_read(dir, "tls.key", &key, problem);
     if (problem->size == 0 && buf_text(&chain)[0] == '/' && buf_text(&key)[0] == '/') {
@@ -37,6 +36,4 @@ void certificate_check(const char *dir, struct buf *problem)
         company_destroy(&company);
         tls_context_free(&server);
     }
-    buf_release(&chain);
-    buf_release(&key);
 }

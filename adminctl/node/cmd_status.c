@@ -80,7 +80,7 @@ static int compare_names(const void *a, const void *b)
 
 bool ctl_node_is_up(struct ctl *ctl)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     access_connect_owner(ctl);
     ctl->is_quiet = true;
     bool is_up = ask_describe(ctl, NULL, NULL, NULL, &answer) == 0;
@@ -89,7 +89,6 @@ bool ctl_node_is_up(struct ctl *ctl)
         const char *state = answer->node->daemons[i]->state;
         is_up = state != NULL && strcmp(state, "ready") == 0;
     }
-    SCAN_FREE(&answer);
     return is_up;
 }
 
@@ -97,7 +96,7 @@ bool ctl_node_is_up(struct ctl *ctl)
 static bool tell_failing(const struct ctl *ctl, const Railgun__NodeInfo *node)
 {
     struct place place;
-    struct buf why = {0};
+    LOCAL_BUF(why);
     bool is_here = false;
     bool is_found = place_find(ctl, &place) == 0 && place.pid != 0;
     for (size_t i = 0; is_found && i < node->n_daemons; i++) {
@@ -107,7 +106,6 @@ static bool tell_failing(const struct ctl *ctl, const Railgun__NodeInfo *node)
     if (is_failing) {
         ctl_note("%s", buf_text(&why));
     }
-    buf_release(&why);
     return is_failing;
 }
 
@@ -129,7 +127,7 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     struct options_result args;
     char text[UUID_TEXT_SIZE] = "";
     struct uuid cluster;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
@@ -138,7 +136,7 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    Railgun__ClusterOk *cluster_state = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, cluster_state);
     ctl->is_quiet = true;
     (void) health_ask(ctl, NULL, &cluster_state); /* without an answer, the health is unknown */
     ctl->is_quiet = false;
@@ -179,8 +177,6 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     result = health_finish(ctl, &out, cluster_state);
     all_up = !tell_failing(ctl, node) && all_up;
     uint32_t refusing = all_up ? removed_by(cluster_state) : 0;
-    SCAN_FREE(&answer);
-    SCAN_FREE(&cluster_state);
     if (result != 0) {
         return result;
     }

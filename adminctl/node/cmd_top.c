@@ -80,12 +80,11 @@ static int add_namespaces(struct ctl *ctl, const char *what, struct top_sample *
 static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret_sample)
 {
     struct top_sample sample = {.at_ms = timesource_monotonic_ms(timesource_system())};
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, NULL, NULL, what, &answer);
     for (size_t i = 0; result == 0 && i < answer->node->n_daemons; i++) {
         top_add_daemon(&sample, answer->node->daemons[i]);
     }
-    SCAN_FREE(&answer);
     result = result == 0 ? add_namespaces(ctl, what, &sample) : result;
     if (result != 0) {
         top_release(&sample);
@@ -143,8 +142,8 @@ static void append_lines(struct buf *screen, const char *text, size_t lines, siz
 static void draw(const struct ctl *ctl, const struct top_sample *sample, bool is_lost)
 {
     struct winsize size = {0};
-    struct buf text = {0};
-    struct buf screen = {0};
+    LOCAL_BUF(text);
+    LOCAL_BUF(screen);
     (void) ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
     size_t lines = size.ws_row != 0 ? size.ws_row : 24;
     size_t columns = size.ws_col != 0 ? size.ws_col : 80;
@@ -164,8 +163,6 @@ static void draw(const struct ctl *ctl, const struct top_sample *sample, bool is
     buf_append_text(&screen, "\x1b[H\x1b[J");
     append_lines(&screen, buf_text(&text), lines, columns);
     (void) output_write(buf_span(&screen)); /* main reports a failed write */
-    buf_release(&screen);
-    buf_release(&text);
 }
 
 /* Wait for the next turn. Returns true if the user wants to leave. */

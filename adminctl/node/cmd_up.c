@@ -67,7 +67,7 @@ static int write_configs(const char *etc)
     int result = dir_fd < 0 ? dir_fd : 0;
     for (int i = 0; result == 0 && i < NODE_DAEMONS; i++) {
         char name[64];
-        struct buf text = {0};
+        LOCAL_BUF(text);
         (void) snprintf(name, sizeof(name), "%s.conf", node_daemons[i]);
         if (fs_has_file(dir_fd, name)) {
             continue;
@@ -79,7 +79,6 @@ static int write_configs(const char *etc)
             "files.\nrun_dir = \"$NODE_DIR/run\";\ndata_dir = \"$NODE_DIR/data/%s\";\n",
             node_daemons[i], node_daemons[i]);
         result = fs_write_file(NULL, dir_fd, name, buf_span(&text));
-        buf_release(&text);
     }
     fs_close(dir_fd);
     return result;
@@ -125,20 +124,19 @@ static int lay_out(const struct ctl *ctl, const char *dir)
 static void tell_wait(const char *dir, struct buf *told)
 {
     char run_dir[NODE_PATH_MAX];
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     if (node_path(dir, "run", run_dir) == 0 && waiting_read(run_dir, "raftd-0", &reason) &&
         !span_equal(buf_span(&reason), buf_span(told))) {
         ctl_note("%s", buf_text(&reason));
         buf_reset(told);
         buf_append(told, buf_span(&reason));
     }
-    buf_release(&reason);
 }
 
 /* Wait until the supervisor writes a line. Returns its size, or 0 if there is none in time. */
 static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *line, size_t size)
 {
-    struct buf told = {0};
+    LOCAL_BUF(told);
     struct pollfd wait = {.fd = fd, .events = POLLIN};
     uint64_t begun_ms = timesource_monotonic_ms(timesource_system());
     uint64_t passed_ms = 0;
@@ -151,7 +149,6 @@ static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *lin
         }
         passed_ms = timesource_monotonic_ms(timesource_system()) - begun_ms;
     }
-    buf_release(&told);
     return ready > 0 ? read(fd, line, size) : 0;
 }
 
@@ -171,7 +168,7 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
 {
     union address address;
     socklen_t size = 0;
-    struct buf listen = {0};
+    LOCAL_BUF(listen);
     read_listen(dir, &listen);
     bool is_open = listen.size != 0 && address_parse(buf_text(&listen), 0, &address, &size) == 0 &&
                    !address_is_loopback(&address);
@@ -183,17 +180,15 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
         ctl_note("this node listens only on loopback, but others of the cluster are open to other "
                  "machines, whose programs cannot go on here. To open it, " ACCESS_OPEN_REMEDY);
     }
-    buf_release(&listen);
 }
 
 static void tell_certificate(const char *dir)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     certificate_check(dir, &problem);
     if (problem.size != 0) {
         ctl_note("the certificate cannot be used: %s", buf_text(&problem));
     }
-    buf_release(&problem);
 }
 
 /* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
@@ -223,21 +218,20 @@ static void tell_gateway(const char *dir, struct output *out)
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         char run_dir[NODE_PATH_MAX];
         char name[48];
-        struct buf text = {0};
+        LOCAL_BUF(text);
         (void) snprintf(name, sizeof(name), "frontd-%d.%s.address", SCALE_GATEWAY,
                         scale_protocols[i]);
         if (node_path(dir, "run", run_dir) == 0 &&
             fs_load(run_dir, name, ADDRESS_TEXT_SIZE + 1, &text) == 0 && text.size != 0) {
             output_text(out, scale_protocols[i], span_make(text.data, text.size - 1));
         }
-        buf_release(&text);
     }
 }
 
 /* Say what the gateway lacks with the data of an earlier version. */
 static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     ctl->is_quiet = true;
     bool has_level = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level;
     bool is_old = has_level && answer->level < CLUSTER_LEVEL_GROUPS;
@@ -255,7 +249,6 @@ static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
                  "need not go back, run: adminctl --dir '%s' cluster upgrade",
                  dir);
     }
-    SCAN_FREE(&answer);
 }
 
 /* In the parent of a detached supervisor: wait for the line that it writes. */
@@ -416,7 +409,7 @@ static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wis
 static int read_wish(struct ctl *ctl, const char *dir, const struct scale *asked,
                      struct scale *ret_wish)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int result = scale_read(dir, ret_wish, &problem);
     if (result < 0) {
         result = problem.size != 0 ? ctl_fail(ctl, result, buf_text(&problem),
@@ -424,7 +417,6 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct scale *asked
                                    : ctl_fail(ctl, path_error(result), err_reason(result),
                                               "cannot read %s/etc/scale.conf", dir);
     }
-    buf_release(&problem);
     if (asked->frontd != NOT_GIVEN) {
         ret_wish->frontd = asked->frontd;
     }
@@ -587,7 +579,7 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
 static void choose_port(const char *dir, const char *given, struct scale *wish,
                         const char **ret_port)
 {
-    struct buf configured = {0};
+    LOCAL_BUF(configured);
     node_conf_read(dir, "frontd", "listen.port", &configured);
     if (given != NULL) {
         (void) snprintf(wish->port, sizeof(wish->port), "%s", given);
@@ -597,14 +589,13 @@ static void choose_port(const char *dir, const char *given, struct scale *wish,
     bool holds = strcmp(wish->replaced_port, buf_text(&configured)) == 0 &&
                  getenv("RAILGUN_FRONTD_LISTEN_PORT") == NULL;
     *ret_port = given != NULL || (wish->port[0] != '\0' && holds) ? wish->port : NULL;
-    buf_release(&configured);
 }
 
 /* Check the data folders of a node that was copied or moved. Returns 0 or an exit code. */
 static int check_data(struct ctl *ctl, const char *dir)
 {
-    struct buf data = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(data);
+    LOCAL_BUF(problem);
     int result = 0;
     for (int i = 0; result == 0 && i < NODE_DAEMONS; i++) {
         result = node_conf_own_data(dir, node_daemons[i], &data, &problem);
@@ -616,8 +607,6 @@ static int check_data(struct ctl *ctl, const char *dir)
                  "of this folder instead of its run_dir and data_dir",
                  dir);
     }
-    buf_release(&problem);
-    buf_release(&data);
     return result;
 }
 
@@ -636,12 +625,10 @@ static void keep_cleaners_away(const char *dir)
 static bool inherits_listen(const char *dir, const char *token, const struct scale *wish)
 {
     struct invitation invitation;
-    struct buf configured = {0};
+    LOCAL_BUF(configured);
     read_listen(dir, &configured);
-    bool inherits = token != NULL && wish->listen[0] == '\0' && configured.size == 0 &&
-                    invitation_read(span_of(token), &invitation) == 0 && invitation.is_open;
-    buf_release(&configured);
-    return inherits;
+    return token != NULL && wish->listen[0] == '\0' && configured.size == 0 &&
+           invitation_read(span_of(token), &invitation) == 0 && invitation.is_open;
 }
 
 /* Run the node. The caller holds the folder's lock. */

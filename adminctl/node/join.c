@@ -119,8 +119,8 @@ static int explain(const struct ctl *ctl, int error, const char *place, const ch
 static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir,
                     const struct invitation *invitation, const char *port)
 {
-    struct buf advertise = {0};
-    struct buf place = {0};
+    LOCAL_BUF(advertise);
+    LOCAL_BUF(place);
     uint16_t cluster_port = 0;
     int result = choose_port(dir, port, &cluster_port);
     if (result != 0) {
@@ -136,15 +136,13 @@ static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir
     if (error != 0) {
         result = explain(ctl, error, buf_text(&place), data_dir);
     }
-    buf_release(&place);
-    buf_release(&advertise);
     return result;
 }
 
 int join_cluster(const struct ctl *ctl, const char *dir, const char *token, const char *port)
 {
     struct invitation invitation;
-    struct buf data_dir = {0};
+    LOCAL_BUF(data_dir);
     if (invitation_read(span_of(token), &invitation) != 0) {
         return ctl_refuse(ERR_USAGE,
                           "up: --join: this is no join token, or a part of it is missing or "
@@ -157,6 +155,5 @@ int join_cluster(const struct ctl *ctl, const char *dir, const char *token, cons
     if (result == 0 && !is_member) {
         result = join_new(ctl, dir, buf_text(&data_dir), &invitation, port);
     }
-    buf_release(&data_dir);
     return result;
 }

@@ -28,11 +28,10 @@ static int find_folders(const struct ctl *ctl, struct place *self)
     result = result == 0 ? node_path(self->dir, "run", self->run) : result;
     result = result == 0 ? node_path(self->dir, "etc", self->etc) : result;
     for (size_t i = 0; i < 2 && result == 0; i++) {
-        struct buf data = {0};
+        LOCAL_BUF(data);
         node_conf_data_dir(self->dir, daemons[i], &data);
         result = data.size != 0 ? str_copy(self->data[i], NODE_PATH_MAX, buf_span(&data))
                                 : node_path(self->dir, "data", self->data[i]);
-        buf_release(&data);
     }
     return result;
 }

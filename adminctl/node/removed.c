@@ -17,7 +17,7 @@ enum { WAIT_MS = 3000, LOOK_MS = 100 };
 
 static bool is_operator(struct ctl *ctl)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     bool is_found = false;
     if (access_whoami(ctl, &answer) != 0) {
         return false;
@@ -26,7 +26,6 @@ static bool is_operator(struct ctl *ctl)
         is_found = is_found || strcmp(answer->user->roles[i], "operator") == 0 ||
                    strcmp(answer->user->roles[i], "root") == 0;
     }
-    SCAN_FREE(&answer);
     return is_found;
 }
 

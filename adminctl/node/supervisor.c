@@ -100,7 +100,7 @@ static void failing_text(const struct supervisor *self, const struct child *chil
  * time. */
 static void tell(struct supervisor *self)
 {
-    struct buf daemons = {0};
+    LOCAL_BUF(daemons);
     struct scale_state state = {.pid = getpid(), .wish = self->scale, .is_settled = true};
     buf_append_text(&daemons, "daemons = {\n");
     for (size_t i = 0; i < CHILDREN; i++) {
@@ -129,7 +129,6 @@ static void tell(struct supervisor *self)
         buf_reset(&self->told);
         buf_append(&self->told, buf_span(&daemons));
     }
-    buf_release(&daemons);
 }
 
 /* --- daemons that end --- */
@@ -255,7 +254,7 @@ static void want(struct supervisor *self, const struct scale *scale)
 static void rescale(struct supervisor *self)
 {
     struct scale scale;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int result = scale_read(self->options->dir, &scale, &problem);
     if (result < 0) {
         log_warn("cannot read scale.conf",
@@ -266,7 +265,6 @@ static void rescale(struct supervisor *self)
         log_info("scaling", "frontd=%u routerd=%u", scale.frontd, scale.routerd);
         want(self, &scale);
     }
-    buf_release(&problem);
 }
 
 /* All frontds share one port: before the others start, the first one must have chosen it. */
@@ -283,7 +281,7 @@ static const char *setting_of(const struct supervisor *self, const struct child 
     const char *port = self->port[0] != 0 ? self->port : self->options->port;
     const char *cluster_port = self->options->scale.cluster_port;
     if (is_gateway(self, child)) {
-        struct buf text = {0};
+        LOCAL_BUF(text);
         for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
             const char *wish = self->options->scale.gateway[i];
             if (wish[0] != '\0') {
@@ -294,7 +292,6 @@ static const char *setting_of(const struct supervisor *self, const struct child 
             }
         }
         (void) snprintf(out, CHILD_SETTING_SIZE, "%s", buf_text(&text));
-        buf_release(&text);
         return out;
     }
     if (is_frontd(child) && port != NULL) {

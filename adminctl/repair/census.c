@@ -17,8 +17,8 @@ static int ask_once(const struct census *self, const Railgun__Repair *step,
                     Railgun__RepairOk **ret_answer, Railgun__Error **ret_refusal)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
-    struct buf packed = {0};
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    LOCAL_BUF(packed);
     scan_pack(&packed, &step->base);
     request.has_op = request.has_repair = request.has_accept_loss = 1;
     request.op = RAILGUN__CLUSTER__OP__REPAIR_STREAM;
@@ -33,8 +33,6 @@ static int ask_once(const struct census *self, const Railgun__Repair *step,
                             &railgun__repair_ok__descriptor, &limits,
                             (ProtobufCMessage **) (void *) ret_answer);
     }
-    SCAN_FREE(&answer);
-    buf_release(&packed);
     return error;
 }
 
@@ -64,21 +62,20 @@ Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.step = step;
     request.node = node;
     request.log_group = log_group;
     if (census_ask(self, &request, &answer, &refusal) != 0 || answer->n_replicas != 1) {
         SCAN_FREE(&answer);
     }
-    SCAN_FREE(&refusal);
     return answer;
 }
 
 int census_refresh(struct census *self)
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    Railgun__RepairOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
     Railgun__Error *refusal = NULL;
     request.step = RAILGUN__REPAIR__STEP__IS_LOST; /* each answer of raftd has the revision */
     int error = census_ask(self, &request, &answer, &refusal);
@@ -86,7 +83,6 @@ int census_refresh(struct census *self)
         return ask_explain(self->ctl, error, refusal, "ask the catalogue");
     }
     self->revision = answer->revision;
-    SCAN_FREE(&answer);
     return 0;
 }
 

@@ -34,7 +34,7 @@ struct repairing {
 static int is_lost(struct census *census, uint64_t log_group, bool *ret_is_lost)
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    Railgun__RepairOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
     Railgun__Error *refusal = NULL;
     request.step = RAILGUN__REPAIR__STEP__IS_LOST;
     request.log_group = log_group;
@@ -43,7 +43,6 @@ static int is_lost(struct census *census, uint64_t log_group, bool *ret_is_lost)
         return ask_explain(census->ctl, error, refusal, "ask the catalogue");
     }
     *ret_is_lost = answer->is_lost;
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -125,11 +124,10 @@ static int select_streams(struct repairing *self)
 static int has_store(struct ctl *ctl, bool *ret_has_store)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.op = RAILGUN__CLUSTER__OP__STORE;
     int result = store_send(ctl, &request, "ask for the object store", &answer);
     *ret_has_store = result == 0 && answer->store != NULL && answer->store->address != NULL;
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -332,8 +330,8 @@ int stream_repair(struct ctl *ctl, int argc, char **argv)
 static int ask_hold(struct census *census)
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.step = RAILGUN__REPAIR__STEP__IS_LOST; /* each answer of raftd tells of the hold */
     int error = census_ask(census, &request, &answer, &refusal);
     /* A cluster that does not know repairs was never recovered. */
@@ -341,8 +339,6 @@ static int ask_hold(struct census *census)
         return ask_explain(census->ctl, error, refusal, "resume the cluster");
     }
     census->is_on_hold = error == 0 && answer->on_hold;
-    SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
     return 0;
 }
 

@@ -175,8 +175,8 @@ static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
 {
     const struct probe *probe = ud;
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.step = RAILGUN__REPAIR__STEP__REPORT;
     request.node = node;
     request.log_group = probe->log_group;
@@ -185,8 +185,6 @@ static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
     bool has_report =
         census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
     uint64_t ts_us = has_report ? answer->replicas[0]->ts_us : 0;
-    SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
     return ts_us;
 }
 
@@ -313,7 +311,7 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.step = RAILGUN__REPAIR__STEP__STORE;
     request.node = node;
     request.log_group = self->stream->log_group;
@@ -338,7 +336,6 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
              "the store may have records that the replicas lack: see `adminctl store check`. To "
              "give them up, add --without-store");
     }
-    SCAN_FREE(&refusal);
     return answer;
 }
 
@@ -373,8 +370,8 @@ static void send_choice(struct repair *self, struct census *census,
 {
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__CatalogStream stream = RAILGUN__CATALOG_STREAM__INIT;
-    Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     const Railgun__CatalogStream *known = self->stream->stream;
     message->has_log_group = message->has_report = message->has_known_incarnation = 1;
     message->log_group = self->stream->log_group;
@@ -402,8 +399,6 @@ static void send_choice(struct repair *self, struct census *census,
         fail(self, error, refusal != NULL ? refusal->detail : NULL,
              error == ERR_UNSUPPORTED ? NULL : AGAIN);
     }
-    SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
 }
 
 static void choose(struct repair *self, struct census *census,
@@ -467,7 +462,7 @@ static int send_groups(const struct census_stream *stream, struct census *census
     Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogGroup *groups = list_groups(replica->replicas[0], &message);
     Railgun__RepairOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     message.has_log_group = 1;
     message.log_group = request.log_group = stream->log_group;
     request.step = step;
@@ -475,7 +470,6 @@ static int send_groups(const struct census_stream *stream, struct census *census
     int error = message.n_groups != 0 ? census_ask(census, &request, &answer, &refusal) : 0;
     *ret_lost = answer != NULL ? answer->n_lost_groups : 0;
     SCAN_FREE(&answer);
-    SCAN_FREE(&refusal);
     mem_free((void *) message.groups);
     mem_free(groups);
     SCAN_FREE(&replica);

@@ -186,14 +186,12 @@ static bool configure_read(struct configure *self, const struct command_help *he
 /* Fill in the fields. Returns 0 or an exit code. */
 static int configure_fill(const struct configure *self, bool is_group, ProtobufCMessage *spec)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = configure_put(is_group, self->values, spec, &problem);
     for (size_t i = 0; error == 0 && i < self->sets.count; i++) {
         error = setting_assign(spec, self->sets.values[i], &problem);
     }
-    int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
-    buf_release(&problem);
-    return result;
+    return error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
 }
 
 /* Fill in mode, version and so on. */

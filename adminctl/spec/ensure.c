@@ -92,7 +92,7 @@ int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int erro
 int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgun__Ensure *request)
 {
     char what[320];
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Error *refusal = NULL;
     int result = ctl_connect(ctl);
     if (result != 0) {
@@ -108,6 +108,5 @@ int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgu
         ensure_without_version(answer);
     }
     result = ensure_show(ctl, object, answer, request->mode == RAILGUN__ENSURE__MODE__MODE_WARN);
-    SCAN_FREE(&answer);
     return result;
 }

@@ -139,7 +139,7 @@ int exchange_info(struct ctl *ctl, int argc, char **argv)
         "a NAME: those of the default exchange."};
     struct options_result args;
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     char what[320];
 
     if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
@@ -156,12 +156,10 @@ int exchange_info(struct ctl *ctl, int argc, char **argv)
         return result;
     }
     if (answer->exchange == NULL) {
-        SCAN_FREE(&answer);
         return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", what);
     }
     struct output *out = output_new(ctl->format);
     put_info(out, answer->exchange);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 

@@ -57,8 +57,8 @@ static int value_append(const config_setting_t *setting, struct buf *out)
 static int field_put(ProtobufCMessage *spec, const char *path, const config_setting_t *setting,
                      struct buf *problem)
 {
-    struct buf value = {0};
-    struct buf reason = {0};
+    LOCAL_BUF(value);
+    LOCAL_BUF(reason);
     int error = value_append(setting, &value);
     if (error != 0) {
         buf_printf(&reason, "%s: must be a text, a number or a list of them", path);
@@ -68,8 +68,6 @@ static int field_put(ProtobufCMessage *spec, const char *path, const config_sett
     if (error != 0) {
         error = refuse(problem, setting, buf_text(&reason));
     }
-    buf_release(&reason);
-    buf_release(&value);
     return error;
 }
 
@@ -88,7 +86,7 @@ static int fields_put(ProtobufCMessage *spec, const char *prefix, const config_s
     for (int i = 0; error == 0 && i < config_setting_length(from); i++) {
         const config_setting_t *setting = config_setting_get_elem(from, (unsigned) i);
         const char *key = config_setting_name(setting);
-        struct buf path = {0};
+        LOCAL_BUF(path);
         if (prefix == NULL && is_own_key(key)) {
             continue;
         }
@@ -98,7 +96,6 @@ static int fields_put(ProtobufCMessage *spec, const char *prefix, const config_s
         } else {
             error = field_put(spec, buf_text(&path), setting, problem);
         }
-        buf_release(&path);
     }
     return error;
 }
@@ -263,8 +260,8 @@ int planfile_parse(struct span text, struct planfile *ret_file, struct buf *prob
 int planfile_load(const char *path, struct planfile *ret_file, struct buf *problem)
 {
     bool is_stdin = strcmp(path, "-") == 0;
-    struct buf text = {0};
-    struct buf reason = {0};
+    LOCAL_BUF(text);
+    LOCAL_BUF(reason);
     int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     int system_error = fd < 0 ? errno : conf_text_load(fd, PLANFILE_BYTES_MAX, &text);
     int error = system_error == 0 ? 0 : err_from_errno(system_error);
@@ -279,7 +276,5 @@ int planfile_load(const char *path, struct planfile *ret_file, struct buf *probl
     if (error != 0) {
         buf_printf(problem, "%s: %s", is_stdin ? "standard input" : path, buf_text(&reason));
     }
-    buf_release(&reason);
-    buf_release(&text);
     return error;
 }

@@ -122,7 +122,7 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
                                          group != NULL ? group : request->name};
     for (unsigned tries = 1; result == 0; tries++) {
         uint64_t version = 0;
-        Railgun__EnsureOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__EnsureOk, answer);
         Railgun__Error *refusal = NULL;
         result = version_read(ctl, request, group, what, &version);
         if (result != 0) {
@@ -138,7 +138,6 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
         }
         result = error != 0 ? ensure_explain(ctl, &object, error, refusal, what, false)
                             : set_show(ctl, &object, answer);
-        SCAN_FREE(&answer);
         break;
     }
     return result;
@@ -148,14 +147,12 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
 static int set_fill(ProtobufCMessage *spec, const struct options_result *args, int first,
                     bool is_group, const char *const *values)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = configure_put(is_group, values, spec, &problem);
     for (int i = first; error == 0 && i < args->count; i++) {
         error = setting_assign(spec, args->arguments[i], &problem);
     }
-    int result = error != 0 ? ctl_usage("set: %s", buf_text(&problem)) : 0;
-    buf_release(&problem);
-    return result;
+    return error != 0 ? ctl_usage("set: %s", buf_text(&problem)) : 0;
 }
 
 static int set_run(struct ctl *ctl, int argc, char **argv, bool is_group)

@@ -15,6 +15,7 @@
 #include "common/base/name.h"
 #include "common/chunk/key.h"
 #include "common/chunk/relatives.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/run/aws_address.h"
@@ -70,37 +71,30 @@ static void put_plain(const char *address, struct buf *out)
 
 static bool is_spelling_of(const char *address, const char *url)
 {
-    struct buf one = {0};
-    struct buf other = {0};
+    LOCAL_BUF(one);
+    LOCAL_BUF(other);
     put_plain(address, &one);
     put_plain(url, &other);
-    bool is_same = strcmp(buf_text(&one), buf_text(&other)) == 0;
-    buf_release(&one);
-    buf_release(&other);
-    return is_same;
+    return strcmp(buf_text(&one), buf_text(&other)) == 0;
 }
 
 /* Does `url` mean the cluster's address? That also has what the settings of AWS have added. */
 static bool is_same_store(const char *address, const char *url)
 {
-    struct buf complete = {0};
-    struct buf sources = {0};
-    struct buf problem = {0};
-    bool is_same = is_spelling_of(address, url) ||
-                   (strncmp(url, "s3:", 3) == 0 &&
-                    aws_address_complete(url, true, &complete, &sources, &problem) == 0 &&
-                    is_spelling_of(address, buf_text(&complete)));
-    buf_release(&complete);
-    buf_release(&sources);
-    buf_release(&problem);
-    return is_same;
+    LOCAL_BUF(complete);
+    LOCAL_BUF(sources);
+    LOCAL_BUF(problem);
+    return is_spelling_of(address, url) ||
+           (strncmp(url, "s3:", 3) == 0 &&
+            aws_address_complete(url, true, &complete, &sources, &problem) == 0 &&
+            is_spelling_of(address, buf_text(&complete)));
 }
 
 /* Use the store, unless the cluster has another one. */
 static int use_store(struct restore_all *self, const char *url)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.op = RAILGUN__CLUSTER__OP__STORE;
     int result = store_send(self->ctl, &request, "use the store", &answer);
     if (result != 0) {
@@ -121,7 +115,6 @@ static int use_store(struct restore_all *self, const char *url)
     request.master_key = (ProtobufCBinaryData){CHUNK_KEY_BYTES, self->keys.data};
     result = result == 0 ? store_use(self->ctl, spelling, &request, &answer) : result;
     mem_free(spelling);
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -133,12 +126,10 @@ static void wait_for_store(struct restore_all *self)
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__STORE_LIST;
     for (unsigned ms = 0; error == ERR_TIER_UNAVAILABLE && ms < WAIT_MS; ms += LOOK_MS) {
-        ProtobufCMessage *answer = NULL;
-        Railgun__Error *refusal = NULL;
+        LOCAL_MESSAGE(ProtobufCMessage, answer);
+        LOCAL_MESSAGE(Railgun__Error, refusal);
         error = ask_quietly(self->ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
                             &answer, &refusal);
-        scan_free(&answer);
-        SCAN_FREE(&refusal);
         if (error == ERR_TIER_UNAVAILABLE) {
             (void) poll(NULL, 0, LOOK_MS);
         }
@@ -163,8 +154,8 @@ static int note_progress(struct restore_all *self)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     Railgun__StoreRestored restored = RAILGUN__STORE_RESTORED__INIT;
-    ProtobufCMessage *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(ProtobufCMessage, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     request.has_op = 1;
     restored.has_cluster = !uuid_is_nil(&self->predecessor);
     restored.cluster = (ProtobufCBinaryData){sizeof(struct uuid), self->predecessor.bytes};
@@ -175,11 +166,9 @@ static int note_progress(struct restore_all *self)
     request.restored = &restored;
     int error = ask_quietly(self->ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
                             &answer, &refusal);
-    scan_free(&answer);
     if (error != 0 && error != ERR_BAD_REQUEST) { /* release 0.1.0 does not know the request */
         return ask_explain(self->ctl, error, refusal, "note the progress of the restore");
     }
-    SCAN_FREE(&refusal);
     return 0;
 }
 
@@ -319,7 +308,7 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
     int result = namespaces_walk(ctl, &request, "look for streams", add_name, names);
     for (size_t i = first; result == 0 && i < end; i++) {
         struct lost_stream *stream = &self->live.items[i];
-        Railgun__DescribeOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__DescribeOk, answer);
         if (hash_get(names, span_of(stream->backup.name)) == NULL) {
             continue;
         }
@@ -333,7 +322,6 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
             stream->is_open = answer->stream->spec == NULL || !answer->stream->spec->restoring;
             self->existing += stream->is_open;
         }
-        SCAN_FREE(&answer);
     }
     char *name;
     for (size_t at = 0; (name = hash_next(names, &at)) != NULL;) {
@@ -422,7 +410,7 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, struct lost_str
 static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
 {
     const struct backup *backup = &stream->backup;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
     uint64_t max_age_ms = backup->spec->max_age_ms;
     char time[32];
@@ -436,7 +424,6 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
             "with --no-max-age",
             stream->path, output_time_us((now_ms - max_age_ms) * 1000, time));
     }
-    SCAN_FREE(&answer);
     return result == 0 ? rebuild_open(ctl, backup->name, backup->version) : result;
 }
 
@@ -516,7 +503,7 @@ static int add_exchanges(struct restore_all *self, const struct lost_copy *copy)
         if (field.number != CATALOG_CHANGES__EXCHANGES || field.type != PB_BYTES) {
             continue;
         }
-        struct span name = pb_find_bytes(field.bytes, CATALOG_EXCHANGE__NAMESPACE);
+        struct span name = catalog_exchange_view(field.bytes).namespace_;
         if (self->wish.namespace_ == NULL || span_is(name, self->wish.namespace_)) {
             char *namespace_ = mem_text(name.data, name.size);
             struct ctl inside;

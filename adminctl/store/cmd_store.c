@@ -82,7 +82,7 @@ static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer, const c
 
 int store_require(struct ctl *ctl, struct buf *ret_wait)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &answer);
     if (result != 0) {
         return result;
@@ -100,19 +100,17 @@ int store_require(struct ctl *ctl, struct buf *ret_wait)
         buf_reset(ret_wait);
         buf_append_text(ret_wait, store->problem != NULL ? store->problem : "");
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
 /* Add what the settings of AWS in this shell say, so that all nodes use the same. */
 static int complete_address(const char *url, struct buf *out, struct buf *problem)
 {
-    struct buf sources = {0};
+    LOCAL_BUF(sources);
     int error = aws_address_complete(url, true, out, &sources, problem);
     if (error == 0 && sources.size != 0) {
         ctl_note("the address gets its %s", buf_text(&sources));
     }
-    buf_release(&sources);
     return error;
 }
 
@@ -121,7 +119,7 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
 {
     struct credentials found = {0};
     struct buf problem = {0};
-    struct buf complete = {0};
+    LOCAL_BUF(complete);
     Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
     bool is_s3 = url != NULL && strncmp(url, "s3:", 3) == 0;
     int error = is_s3 ? complete_address(url, &complete, &problem) : ERR_NOT_FOUND;
@@ -130,7 +128,6 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
     if (error != 0 && error != ERR_NOT_FOUND) {
         int result = ctl_refuse(ERR_BAD_CONFIG, "cannot set the store: %s", buf_text(&problem));
         buf_release(&problem);
-        buf_release(&complete);
         return result;
     }
     buf_release(&problem);
@@ -151,7 +148,6 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
                  "again with new ones");
     }
     credentials_clear(&found);
-    buf_release(&complete);
     return result;
 }
 
@@ -198,7 +194,7 @@ static int store_take_over(struct ctl *ctl, int argc, char **argv)
         "it is the store in use.\nIf this cluster has lost its master key, give it back with "
         "--key."};
     struct options_result args;
-    struct buf keys = {0};
+    LOCAL_BUF(keys);
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
         return args.exit_code;
@@ -214,7 +210,6 @@ static int store_take_over(struct ctl *ctl, int argc, char **argv)
     request.master_key = (ProtobufCBinaryData){keys.size, keys.data};
     result = result == 0 ? use(ctl, args.count != 0 ? args.arguments[0] : NULL, &request) : result;
     OPENSSL_cleanse(keys.data, keys.size);
-    buf_release(&keys);
     return result;
 }
 
@@ -272,7 +267,7 @@ static int store_unset(struct ctl *ctl, int argc, char **argv)
 /* Append which nodes have changes that are older than `store.max_lag`, and not in the store. */
 static void ask_behind(struct ctl *ctl, struct buf *out)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (health_ask_once(ctl, "find out whether uploads are behind", &answer) != 0) {
         buf_append_text(out, "unknown");
         return;
@@ -284,7 +279,6 @@ static void ask_behind(struct ctl *ctl, struct buf *out)
             health_put_problem(reason, out);
         }
     }
-    SCAN_FREE(&answer);
 }
 
 static int store_status(struct ctl *ctl, int argc, char **argv)
@@ -294,7 +288,7 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
         "Show the address of the store, and whether it works. `behind` names the nodes with "
         "changes that are older than `max_lag`, and not in the store."};
     struct options_result args;
-    struct buf behind = {0};
+    LOCAL_BUF(behind);
     Railgun__ClusterOk *answer = NULL;
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
@@ -305,7 +299,6 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
         ask_behind(ctl, &behind);
     }
     result = result == 0 ? store_show(ctl, answer, buf_text(&behind)) : result;
-    buf_release(&behind);
     return result;
 }
 
@@ -320,7 +313,7 @@ static bool is_failing(const Railgun__ClusterOk *answer)
  * for others, so also say what has failed before. */
 static int test_store(struct ctl *ctl)
 {
-    Railgun__ClusterOk *before = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, before);
     Railgun__ClusterOk *answer = NULL;
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &before);
     result = result == 0
@@ -332,7 +325,6 @@ static int test_store(struct ctl *ctl)
                  "`adminctl store ship --wait` shows whether uploads work again",
                  before->store->problem);
     }
-    SCAN_FREE(&before);
     result = result == 0 ? store_show(ctl, answer, NULL) : result;
     return result == 0 && fails
                ? ctl_refuse(ERR_TIER_UNAVAILABLE, "this cluster cannot upload: see `problem`")
@@ -349,7 +341,7 @@ static const char GIVE_KEY[] =
 static int check_keys(struct ctl *ctl, struct span given)
 {
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Error *refusal = NULL;
     int result = access_connect_root(ctl, NULL);
     if (result != 0 || given.size != 0) {
@@ -373,7 +365,6 @@ static int check_keys(struct ctl *ctl, struct span given)
         result = key_check_run(ctl, span_make(store->master_key.data, store->master_key.len),
                                store->old_keys != 0 ? KEEP_OLD_KEY : GIVE_KEY);
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -406,14 +397,13 @@ static int store_check(struct ctl *ctl, int argc, char **argv)
 /* Returns 0, ERR_CLOSED or ERR_IO. */
 static int print_key(const uint8_t *key, size_t size)
 {
-    struct buf line = {0};
+    LOCAL_BUF(line);
     for (size_t i = 0; i < size; i++) {
         buf_printf(&line, "%02x", key[i]);
     }
     buf_append_byte(&line, '\n');
     int error = output_write(buf_span(&line));
     OPENSSL_cleanse(line.data, line.size);
-    buf_release(&line);
     return error;
 }
 
@@ -422,7 +412,7 @@ static int rotate_key(struct ctl *ctl)
 {
     uint8_t key[CHUNK_KEY_BYTES];
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_require(ctl, NULL);
     if (result != 0) {
         return result;
@@ -442,14 +432,13 @@ static int rotate_key(struct ctl *ctl)
                        "command again");
     }
     OPENSSL_cleanse(key, sizeof(key));
-    SCAN_FREE(&answer);
     return result;
 }
 
 /* Append the master key; nothing if there is none. */
 static int ask_key(struct ctl *ctl, struct buf *out)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE_KEY, "get the master key", &answer);
     if (result != 0) {
         return result;
@@ -461,7 +450,6 @@ static int ask_key(struct ctl *ctl, struct buf *out)
     if (answer->no_quorum && out->size != 0) {
         ctl_note("the catalogue has no leader: this is the newest key that this node has");
     }
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -485,7 +473,7 @@ static int store_key(struct ctl *ctl, int argc, char **argv)
     if (rotates) {
         return rotate_key(ctl);
     }
-    struct buf key = {0};
+    LOCAL_BUF(key);
     int result = stored_key_is_wanted(ctl) ? stored_key_read(ctl, &key) : ask_key(ctl, &key);
     if (result == 0 && key.size == 0) {
         result =
@@ -494,7 +482,6 @@ static int store_key(struct ctl *ctl, int argc, char **argv)
         result = print_key(key.data, key.size) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
     OPENSSL_cleanse(key.data, key.size);
-    buf_release(&key);
     return result;
 }
 

@@ -22,7 +22,7 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
         const struct lost_entry *entry =
             copy->error == 0 ? lost_copy_relative(copy, &folders.items[i].id) : NULL;
         struct lost_stream stream = {0};
-        struct buf problem = {0};
+        LOCAL_BUF(problem);
         int error = 0;
         if (entry != NULL
                 ? entry->stream->deleted_us == 0 && uuid_equal(&entry->id, &folders.items[i].id)
@@ -37,7 +37,6 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
                                    entry != NULL ? entry->path : "in this object");
         }
         lost_stream_release(&stream);
-        buf_release(&problem);
     }
     mem_free(folders.items);
     return result;

@@ -18,7 +18,7 @@ enum { KEY_FILE_MAX = 4096 };
 bool key_file_read(struct span text, struct buf *out)
 {
     static const char DIGITS[] = "0123456789abcdef";
-    struct buf keys = {0};
+    LOCAL_BUF(keys);
     size_t count = 0;
     uint8_t byte = 0;
     bool is_good = true;
@@ -39,7 +39,6 @@ bool key_file_read(struct span text, struct buf *out)
     if (keys.size != 0) {
         OPENSSL_cleanse(keys.data, keys.size);
     }
-    buf_release(&keys);
     return is_good;
 }
 
@@ -63,7 +62,7 @@ static int read_text(const char *path, struct buf *out)
 
 int key_file_open(const char *path, struct buf *out)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int error = read_text(path, &text);
     if (error != 0 && key_file_read(span_of(path), out)) {
         return ctl_usage("--key needs the name of a file with the key, not the key");
@@ -75,7 +74,6 @@ int key_file_open(const char *path, struct buf *out)
     if (text.size != 0) {
         OPENSSL_cleanse(text.data, text.size);
     }
-    buf_release(&text);
     return is_good ? 0
                    : ctl_refuse(ERR_BAD_FORMAT,
                                 "'%s' has no master key: 64 hexadecimal digits, as `adminctl store "

@@ -114,7 +114,7 @@ static const struct lost_folder *guess_relative(const struct finding *self, cons
 static int read_state(struct finding *self, const struct lost_folder *folder, const char *path,
                       struct lost_stream *ret_stream)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = 0;
     int result = lost_read_state(self->ctl, self->masters, self->live->recents, folder, ret_stream,
                                  &error, &problem);
@@ -128,7 +128,6 @@ static int read_state(struct finding *self, const struct lost_folder *folder, co
         (error != ERR_DENIED || path[0] != '\0' || self->live->copies[0]->list == NULL)) {
         add_unreadable(self, path, error, buf_text(&problem));
     }
-    buf_release(&problem);
     return result;
 }
 
@@ -196,13 +195,11 @@ static int read_headless(struct finding *self, const struct uuid *id,
         return 0;
     }
     struct lost_folder folder = *relative;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = 0;
     folder.id = *id;
-    int result = lost_read_state(self->ctl, self->masters, self->live->recents, &folder, ret_stream,
-                                 &error, &problem);
-    buf_release(&problem);
-    return result;
+    return lost_read_state(self->ctl, self->masters, self->live->recents, &folder, ret_stream,
+                           &error, &problem);
 }
 
 /* Read the state of this very stream, if it has one that is complete. *ret_is_done is false if the

@@ -11,12 +11,11 @@
 /* Replace *to by a copy of the message. */
 static void assign(void *to, const ProtobufCMessage *message)
 {
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     scan_free(to);
     scan_pack(&packed, message);
     int error = scan_unpack(buf_span(&packed), message->descriptor, NULL, to);
     INVARIANT(error == 0); /* it was unpacked before */
-    buf_release(&packed);
 }
 
 static void merge_spec(struct backup *backup, const Railgun__CatalogStream *listed)

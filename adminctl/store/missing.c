@@ -71,7 +71,7 @@ int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
 int store_missing_say(const struct ctl *ctl, const char *name, const Railgun__StreamInfo *info)
 {
     char what[NAMESPACES_WHAT_SIZE];
-    struct buf ranges = {0};
+    LOCAL_BUF(ranges);
     if (info->n_missing == 0) {
         return 0;
     }
@@ -79,14 +79,12 @@ int store_missing_say(const struct ctl *ctl, const char *name, const Railgun__St
         buf_printf(&ranges, "%s%" PRIu64 " to %" PRIu64, i != 0 ? ", " : "offsets ",
                    info->missing[i]->first, info->missing[i]->last);
     }
-    int result = ctl_fail_with(
+    return ctl_fail_with(
         ERR_CORRUPT, buf_text(&ranges),
         "start the nodes that are down: one may have them. Or put their objects back from a copy "
         "of "
         "the store, and run `adminctl store check`. Or give them up: `adminctl stream purge`",
         "the store has lost records %s", namespaces_what(ctl, "of", name, what));
-    buf_release(&ranges);
-    return result;
 }
 
 /* Lost records are no reason to leave out the other streams, so `ud` gets that exit code. */
@@ -94,7 +92,7 @@ static int check_stream(void *ud, struct ctl *ctl, const char *name)
 {
     int *found = ud;
     char what[NAMESPACES_WHAT_SIZE];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = store_missing_find(ctl, name, false, &answer);
     if (result != 0) {
         return result == CTL_NOT_FOUND ? 0 : result;
@@ -108,7 +106,6 @@ static int check_stream(void *ud, struct ctl *ctl, const char *name)
         int lost = store_missing_say(ctl, name, answer->stream);
         *found = lost != 0 ? lost : *found;
     }
-    SCAN_FREE(&answer);
     return result;
 }
 

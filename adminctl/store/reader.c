@@ -24,7 +24,7 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
     char *last = mem_strdup(after);
     int result = 0;
     for (bool more = true; more;) {
-        Railgun__ClusterOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__ClusterOk, answer);
         result = lost_list(ctl, folder, last, &answer);
         more = result == 0 && answer->n_objects != 0;
         for (size_t i = 0; more && i < answer->n_objects; i++) {
@@ -34,7 +34,6 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
             mem_free(last);
             last = mem_strdup(answer->objects[answer->n_objects - 1]);
         }
-        SCAN_FREE(&answer);
     }
     mem_free(last);
     return result;
@@ -45,7 +44,7 @@ int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, st
 {
     while (out->size < size) {
         Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-        Railgun__ClusterOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__ClusterOk, answer);
         Railgun__Error *refusal = NULL;
         request.has_op = request.has_position = 1;
         request.op = RAILGUN__CLUSTER__OP__STORE_READ;
@@ -66,7 +65,6 @@ int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, st
         }
         size_t got = answer->content.len;
         buf_append(out, span_make(answer->content.data, got));
-        SCAN_FREE(&answer);
         if (got == 0) {
             break;
         }

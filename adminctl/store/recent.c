@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
@@ -35,7 +36,7 @@ struct reading {
 static bool read_object(void *ud, const char *name)
 {
     struct reading *self = ud;
-    struct buf object = {0};
+    LOCAL_BUF(object);
     char *problem = NULL;
     if (!recents_lack(self->recents, span_of(name))) {
         return true;
@@ -54,7 +55,6 @@ static bool read_object(void *ud, const char *name)
                                   err_reason(error));
     }
     mem_free(problem);
-    buf_release(&object);
     return self->result == 0;
 }
 
@@ -77,7 +77,7 @@ int recents_read(struct ctl *ctl, struct recents **ret_recents)
 static void send_piece(struct refill *self)
 {
     const struct hot_time *times = (const void *) self->times.data;
-    struct buf request = {0};
+    LOCAL_BUF(request);
     uint64_t base = self->next;
     while (self->result == 0 && self->next < base + self->count) {
         uint32_t taken = (uint32_t) (self->next - base);
@@ -85,11 +85,11 @@ static void send_piece(struct refill *self)
         struct span rest = {0};
         buf_reset(&request);
         for (size_t i = 0; i < self->times.size / sizeof(*times); i++) {
-            size_t begin = pb_begin(&request, RESTORE__TIMES);
-            pb_append_varint(&request, TIME_MARK__AFTER,
-                             times[i].after > taken ? times[i].after - taken : 0);
-            pb_append_fixed64(&request, TIME_MARK__TS_US, times[i].ts_us);
-            pb_end(&request, begin);
+            VIEW_WRITE(
+                &request, restore,
+                WITH_MESSAGE(times, time_mark,
+                             WITH(after, times[i].after > taken ? times[i].after - taken : 0),
+                             WITH(ts_us, times[i].ts_us)));
         }
         (void) batch_slice(buf_span(&self->batch), taken, UINT32_MAX, UINT64_MAX, &rest,
                            &count); /* refill_add has checked it */
@@ -101,7 +101,6 @@ static void send_piece(struct refill *self)
                 ctl_refuse(ERR_IO, "stream '%s' takes no records: repeat the command", self->name);
         }
     }
-    buf_release(&request);
     buf_reset(&self->times);
     buf_reset(&self->batch);
     self->count = 0;

@@ -5,6 +5,7 @@
 
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/rewind.h"
 
@@ -41,13 +42,12 @@ static uint64_t floor_without_target(const struct lost_stream *source, uint64_t 
     struct span item;
     for (struct span rest = buf_span(&source->outbox);
          pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
-        if (pb_find_varint(item, TXN_OUTPUT__GROUP_ID) != group_id) {
+        if (txn_output_view(item).group_id != group_id) {
             continue;
         }
-        const struct lost_stream *target =
-            find(targets, pb_find_bytes(item, TXN_OUTPUT__STREAM_ID));
+        const struct lost_stream *target = find(targets, txn_output_view(item).stream_id);
         if (target == NULL || (target->is_open && !source->is_open)) {
-            floor = min_u64(floor, pb_find_varint(item, TXN_OUTPUT__FLOOR));
+            floor = min_u64(floor, txn_output_view(item).floor);
         }
     }
     return floor;
@@ -88,8 +88,8 @@ static uint64_t received_index(const struct lost_stream *target, const struct lo
     struct span item;
     for (struct span rest = buf_span(&target->outbox);
          target->is_whole && pb_next_bytes(&rest, STREAM_STATE__RECEIVED, &item);) {
-        if (span_equal(pb_find_bytes(item, RECEIVED__SENDER), uuid_span(&source->sender))) {
-            return pb_find_varint(item, RECEIVED__INDEX);
+        if (span_equal(received_view(item).sender, uuid_span(&source->sender))) {
+            return received_view(item).index;
         }
     }
     return 0;
@@ -99,12 +99,11 @@ static uint64_t received_index(const struct lost_stream *target, const struct lo
 static bool is_made_again(const struct lost_stream *source, struct span output)
 {
     const struct backup *backup = &source->backup;
-    uint64_t first = pb_find_varint(output, TXN_OUTPUT__FIRST);
+    uint64_t first = txn_output_view(output).first;
     for (size_t i = 0; i < backup->group_count; i++) {
-        if (backup->groups[i].id == pb_find_varint(output, TXN_OUTPUT__GROUP_ID)) {
+        if (backup->groups[i].id == txn_output_view(output).group_id) {
             return first > backup->groups[i].position && first >= backup->first_offset &&
-                   pb_find_varint(output, TXN_OUTPUT__LAST) < backup->next_offset &&
-                   source->holes == 0;
+                   txn_output_view(output).last < backup->next_offset && source->holes == 0;
         }
     }
     return false;
@@ -125,12 +124,11 @@ int lost_outputs_send(struct ctl *ctl, const struct lost_stream *target,
         uint64_t received = source->outbox.size != 0 ? received_index(target, source) : 0;
         for (struct span rest = buf_span(&source->outbox);
              pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
-            batch.batch = pb_find_bytes(item, TXN_OUTPUT__BATCH);
-            batch.count = (uint32_t) pb_find_varint(item, TXN_OUTPUT__COUNT);
+            batch.batch = txn_output_view(item).batch;
+            batch.count = txn_output_view(item).count;
             batch.ts_us = max_u64(batch.ts_us, source->time_us);
-            if (span_equal(pb_find_bytes(item, TXN_OUTPUT__STREAM_ID),
-                           uuid_span(&backup->stream_id)) &&
-                batch.batch.size != 0 && pb_find_varint(item, TXN_OUTPUT__INDEX) > received &&
+            if (span_equal(txn_output_view(item).stream_id, uuid_span(&backup->stream_id)) &&
+                batch.batch.size != 0 && txn_output_view(item).index > received &&
                 !is_made_again(source, item) && refill_add(&refill, &batch)) {
                 batch.base += batch.count;
             }

@@ -13,6 +13,7 @@
 #include "common/base/str.h"
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -100,7 +101,7 @@ static int add_group(struct lost_copy *self, struct span message)
 static int parse(struct lost_copy *self)
 {
     struct span content = buf_span(&self->content);
-    struct span list = pb_find_bytes(content, CATALOG_CHANGES__STORE_COPY);
+    struct span list = catalog_changes_view(content).store_copy;
     struct pb_field field;
     size_t count = 0;
     int error = list.data != NULL ? SCAN_UNPACK(list, railgun__store_copy, &self->list) : 0;
@@ -109,7 +110,7 @@ static int parse(struct lost_copy *self)
         cluster_mode_read(pb_find_bytes(content, CATALOG_CHANGES__MODE), &self->mode) != 0) {
         return ERR_CORRUPT;
     }
-    self->revision = pb_find_varint(content, CATALOG_CHANGES__REVISION);
+    self->revision = catalog_changes_view(content).revision;
     self->users = pb_find_bytes(content, CATALOG_CHANGES__USERS);
     for (struct span rest = content; pb_next(&rest, &field) == 1;) {
         count += field.number == CATALOG_CHANGES__STREAMS;
@@ -157,7 +158,7 @@ bool lost_predecessor(const Railgun__StoreRestored *restored, struct uuid *ret_c
 static int read_name(struct ctl *ctl, struct span masters, const char *name,
                      struct lost_copy *ret_copy)
 {
-    struct buf object = {0};
+    LOCAL_BUF(object);
     char *refusal = NULL;
     int result = lost_read(ctl, name, 0, COPY_MAX, &object, &refusal);
     int error = result != 0 || refusal != NULL ? ERR_TIER_UNAVAILABLE
@@ -176,7 +177,6 @@ static int read_name(struct ctl *ctl, struct span masters, const char *name,
                                             : "it is damaged, or needs another master key");
     }
     mem_free(refusal);
-    buf_release(&object);
     return result;
 }
 
@@ -220,14 +220,13 @@ int lost_copy_read(struct ctl *ctl, struct span masters, const struct uuid *clus
 
 int lost_own_cluster(struct ctl *ctl, struct uuid *ret_cluster)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     *ret_cluster = (struct uuid){{0}};
     int result = ask_describe(ctl, NULL, NULL, "ask for the cluster", &answer);
     if (result == 0) {
         ProtobufCBinaryData id = answer->node->cluster;
         (void) uuid_from_bytes(span_make(id.data, id.len), ret_cluster); /* else it stays nil */
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -256,14 +255,13 @@ static bool add_cluster(void *ud, const char *name)
 
 int lost_owner(struct ctl *ctl, struct uuid *ret_cluster)
 {
-    struct buf owner = {0};
+    LOCAL_BUF(owner);
     char *refusal = NULL;
     int result = lost_read(ctl, "owner", 0, OWNER_MAX, &owner, &refusal);
     struct span text = buf_span(&owner);
     *ret_cluster = (struct uuid){{0}};
     (void) uuid_parse(str_take(&text, ' '), ret_cluster); /* else it stays nil */
     mem_free(refusal);
-    buf_release(&owner);
     return result;
 }
 

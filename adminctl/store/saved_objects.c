@@ -176,7 +176,7 @@ void lost_close(struct lost_piece *self)
 static int open_object(const struct lost_objects *self, struct lost_piece *piece)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
-    struct buf head = {0};
+    LOCAL_BUF(head);
     size_t size = 0;
     chunk_object_name(&piece->object, name);
     int result = lost_read(self->ctl, name, 0, CHUNK_HEADER_BYTES, &head, &piece->problem);
@@ -194,7 +194,6 @@ static int open_object(const struct lost_objects *self, struct lost_piece *piece
             chunk_close(&piece->chunk);
         }
     }
-    buf_release(&head);
     return result;
 }
 
@@ -290,13 +289,12 @@ bool lost_read_block(struct ctl *ctl, const struct lost_piece *piece,
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
     char *problem = NULL;
-    struct buf stored = {0};
+    LOCAL_BUF(stored);
     chunk_object_name(&piece->object, name);
     bool is_read = lost_read(ctl, name, block->position, block->bytes, &stored, &problem) == 0 &&
                    stored.size >= block->bytes &&
                    chunk_read(&piece->chunk, block, span_make(stored.data, block->bytes), content,
                               ret_records) == 0;
-    buf_release(&stored);
     mem_free(problem);
     return is_read;
 }

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -72,9 +73,8 @@ static void note_refused(struct sending *self, const struct lost_stream *stream,
 
 static void put_key(const struct lost_stream *stream, struct buf *request)
 {
-    pb_append_bytes(request, STORED_RECORDS__KEY_ID, uuid_span(&stream->key_id));
-    pb_append_bytes(request, STORED_RECORDS__WRAPPED_KEY,
-                    span_make(stream->wrapped_key, sizeof(stream->wrapped_key)));
+    VIEW_WRITE(request, stored_records, WITH(key_id, uuid_span(&stream->key_id)),
+               WITH(wrapped_key, span_make(stream->wrapped_key, sizeof(stream->wrapped_key))));
 }
 
 /* Let the stream read the records of this object from the store, from *next on and before `end`. */
@@ -82,14 +82,14 @@ static int add_stored(struct sending *self, const struct lost_stream *stream,
                       const struct lost_piece *piece, const struct uuid *id, uint64_t end,
                       uint64_t *next)
 {
-    struct buf request = {0};
-    struct buf head = {0};
+    LOCAL_BUF(request);
+    LOCAL_BUF(head);
     uint64_t before = *next;
     int error = piece->problem != NULL ? chunk_guess_head(&piece->object, id, end, &head)
                                        : chunk_copy_head(&piece->chunk, id, end, &head);
     size_t begin = pb_begin(&request, RESTORE__STORED);
-    pb_append_bytes(&request, STORED_RECORDS__STREAM_ID, uuid_span(&piece->mark->stream));
-    pb_append_fixed64(&request, STORED_RECORDS__MARK, piece->mark->mark);
+    VIEW_WRITE(&request, stored_records, WITH(stream_id, uuid_span(&piece->mark->stream)),
+               WITH(mark, piece->mark->mark));
     put_key(stream, &request);
     pb_append_bytes(&request, STORED_RECORDS__HEAD, buf_span(&head));
     pb_end(&request, begin);
@@ -101,8 +101,6 @@ static int add_stored(struct sending *self, const struct lost_stream *stream,
                        "stream '%s' cannot be restored: record %" PRIu64 " is damaged in the store",
                        stream->path, before);
     }
-    buf_release(&head);
-    buf_release(&request);
     return result;
 }
 
@@ -150,10 +148,8 @@ static bool append_records(struct chunk_records *records, uint64_t next, uint64_
                         &part.batch, &taken) != 0) {
             return false;
         }
-        size_t begin = pb_begin(request, RESTORE__TIMES);
-        pb_append_varint(request, TIME_MARK__AFTER, count);
-        pb_append_fixed64(request, TIME_MARK__TS_US, part.ts_us);
-        pb_end(request, begin);
+        VIEW_WRITE(request, restore,
+                   WITH_MESSAGE(times, time_mark, WITH(after, count), WITH(ts_us, part.ts_us)));
         rest = rest.data == NULL ? part.batch : rest;
         rest.size = (size_t) (part.batch.data + part.batch.size - rest.data);
         count += taken;
@@ -174,8 +170,8 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
     }
     int result = block.first > *next ? add_stored(self, stream, piece, id, block.first, next) : 0;
     for (bool more = true; result == 0 && more; more = chunk_block_next(&piece->chunk, &block)) {
-        struct buf content = {0};
-        struct buf request = {0};
+        LOCAL_BUF(content);
+        LOCAL_BUF(request);
         struct chunk_records records;
         /* the first records of the block may be removed, or copied before */
         more = block.first <= *next && block.first + block.records > *next &&
@@ -185,8 +181,6 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
         if (more) {
             result = rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), next);
         }
-        buf_release(&request);
-        buf_release(&content);
     }
     return result;
 }
@@ -256,15 +250,13 @@ static int note_copied(struct sending *self, const struct lost_stream *stream,
 static int begin_stream(struct sending *self, const struct lost_stream *stream,
                         const struct uuid *id, uint64_t next)
 {
-    struct buf request = {0};
+    LOCAL_BUF(request);
     if (!uuid_is_nil(&stream->key_id)) {
         size_t begin = pb_begin(&request, RESTORE__STORED);
         put_key(stream, &request);
         pb_end(&request, begin);
     }
-    int result = rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), &next);
-    buf_release(&request);
-    return result;
+    return rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), &next);
 }
 
 int lost_records_send(struct ctl *ctl, struct span masters, struct recents *recents,

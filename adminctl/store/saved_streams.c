@@ -15,6 +15,7 @@
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -111,7 +112,7 @@ static int read_shipped(struct span shipped, struct lost_stream *stream)
 {
     struct span item;
     int error = 0;
-    stream->backup.next_offset = pb_find_varint(shipped, SHIPPED__END);
+    stream->backup.next_offset = shipped_view(shipped).end;
     while (error == 0 && pb_next_bytes(&shipped, SHIPPED__MARKS, &item)) {
         error = read_mark(item, stream);
     }
@@ -121,31 +122,31 @@ static int read_shipped(struct span shipped, struct lost_stream *stream)
 static int read_stream(struct span state, struct lost_stream *stream)
 {
     struct backup *backup = &stream->backup;
-    struct span config = pb_find_bytes(state, STREAM_STATE__CONFIG);
-    struct span path = pb_find_bytes(config, ENTRY_CONFIG__NAME);
+    struct span config = stream_state_view(state).config;
+    struct span path = entry_config_view(config).name;
     struct span name = name_path_name(path);
-    int error = read_shipped(pb_find_bytes(state, STREAM_STATE__SHIPPED), stream);
-    error = error == 0 ? SCAN_UNPACK(pb_find_bytes(config, ENTRY_CONFIG__SPEC),
-                                     railgun__stream_spec, &backup->spec)
-                       : error;
+    int error = read_shipped(stream_state_view(state).shipped, stream);
+    error = error == 0
+                ? SCAN_UNPACK(entry_config_view(config).spec, railgun__stream_spec, &backup->spec)
+                : error;
     if (error != 0 || name.size == 0) {
         return ERR_BAD_FORMAT;
     }
-    (void) uuid_from_bytes(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID),
+    (void) uuid_from_bytes(entry_config_view(config).stream_id,
                            &backup->stream_id); /* else it stays nil */
     stream->sender = backup->stream_id;
-    (void) uuid_from_bytes(pb_find_bytes(config, ENTRY_CONFIG__SENDER_ID),
+    (void) uuid_from_bytes(entry_config_view(config).sender_id,
                            &stream->sender); /* only after a repair */
     (void) PB_READ(state, PB_TO(STREAM_STATE__LAST_TS_US, &stream->last_ts_us)); /* else 0 */
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
-    backup->version = pb_find_varint(config, ENTRY_CONFIG__VERSION);
-    backup->first_offset = pb_find_varint(state, STREAM_STATE__FIRST_OFFSET);
+    backup->version = entry_config_view(config).version;
+    backup->first_offset = stream_state_view(state).first_offset;
     backup->first_offset += backup->first_offset == 0;
-    uint64_t end = pb_find_varint(state, STREAM_STATE__NEXT_OFFSET);
+    uint64_t end = stream_state_view(state).next_offset;
     uint64_t *next = &backup->next_offset;
     *next = *next > backup->first_offset ? *next : backup->first_offset;
-    backup->spec->epochs_above += pb_find_varint(config, ENTRY_CONFIG__REPAIRS) * REBUILD_EPOCHS;
+    backup->spec->epochs_above += entry_config_view(config).repairs * REBUILD_EPOCHS;
     stream->missing = end > *next ? end - *next : 0;
     struct pb_field field;
     while (pb_next(&state, &field) == 1) {
@@ -160,8 +161,8 @@ static int read_stream(struct span state, struct lost_stream *stream)
 static void read_note(struct span note, struct backup_group *group)
 {
     struct pb_field field;
-    group->has_note = note.size != 0 && pb_find_bytes(note, GROUP_NOTE__PUSH).data == NULL;
-    buf_append(&group->note, pb_find_bytes(note, GROUP_NOTE__TEXT));
+    group->has_note = note.size != 0 && group_note_view(note).push.data == NULL;
+    buf_append(&group->note, group_note_view(note).text);
     while (pb_next(&note, &field) == 1) {
         if (field.number == GROUP_NOTE__FLOOR) {
             group->has_note_floor = true;
@@ -175,24 +176,22 @@ static void read_note(struct span note, struct backup_group *group)
 static int read_group(struct span state, struct lost_stream *stream)
 {
     struct backup_group *group = backup_add_group(&stream->backup);
-    struct span name = pb_find_bytes(state, GROUP_STATE__NAME);
+    struct span name = group_state_view(state).name;
     struct pb_field field;
     group->name = mem_text(name.data, name.size);
     group->version = 1;
-    group->id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
-    group->epoch = pb_find_varint(pb_find_bytes(state, GROUP_STATE__EPOCH), EPOCH__EPOCH);
+    group->id = group_state_view(state).group_id;
+    group->epoch = epoch_view(group_state_view(state).epoch).epoch;
     stream->group_ids = mem_resize(stream->group_ids, stream->backup.group_count, sizeof(uint64_t));
-    stream->group_ids[stream->backup.group_count - 1] =
-        pb_find_varint(state, GROUP_STATE__GROUP_ID);
-    group->position = pb_find_varint(state, GROUP_STATE__FLOOR);
-    group->paused = pb_find_varint(state, GROUP_STATE__PAUSED) != 0;
-    read_note(pb_find_bytes(state, GROUP_STATE__NOTE), group);
-    int error =
-        SCAN_UNPACK(pb_find_bytes(state, GROUP_STATE__SPEC), railgun__group_spec, &group->spec);
+    stream->group_ids[stream->backup.group_count - 1] = group_state_view(state).group_id;
+    group->position = group_state_view(state).floor;
+    group->paused = group_state_view(state).paused != 0;
+    read_note(group_state_view(state).note, group);
+    int error = SCAN_UNPACK(group_state_view(state).spec, railgun__group_spec, &group->spec);
     while (pb_next(&state, &field) == 1) {
         group->has_position = group->has_position || field.number == GROUP_STATE__FLOOR;
         uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
-                             ? pb_find_varint(field.bytes, DEAD__FIRST)
+                             ? dead_view(field.bytes).first
                              : 0;
         if (first != 0 && group->position >= first) {
             group->position = first - 1;
@@ -204,10 +203,10 @@ static int read_group(struct span state, struct lost_stream *stream)
 static int read_state(struct span state, struct lost_stream *stream)
 {
     struct span item;
-    int error = read_stream(pb_find_bytes(state, STATE_CONTENT__STREAM), stream);
+    int error = read_stream(state_content_view(state).stream, stream);
     (void) PB_READ(state, PB_TO(STATE_CONTENT__SAVED_US, &stream->time_us),
                    PB_TO(STATE_CONTENT__LOG_GROUP, &stream->log_group)); /* else they stay */
-    (void) uuid_from_bytes(pb_find_bytes(state, STATE_CONTENT__CLUSTER),
+    (void) uuid_from_bytes(state_content_view(state).cluster,
                            &stream->cluster); /* else it stays nil */
     while (error == 0 && pb_next_bytes(&state, STATE_CONTENT__GROUPS, &item)) {
         error = read_group(item, stream);
@@ -219,10 +218,10 @@ static int read_state(struct span state, struct lost_stream *stream)
 static int wrap_key(struct span masters, struct span head, struct lost_stream *stream)
 {
     uint8_t key[CHUNK_KEY_BYTES];
-    int error = uuid_from_bytes(pb_find_bytes(head, STREAM_HEAD__KEY_ID), &stream->key_id);
-    error = error == 0 ? chunk_key_unwrap(masters, &stream->key_id,
-                                          pb_find_bytes(head, STREAM_HEAD__WRAPPED), key)
-                       : error;
+    int error = uuid_from_bytes(stream_head_view(head).key_id, &stream->key_id);
+    error = error == 0
+                ? chunk_key_unwrap(masters, &stream->key_id, stream_head_view(head).wrapped, key)
+                : error;
     error = error == 0 ? chunk_key_wrap(masters.data, &stream->key_id, key, stream->wrapped_key)
                        : error;
     OPENSSL_cleanse(key, sizeof(key));
@@ -233,14 +232,13 @@ static int wrap_key(struct span masters, struct span head, struct lost_stream *s
 static int read_head(struct span masters, struct recents *recents, const struct uuid *id,
                      struct span object, struct lost_stream *stream)
 {
-    struct buf state = {0};
+    LOCAL_BUF(state);
     int error = stream_head_read(masters, object, &state);
     if (error == 0 && recents != NULL) {
         stream->is_forked = recents_take_state(recents, id, masters, object, &state);
     }
     error = error == 0 ? read_state(buf_span(&state), stream) : error;
     error = error == 0 ? wrap_key(masters, object, stream) : error;
-    buf_release(&state);
     return error;
 }
 
@@ -257,7 +255,7 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
     for (size_t i = 0;
          result == 0 && error == ERR_CORRUPT && i < LOST_HEADS && folder->heads[i][0] != '\0';
          i++) {
-        struct buf object = {0};
+        LOCAL_BUF(object);
         name = folder->heads[i];
         *ret_stream = (struct lost_stream){.is_older = i != 0, .time_us = time_of(name)};
         result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
@@ -273,7 +271,6 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
         if (error != 0) {
             lost_stream_release(ret_stream);
         }
-        buf_release(&object);
     }
     if (error != 0) {
         buf_printf(problem, "%s: %s", name,

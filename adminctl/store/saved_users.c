@@ -17,16 +17,14 @@
 static int change(struct ctl *ctl, const Railgun__Access *request, const char *what,
                   bool *ret_is_new)
 {
-    Railgun__AccessOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
                             (ProtobufCMessage **) (void *) &answer, &refusal);
     *ret_is_new = error == 0;
     if (error != 0 && error != ERR_DIFFERS) {
         return ask_explain(ctl, error, refusal, what);
     }
-    SCAN_FREE(&refusal);
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -84,7 +82,7 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
 static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made)
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__AccessOk *known = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, known);
     struct hash *names = hash_new();
     request.has_op = 1;
     request.op = RAILGUN__ACCESS__OP__QUOTAS;
@@ -103,7 +101,6 @@ static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made
         }
     }
     hash_destroy(&names);
-    SCAN_FREE(&known);
     return result;
 }
 
@@ -125,9 +122,9 @@ int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *ma
 
 int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_access *made)
 {
-    Railgun__CatalogExchange *exchange = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogExchange, exchange);
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     if (SCAN_UNPACK(message, railgun__catalog_exchange, &exchange) != 0) {
         return ctl_refuse(ERR_BAD_FORMAT, "the copy of an exchange is damaged");
     }
@@ -139,8 +136,6 @@ int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_acces
     request.exchange = exchange->spec;
     int result = ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "restore an exchange", &answer);
     made->exchanges += result == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
-    SCAN_FREE(&answer);
-    SCAN_FREE(&exchange);
     return result;
 }
 
@@ -150,8 +145,8 @@ int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_acces
 static int lock(struct ctl *ctl, char *stream, char *group, char **paths, size_t count)
 {
     Railgun__Lock request = RAILGUN__LOCK__INIT;
-    Railgun__LockOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__LockOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     if (count == 0) {
         return 0;
     }
@@ -166,8 +161,6 @@ static int lock(struct ctl *ctl, char *stream, char *group, char **paths, size_t
     if (error != 0 && error != ERR_NOT_FOUND) { /* the state of the stream may lack the group */
         return ask_explain(ctl, error, refusal, "restore locks");
     }
-    SCAN_FREE(&refusal);
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -186,7 +179,7 @@ int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
 {
     Railgun__ClusterSettings wanted = RAILGUN__CLUSTER_SETTINGS__INIT;
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     wanted.repair_after_ms = cluster_repair_after_ms(settings);
     wanted.has_repair_after_ms = wanted.repair_after_ms != CLUSTER_REPAIR_AFTER_MS;
     wanted.leaves = cluster_leaves(settings);
@@ -195,10 +188,8 @@ int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__SET;
     request.settings = &wanted;
-    int result = wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance
-                     ? ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok,
-                           "restore the settings of the cluster", &answer)
-                     : 0;
-    SCAN_FREE(&answer);
-    return result;
+    return wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance
+               ? ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok,
+                     "restore the settings of the cluster", &answer)
+               : 0;
 }

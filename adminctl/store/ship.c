@@ -76,7 +76,7 @@ static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *str
                        bool *ret_is_done)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     char what[NAMESPACES_WHAT_SIZE];
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_STREAM;
@@ -101,7 +101,6 @@ static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *str
         self->lost = lost != 0 ? lost : self->lost;
         look(stream, info);
     }
-    SCAN_FREE(&answer);
     return 0;
 }
 
@@ -144,7 +143,7 @@ static int look_again(struct ctl *inside, struct ships *self)
 static void say(struct ships *self)
 {
     const struct shipping *first = &self->items[self->done];
-    struct buf why = {0};
+    LOCAL_BUF(why);
     uint64_t left = 0;
     for (size_t i = self->done; i < self->count; i++) {
         left += self->items[i].left;
@@ -160,7 +159,6 @@ static void say(struct ships *self)
              buf_text(&why));
     self->said_left = left;
     self->said_done = self->done;
-    buf_release(&why);
 }
 
 /* Wait for the streams of the first namespace that has some left. */
@@ -235,7 +233,7 @@ static int look_for_remains(struct ctl *ctl, const struct uuid *streams, size_t 
     for (size_t i = 0; i < 2 * count && result == 0; i++) {
         const struct uuid *stream = &streams[i / 2];
         char folder[CHUNK_OBJECT_NAME_BYTES];
-        Railgun__ClusterOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__ClusterOk, answer);
         chunk_object_folder(stream, folder);
         folder[0] = i % 2 == 0 ? 'h' : 's'; /* states, records */
         result = lost_list(ctl, folder, folder, &answer);
@@ -247,7 +245,6 @@ static int look_for_remains(struct ctl *ctl, const struct uuid *streams, size_t 
             ret_remains->count += answer->n_objects;
             ret_remains->last = stream;
         }
-        SCAN_FREE(&answer);
     }
     return result;
 }

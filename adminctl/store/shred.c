@@ -61,7 +61,7 @@ static int add_relatives(struct ctl *ctl, struct shred *self)
 int shred_begin(struct ctl *ctl, char *name, const char *what, struct shred *ret_shred)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     Railgun__Error *refusal = NULL;
     struct uuid id;
     request.has_kind = true;
@@ -87,7 +87,6 @@ int shred_begin(struct ctl *ctl, char *name, const char *what, struct shred *ret
         }
     }
     bool is_closed = info->spec != NULL && info->spec->restoring;
-    SCAN_FREE(&answer);
     add(ret_shred, &ret_shred->stream);
     int result = is_closed ? add_relatives(ctl, ret_shred) : 0;
     if (result == 0 && is_closed && ret_shred->count > 1) {

@@ -10,8 +10,7 @@
 #include "common/chunk/key.h"
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 
 #include "adminctl/base/node_folder.h"
 
@@ -40,7 +39,7 @@ static int open_data_dir(const char *dir, char path[NODE_PATH_MAX])
 
 int stored_key_read(const struct ctl *ctl, struct buf *out)
 {
-    struct buf settings = {0};
+    LOCAL_BUF(settings);
     char path[NODE_PATH_MAX];
     int dir_fd = open_data_dir(ctl->dir, path);
     if (dir_fd == ERR_NOT_FOUND) {
@@ -50,7 +49,7 @@ int stored_key_read(const struct ctl *ctl, struct buf *out)
                           ctl->dir);
     }
     int error = dir_fd < 0 ? dir_fd : small_file_load(path, "object-store", &settings);
-    struct span key = pb_find_bytes(buf_span(&settings), STORE_SETTINGS__MASTER_KEY);
+    struct span key = store_settings_view(buf_span(&settings)).master_key;
     if (error == ERR_BAD_FORMAT || (error == 0 && key.size != CHUNK_KEY_BYTES)) {
         error = ERR_CORRUPT;
     } else if (error == 0) {
@@ -58,7 +57,6 @@ int stored_key_read(const struct ctl *ctl, struct buf *out)
     }
     fs_close(dir_fd);
     OPENSSL_cleanse(settings.data, settings.size);
-    buf_release(&settings);
     return error == 0 || error == ERR_NOT_FOUND
                ? 0
                : ctl_fail_with(error, NULL,

@@ -70,7 +70,7 @@ static int dlq_ls(struct ctl *ctl, int argc, char **argv)
     output_list(out, NULL);
     while (more && limit > 0) {
         Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
-        Railgun__DeadLettersOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__DeadLettersOk, answer);
         /* casts away const */
         memcpy(&request.stream, &args.arguments[0], sizeof(request.stream));
         memcpy(&request.group, &args.arguments[1], sizeof(request.group));
@@ -92,7 +92,6 @@ static int dlq_ls(struct ctl *ctl, int argc, char **argv)
             after = answer->items[i]->offset;
         }
         more = answer->more && answer->n_items > 0;
-        SCAN_FREE(&answer);
     }
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
@@ -129,7 +128,7 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
     struct rg_start start = {.at = RG_START_OFFSET, .value = dlq_offset};
     struct rg_reader *reader = NULL;
     struct rg_record record;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int result = rg_reader_open(ctl->client, dlq_stream, start, &reader);
     if (result == 0) {
         result = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, &record);
@@ -154,7 +153,6 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
                       &record);
     }
     bool is_printed = output_write(buf_span(&text)) != ERR_IO;
-    buf_release(&text);
     rg_reader_close(&reader);
     return is_printed ? CTL_OK : CTL_FAILED;
 }

@@ -45,7 +45,7 @@ static int group_info(struct ctl *ctl, int argc, char **argv)
         "acknowledged; lag: number of records that are not."};
     struct options_result args;
     char what[600];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
 
     if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
         return args.exit_code;
@@ -58,7 +58,6 @@ static int group_info(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     show_group(out, answer->group);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
@@ -113,7 +112,7 @@ static int group_pending(struct ctl *ctl, int argc, char **argv)
     output_list(out, NULL);
     while (more && limit > 0) {
         Railgun__Pending request = RAILGUN__PENDING__INIT;
-        Railgun__PendingOk *answer = NULL;
+        LOCAL_MESSAGE(Railgun__PendingOk, answer);
         memcpy(&request.stream, &args.arguments[0], sizeof(request.stream));
         memcpy(&request.group, &args.arguments[1], sizeof(request.group));
         request.has_after = true;
@@ -132,7 +131,6 @@ static int group_pending(struct ctl *ctl, int argc, char **argv)
             after = answer->ranges[i]->last;
         }
         more = answer->more && answer->n_ranges > 0;
-        SCAN_FREE(&answer);
     }
     output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;

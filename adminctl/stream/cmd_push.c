@@ -64,7 +64,7 @@ static int describe(struct ctl *ctl, const struct named *push, Railgun__Describe
 static int check_server(struct ctl *ctl, const char *what)
 {
     Railgun__List request = RAILGUN__LIST__INIT;
-    Railgun__ListOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ListOk, answer);
     request.has_kind = request.has_limit = request.has_pushes = request.pushes = true;
     request.kind = RAILGUN__KIND__KIND_GROUP;
     request.limit = 1;
@@ -72,7 +72,6 @@ static int check_server(struct ctl *ctl, const char *what)
     if (result == 0 && !answer->pushes) {
         result = ctl_refuse(ERR_UNSUPPORTED, "this server knows no pushes: upgrade it");
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -188,7 +187,7 @@ static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensur
 {
     const struct ensure_object object = {"push", push->stream, push->name};
     Railgun__PushSpec *spec = request->group_spec->push;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Error *refusal = NULL;
     int result = 0;
     spec->secret = (char *) (uintptr_t) secret;
@@ -206,7 +205,6 @@ static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensur
         result = ensure_ask(ctl, &object, request);
     }
     spec->secret = NULL; /* it was borrowed */
-    SCAN_FREE(&answer);
     return result;
 }
 
@@ -247,7 +245,7 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
         return ctl_usage("push ensure: --url is needed");
     }
     const struct named push = named_of(&args, "ensure");
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     struct buf secret = {0};
     ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
     Railgun__Ensure request = request_of(&push, (Railgun__GroupSpec *) spec, version);
@@ -264,7 +262,6 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
         result = ensure_send(ctl, &push, &request, buf_text(&secret), secret_file == NULL);
     }
     scan_free(&spec);
-    buf_release(&problem);
     buf_erase(&secret);
     return result;
 }
@@ -274,8 +271,8 @@ static int change_secrets(struct ctl *ctl, const struct named *push, Railgun__Pu
 {
     const struct ensure_object object = {"push", push->stream, push->name};
     Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
-    Railgun__DescribeOk *stored = NULL;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, stored);
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Error *refusal = NULL;
     int result = describe(ctl, push, &stored);
     if (result != 0) {
@@ -293,8 +290,6 @@ static int change_secrets(struct ctl *ctl, const struct named *push, Railgun__Pu
         result = ctl_refuse(ERR_DIFFERS, "cannot %s: it is locked, or has just been changed",
                             push->what);
     }
-    SCAN_FREE(&answer);
-    SCAN_FREE(&stored);
     return result;
 }
 
@@ -406,7 +401,7 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
 {
     const Railgun__PushSpec *spec = info->spec->push;
     bool is_single = spec->format == RAILGUN__PUSH_SPEC__FORMAT__FORMAT_SINGLE;
-    struct buf remedy = {0};
+    LOCAL_BUF(remedy);
     char time[32];
     remedy_append(&remedy, info);
     output_text(out, "stream", text_of(info->stream));
@@ -438,7 +433,6 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     output_text(out, "maker", text_of(spec->maker));
     output_number(out, "secrets", info->push_secrets);
     output_number(out, "version", info->version);
-    buf_release(&remedy);
 }
 
 static int push_info(struct ctl *ctl, int argc, char **argv)
@@ -447,7 +441,7 @@ static int push_info(struct ctl *ctl, int argc, char **argv)
                                       "Show the state, last error and position of a push. `group "
                                       "info` shows more."};
     struct options_result args;
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
         return args.exit_code;
     }
@@ -460,14 +454,13 @@ static int push_info(struct ctl *ctl, int argc, char **argv)
     output_object(out, NULL);
     put_info(out, answer->group);
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
 /* `is_to_run`: refuse a push that needs more than `push resume`. */
 static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = describe(ctl, push, &answer);
     const char *state = result == 0 && is_to_run ? answer->group->push_state : NULL;
     if (span_is(text_of(state), "denied") || span_is(text_of(state), "no_secret")) {
@@ -476,21 +469,19 @@ static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
                             "see adminctl push info",
                             push->what, state);
     }
-    SCAN_FREE(&answer);
     return result;
 }
 
 static int accept_loss(struct ctl *ctl, const struct named *push)
 {
     Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    Railgun__GroupControlOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControlOk, answer);
     request.stream = (char *) (uintptr_t) push->stream; /* protobuf-c has no const */
     request.group = (char *) (uintptr_t) push->name;
     request.has_op = request.has_accept_loss = request.accept_loss = true;
     request.op = RAILGUN__GROUP_CONTROL__OP__RESUME;
     int result =
         ASK(ctl, FRAME__GROUP_CONTROL, &request, railgun__group_control_ok, push->what, &answer);
-    SCAN_FREE(&answer);
     return result != 0 ? result : show_result(ctl, push, "resumed", NULL);
 }
 

@@ -57,7 +57,7 @@ static int stream_info(struct ctl *ctl, int argc, char **argv)
         "is unavailable, the error names the nodes of its replicas."};
     struct options_result args;
     char what[320];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
 
     if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
         return args.exit_code;
@@ -69,7 +69,6 @@ static int stream_info(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     show_stream(out, answer->stream);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 

@@ -129,7 +129,7 @@ int retire_undelete(struct ctl *ctl, int argc, char **argv)
     struct uuid id = {{0}};
     bool has_id = false;
     Railgun__Undelete request = RAILGUN__UNDELETE__INIT;
-    Railgun__UndeleteOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__UndeleteOk, answer);
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
@@ -152,7 +152,6 @@ int retire_undelete(struct ctl *ctl, int argc, char **argv)
     output_text(out, "result", span_of("undeleted"));
     ensure_put_stream_id(out, answer->stream_id);
     output_end(out);
-    SCAN_FREE(&answer);
     return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
 }
 

@@ -53,20 +53,17 @@ static bool is_there(const Railgun__StreamInfo *info, const uint32_t *nodes, siz
 /* Returns an exit code. A move that was refused does not begin later by itself. */
 static int send_move(struct ctl *ctl, const Railgun__Cluster *request, const char *what)
 {
-    Railgun__ClusterOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
                             (ProtobufCMessage **) (void *) &answer, &refusal);
-    SCAN_FREE(&answer);
     if (error != ERR_NO_QUORUM || refusal == NULL) {
         return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
     }
-    int result = ctl_fail_with(error, refusal->detail,
-                               "mend what `adminctl cluster status` names, or choose other nodes. "
-                               "Then run the command again",
-                               "cannot %s", what);
-    SCAN_FREE(&refusal);
-    return result;
+    return ctl_fail_with(error, refusal->detail,
+                         "mend what `adminctl cluster status` names, or choose other nodes. "
+                         "Then run the command again",
+                         "cannot %s", what);
 }
 
 int stream_move(struct ctl *ctl, int argc, char **argv)

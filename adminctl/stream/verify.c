@@ -215,7 +215,7 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
     struct verifying *self = ud;
     const struct compare_events events = {on_ask, on_wait, on_found, on_progress, self};
     uint32_t nodes[COMPARE_REPLICAS_MAX];
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     char what[NAMESPACES_WHAT_SIZE];
     int result = ask_describe(ctl, name, NULL, namespaces_what(ctl, "verify", name, what), &answer);
     if (result != 0) {
@@ -232,7 +232,6 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
                               info->next_offset);
     (void) pace_stop(&self->pace);
     result = result == 0 && info->shipped > info->first_offset ? verify_store(self) : result;
-    SCAN_FREE(&answer);
     return result == 0 ? 0 : self->exit_code;
 }
 

@@ -5,8 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/uuid.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "client/admin/admin.h"
 #include "client/admin/specs.h"
@@ -47,13 +46,12 @@ static ProtobufCBinaryData id_of(const uint8_t *stream_id)
 static int ensure(struct rg_client *client, const Railgun__Ensure *request,
                   enum rg_ensure_result *ret_result)
 {
-    Railgun__EnsureOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, ok);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
         *ret_result = ok->result != 0 ? (enum rg_ensure_result) ok->result : RG_UNCHANGED;
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -139,7 +137,7 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
         return result;
     }
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.name = text_of(stream);
@@ -160,7 +158,6 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
     } else if (result == 0) {
         result = error_note(ERR_PROTOCOL, "the answer cannot be read");
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -168,7 +165,7 @@ int rg_texts_get(struct rg_client *client, const char *stream, const char *group
                  struct rg_texts *ret_texts)
 {
     Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    Railgun__DescribeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     request.has_kind = true;
     request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     request.name = text_of(stream);
@@ -187,7 +184,6 @@ int rg_texts_get(struct rg_client *client, const char *stream, const char *group
     ret_texts->note = info != NULL && info->note.len != 0
                           ? mem_text(info->note.data, info->note.len)
                           : text_copy(NULL);
-    SCAN_FREE(&ok);
     return 0;
 }
 
@@ -203,13 +199,11 @@ void rg_texts_free(struct rg_texts *texts)
 static int admin_delete(struct rg_client *client, Railgun__Kind kind, const char *name,
                         Railgun__Delete *request)
 {
-    Railgun__DeleteOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     request->has_kind = true;
     request->kind = kind;
     request->name = text_of(name);
-    int result = ADMIN_ASK(client, DELETE, request, false, &ok);
-    SCAN_FREE(&ok);
-    return result;
+    return ADMIN_ASK(client, DELETE, request, false, &ok);
 }
 
 int rg_stream_delete(struct rg_client *client, const char *stream)
@@ -255,12 +249,11 @@ int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8
         return result;
     }
     Railgun__Undelete request = RAILGUN__UNDELETE__INIT;
-    Railgun__UndeleteOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__UndeleteOk, ok);
     request.name = text_of(stream);
     request.has_stream_id = stream_id != NULL;
     request.stream_id = id_of(stream_id);
     result = ADMIN_ASK(client, UNDELETE, &request, true, &ok);
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -322,8 +315,8 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
         return error_note(ERR_USAGE, "rg_raw_request: field %u has a function of its own", field);
     }
     if (field == RAILGUN__FRAME__BODY_ENSURE) {
-        struct span spec = pb_find_bytes(span_make(body, size), ENSURE__GROUP_SPEC);
-        result = filter_check(client, pb_find_bytes(spec, GROUP_SPEC__FILTER));
+        struct span spec = ensure_view(span_make(body, size)).group_spec;
+        result = filter_check(client, group_spec_view(spec).filter);
     }
     if (result < 0) {
         return result;

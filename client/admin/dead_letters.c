@@ -28,7 +28,7 @@ int rg_dead_letters_list(struct rg_client *client, const char *stream, const cha
                          uint64_t after, uint32_t limit, struct rg_dead_letters *ret_letters)
 {
     Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
-    Railgun__DeadLettersOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     if (ret_letters == NULL) {
         return error_note(ERR_USAGE, "rg_dead_letters_list: ret_letters is NULL");
     }
@@ -58,7 +58,6 @@ int rg_dead_letters_list(struct rg_client *client, const char *stream, const cha
             .dlq_stream = text_copy(item->dlq_stream != NULL ? item->dlq_stream : ok->dlq_stream),
         };
     }
-    SCAN_FREE(&ok);
     *ret_letters = letters;
     return result;
 }
@@ -83,7 +82,7 @@ static int dead_change(struct rg_client *client, const char *stream, const char 
                        uint64_t *ret_changed)
 {
     Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
-    Railgun__DeadLettersOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     Railgun__OffsetRange range = RAILGUN__OFFSET_RANGE__INIT;
     Railgun__OffsetRange *ranges[] = {&range};
     if (last != 0) {
@@ -100,7 +99,6 @@ static int dead_change(struct rg_client *client, const char *stream, const char 
     if (result == 0 && ret_changed != NULL) {
         *ret_changed = ok->changed;
     }
-    SCAN_FREE(&ok);
     return result;
 }
 

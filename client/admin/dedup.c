@@ -9,7 +9,7 @@
 static int dedup_ask(struct rg_client *client, const char *stream, Railgun__Dedup *request,
                      struct rg_dedup_info *ret_info, const char *function)
 {
-    Railgun__DedupOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DedupOk, ok);
     int result = admin_check(client, function, stream != NULL);
     if (result < 0) {
         return result;
@@ -30,7 +30,6 @@ static int dedup_ask(struct rg_client *client, const char *stream, Railgun__Dedu
             .forgotten = ok->forgotten,
         };
     }
-    SCAN_FREE(&ok);
     return result;
 }
 

@@ -29,12 +29,11 @@ static int control_switch(struct rg_client *client, const char *stream, const ch
                           Railgun__GroupControl__Op op, bool *ret_changed)
 {
     Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    Railgun__GroupControlOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     int result = control(client, stream, group, &request, op, &ok);
     if (result == 0 && ret_changed != NULL) {
         *ret_changed = ok->changed;
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -54,7 +53,7 @@ int rg_group_seek(struct rg_client *client, const char *stream, const char *grou
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor)
 {
     Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    Railgun__GroupControlOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     Railgun__Start start = RAILGUN__START__INIT;
     if (to.at == RG_START_DEFAULT) {
         return error_note(ERR_USAGE, "rg_group_seek: `to` is not set");
@@ -67,7 +66,6 @@ int rg_group_seek(struct rg_client *client, const char *stream, const char *grou
     if (result == 0 && ret_floor != NULL) {
         *ret_floor = ok->floor;
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -75,23 +73,20 @@ int rg_group_set_floor(struct rg_client *client, const char *stream, const char 
                        uint64_t floor, const char *note)
 {
     Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    Railgun__GroupControlOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     request.has_floor = true;
     request.floor = floor;
     request.has_note = note != NULL;
     request.note =
         (ProtobufCBinaryData){note != NULL ? strlen(note) : 0, (uint8_t *) text_of(note)};
-    int result =
-        control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, &ok);
-    SCAN_FREE(&ok);
-    return result;
+    return control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, &ok);
 }
 
 int rg_group_release(struct rg_client *client, const char *stream, const char *group,
                      uint64_t first, uint64_t last, uint64_t member, uint64_t *ret_released)
 {
     Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    Railgun__GroupControlOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     Railgun__OffsetRange range = RAILGUN__OFFSET_RANGE__INIT;
     if (last != 0) {
         range.has_first = range.has_last = true;
@@ -105,6 +100,5 @@ int rg_group_release(struct rg_client *client, const char *stream, const char *g
     if (result == 0 && ret_released != NULL) {
         *ret_released = ok->released;
     }
-    SCAN_FREE(&ok);
     return result;
 }

@@ -86,21 +86,20 @@ static int info_ask(struct rg_client *client, const char *stream, const char *gr
 int rg_group_info(struct rg_client *client, const char *stream, const char *group,
                   struct rg_group_info *ret_info)
 {
-    Railgun__DescribeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     int result =
         admin_check(client, "rg_group_info", stream != NULL && group != NULL && ret_info != NULL);
     result = result < 0 ? result : info_ask(client, stream, group, &ok);
     if (ok != NULL) {
         *ret_info = info_taken(ok->group);
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
 int rg_group_keyed_info(struct rg_client *client, const char *stream, const char *group,
                         struct rg_keyed_info *ret_info)
 {
-    Railgun__DescribeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     int result = admin_check(client, "rg_group_keyed_info",
                              stream != NULL && group != NULL && ret_info != NULL);
     result = result < 0 ? result : info_ask(client, stream, group, &ok);
@@ -128,7 +127,6 @@ int rg_group_keyed_info(struct rg_client *client, const char *stream, const char
             memcpy(to->key, key->key.data, to->key_size);
         }
     }
-    SCAN_FREE(&ok);
     return 0;
 }
 
@@ -176,7 +174,7 @@ int rg_group_pending(struct rg_client *client, const char *stream, const char *g
                      uint64_t after, uint32_t limit, struct rg_pending *ret_pending)
 {
     Railgun__Pending request = RAILGUN__PENDING__INIT;
-    Railgun__PendingOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__PendingOk, ok);
     int result = admin_check(client, "rg_group_pending",
                              stream != NULL && group != NULL && ret_pending != NULL);
     if (result < 0) {
@@ -200,7 +198,6 @@ int rg_group_pending(struct rg_client *client, const char *stream, const char *g
     for (size_t i = 0; i < ok->n_ranges; i++) {
         pending.items[i] = range_taken(ok->ranges[i]);
     }
-    SCAN_FREE(&ok);
     *ret_pending = pending;
     return 0;
 }
@@ -223,7 +220,7 @@ int rg_group_list(struct rg_client *client, const char *stream, const char *afte
                   struct rg_groups *ret_groups)
 {
     Railgun__List request = RAILGUN__LIST__INIT;
-    Railgun__ListOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__ListOk, ok);
     int result = admin_check(client, "rg_group_list", ret_groups != NULL);
     if (result < 0) {
         return result;
@@ -252,7 +249,6 @@ int rg_group_list(struct rg_client *client, const char *stream, const char *afte
             .created_us = ok->items[i]->created_us,
         };
     }
-    SCAN_FREE(&ok);
     *ret_groups = groups;
     return 0;
 }

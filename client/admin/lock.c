@@ -30,7 +30,7 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
         return result;
     }
     Railgun__Lock request = RAILGUN__LOCK__INIT;
-    Railgun__LockOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__LockOk, ok);
     request.has_kind = true;
     request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     request.name = text_of(stream);
@@ -43,7 +43,6 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
     if (result == 0 && ret_locked != NULL) {
         locked_fill(ok, ret_locked);
     }
-    SCAN_FREE(&ok);
     return result;
 }
 

@@ -14,7 +14,7 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
         return result;
     }
     Railgun__Purge request = RAILGUN__PURGE__INIT;
-    Railgun__PurgeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__PurgeOk, ok);
     request.stream = text_of(stream);
     request.has_before = what->before != 0;
     request.before = what->before;
@@ -30,6 +30,5 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
             .next_offset = ok->next_offset,
         };
     }
-    SCAN_FREE(&ok);
     return result;
 }

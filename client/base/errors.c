@@ -11,8 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
 #include "client/base/client.h"
@@ -85,8 +84,8 @@ static const char *text_or_empty(const char *text)
 
 int error_note_body(int code, struct span body)
 {
-    Railgun__Error *error = NULL;
-    struct buf text = {0};
+    LOCAL_MESSAGE(Railgun__Error, error);
+    LOCAL_BUF(text);
     if (SCAN_UNPACK(body, railgun__error, &error) < 0) {
         return error_note(code, "%s", err_text(code));
     }
@@ -108,8 +107,6 @@ int error_note_body(int code, struct span body)
         (void) error_note(code, "the stream is empty, and its next offset is %" PRIu64,
                           error->next_offset);
     }
-    buf_release(&text);
-    SCAN_FREE(&error);
     return code;
 }
 
@@ -121,7 +118,7 @@ int error_of_wire(uint64_t code)
 
 int error_read(struct span body, struct error_answer *ret_answer)
 {
-    Railgun__Error *error = NULL;
+    LOCAL_MESSAGE(Railgun__Error, error);
     int result = SCAN_UNPACK(body, railgun__error, &error);
     if (result < 0) {
         return result;
@@ -129,18 +126,17 @@ int error_read(struct span body, struct error_answer *ret_answer)
     const Railgun__OffsetRange *range = error->range;
     *ret_answer = (struct error_answer){
         .code = error->code != 0 ? error_of_wire(error->code) : ERR_INTERNAL,
-        .detail = pb_find_bytes(body, ERROR__DETAIL),
+        .detail = error_view(body).detail,
         .next_offset = error->next_offset,
         .has_range = range != NULL && range->first <= range->last,
         .range_first = range != NULL ? range->first : 0,
         .range_last = range != NULL ? range->last : 0,
         .retry_after_ms = error->retry_after_ms,
-        .last_id = pb_find_bytes(body, ERROR__LAST_ID),
-        .stream_id = pb_find_bytes(body, ERROR__STREAM_ID),
+        .last_id = error_view(body).last_id,
+        .stream_id = error_view(body).stream_id,
         .offset = error->offset,
         .ts_us = error->ts_us,
         .record = error->record,
     };
-    SCAN_FREE(&error);
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -121,17 +122,12 @@ void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_
 
 void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     acks_append_range(&body, NACK__RANGE, first, last);
     if (nack->has_delay) {
         pb_append_varint(&body, NACK__DELAY_MS, nack->delay_ms);
     }
-    if (!nack->count) {
-        pb_append_varint(&body, NACK__NO_COUNT, 1);
-    }
-    if (nack->is_unseen) {
-        pb_append_varint(&body, NACK__UNSEEN, 1);
-    }
+    VIEW_WRITE(&body, nack, .no_count = !nack->count, .unseen = nack->is_unseen);
     if (nack->reject) {
         pb_append_varint(&body, NACK__REJECT, 1);
     }
@@ -139,7 +135,6 @@ void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t fi
         pb_append_bytes(&body, NACK__REASON, span_of(nack->reason));
     }
     pb_append_bytes(out, ACK__NACKS, buf_span(&body));
-    buf_release(&body);
 }
 
 static void frame_flush(struct rg_consumer *consumer, struct buf *body)
@@ -320,7 +315,7 @@ static bool acks_cover(const struct ack_book *self, uint64_t first, uint64_t las
 void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t limit)
 {
     struct ack_book *self = &consumer->acks;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct hot_range run;
     acks_lock(self);
     while (hot_runs_next(&runs, &run) && run.first < limit) {
@@ -334,18 +329,16 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
     }
     acks_unlock(self);
     frame_flush(consumer, &body);
-    buf_release(&body);
 }
 
 void acks_send(struct rg_consumer *consumer)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     list_remove(&consumer->of_acks);
     acks_lock(&consumer->acks);
     acks_encode(consumer, &body);
     acks_unlock(&consumer->acks);
     frame_flush(consumer, &body);
-    buf_release(&body);
     consumer->acks_due_us = client_now_us() + ACK_PAUSE_US;
 }
 
@@ -629,10 +622,7 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
     if (!is_known) {
         return error_note(ERR_NOT_DELIVERED, "not delivered on this connection, or given back");
     }
-    pb_append_varint(body, ACK__SYNC, 1);
-    if (consumer->epoch != 0) {
-        pb_append_varint(body, ACK__EPOCH, consumer->epoch);
-    }
+    VIEW_WRITE(body, ack, .sync = true, .epoch = consumer->epoch);
     return 0;
 }
 

@@ -115,7 +115,7 @@ static void current_drop(struct rg_consumer *self, struct ranges *untaken)
 void busy_give_back(struct rg_consumer *self)
 {
     struct ranges *untaken = ranges_new();
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct hot_range run;
     struct range range;
     acks_send(self);
@@ -136,7 +136,6 @@ void busy_give_back(struct rg_consumer *self)
         unseen_append(self, &body, range.first, range.last);
     }
     acks_queue_frame(self, &body);
-    buf_release(&body);
     ranges_destroy(&untaken);
 }
 
@@ -150,7 +149,7 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
     struct busy *busy = &self->busy;
     struct range untaken = {atomic_load(&busy->untaken), self->walk_last, 0};
     struct hot_range overdue;
-    struct buf ack = {0};
+    LOCAL_BUF(ack);
     acks_send(self);
     acks_note_time(&self->acks, untaken, now_us);
     uint64_t due_us = now_us - min_u64(now_us, busy->work_ms * 1000);
@@ -179,7 +178,6 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
         client_wake(self->client);
     }
     acks_queue_frame(self, &ack);
-    buf_release(&ack);
 }
 
 uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
 #include "common/wire/pb.h"
@@ -130,7 +131,7 @@ static void nacks_add(struct rg_consumer *consumer, const struct hot_range *rang
 
 static void nacks_queue(struct rg_consumer *consumer, struct span nacks)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct span item;
     consumer_skip_returned(consumer, nacks);
     while (pb_next_bytes(&nacks, ACK__NACKS, &item)) {
@@ -139,7 +140,6 @@ static void nacks_queue(struct rg_consumer *consumer, struct span nacks)
             acks_queue_frame(consumer, &body);
         }
     }
-    buf_release(&body);
     client_wake(consumer->client);
 }
 
@@ -217,7 +217,7 @@ static int note_result(const struct commit_frame *frame)
     if (fault.output == ABSENT) {
         return error_note_body(call->result, call->ret_body.bytes);
     }
-    struct span detail = pb_find_bytes(call->ret_body.bytes, ERROR__DETAIL);
+    struct span detail = error_view(call->ret_body.bytes).detail;
     if (detail.size == 0) {
         detail = span_of(rg_error_text(call->result));
     }
@@ -417,8 +417,8 @@ static void frame_send(struct commit_frame *frame)
         uint8_t *start = buf_reserve(out, PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX);
         uint8_t *at = pb_put_varint(pb_put_tag(start, TXN__OUTPUTS, PB_BYTES), output_size(output));
         buf_advance(out, (size_t) (at - start));
-        pb_append_bytes(out, OUTPUT__STREAM, span_of(output->stream));
-        pb_append_bytes(out, OUTPUT__BATCH, buf_span(&output->records));
+        VIEW_WRITE(out, output, WITH(stream, span_of(output->stream)),
+                   WITH(batch, buf_span(&output->records)));
         buf_release(&output->records);
     }
     INVARIANT(out->size == end);

@@ -13,6 +13,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
@@ -187,13 +188,12 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
 
 int consumer_group_event(struct rg_client *client, uint32_t channel, struct span body)
 {
-    Railgun__GroupEvent *event = NULL;
+    LOCAL_MESSAGE(Railgun__GroupEvent, event);
     struct rg_consumer *self = consumer_of(channel_find(client, channel));
     int result = SCAN_UNPACK(body, railgun__group_event, &event);
     if (result == 0 && self != NULL) {
         consumer_event(self, event);
     }
-    SCAN_FREE(&event);
     return result;
 }
 
@@ -241,12 +241,12 @@ static void consumer_ended(struct channel *channel, bool was_attached)
 /* Report the settings of the group that are not those that the program has given. */
 static void consumer_tell_differences(struct rg_consumer *self, struct span answer)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     struct span diff;
     while (pb_next_bytes(&answer, CONSUME_OK__DIFFERS, &diff)) {
-        struct span current = pb_find_bytes(diff, DIFF__CURRENT);
+        struct span current = diff_view(diff).current;
         buf_append_text(&text, text.size == 0 ? "its " : ", and its ");
-        buf_append(&text, pb_find_bytes(diff, DIFF__PATH));
+        buf_append(&text, diff_view(diff).path);
         buf_append_text(&text, " is ");
         buf_append(&text, current.size != 0 ? current : span_of("empty"));
     }
@@ -256,15 +256,13 @@ static void consumer_tell_differences(struct rg_consumer *self, struct span answ
     } else if (text.size != 0) {
         consumer_tell(self, (struct rg_event){.type = RG_EVENT_DIFFERS}, buf_span(&text));
     }
-    buf_release(&text);
 }
 
 static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
     consumer_note_ok(self, answer);
-    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 &&
-        pb_find_varint(answer, CONSUME_OK__TRANSACTIONAL) == 0) {
+    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 && !consume_ok_view(answer).transactional) {
         channel_cancel(channel);
         channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
         return;

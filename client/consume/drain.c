@@ -18,7 +18,7 @@ void consumer_give_back_queue(struct rg_consumer *self)
         struct delivery *delivery = LIST_ENTRY(self->deliveries.next, struct delivery, of_queue);
         struct hot_runs runs = hot_runs_of(&delivery->head);
         struct hot_range run;
-        struct buf ack = {0};
+        LOCAL_BUF(ack);
         /* records from `limit` on are invalid */
         while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
             acks_append_nack(&ack, &at_once, run.first, min_u64(run.last, delivery->limit - 1));
@@ -27,7 +27,6 @@ void consumer_give_back_queue(struct rg_consumer *self)
             conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
                              buf_span(&ack));
         }
-        buf_release(&ack);
         delivery_free(delivery);
     }
 }

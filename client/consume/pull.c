@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -212,10 +213,9 @@ static int consumer_ask(struct rg_consumer *self, uint32_t count, uint64_t until
     struct call call = {.channel = self->channel.number, .field = RAILGUN__FRAME__BODY_PULL};
     unsigned generation = atomic_load(&self->generation);
     uint64_t now_us = client_now_us();
-    pb_append_varint(&call.body, PULL__MESSAGES, count);
-    pb_append_varint(&call.body, PULL__BYTES, self->options.prefetch_bytes);
-    pb_append_varint(&call.body, PULL__WAIT_MS,
-                     until_us > now_us ? (until_us - now_us + 999) / 1000 : 0);
+    VIEW_WRITE(
+        &call.body, pull, WITH(messages, count), WITH(bytes, self->options.prefetch_bytes),
+        WITH(wait_ms, (uint32_t) (until_us > now_us ? (until_us - now_us + 999) / 1000 : 0)));
     busy_end(self);
     acks_send(self); /* they may make room for the next messages */
     self->granted_messages += count;

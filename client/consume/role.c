@@ -4,8 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "client/consume/consume.h"
 
@@ -13,22 +12,20 @@ enum { DRAIN_MS_DEFAULT = 30000 };
 
 void consumer_note_ok(struct rg_consumer *self, struct span ok)
 {
-    struct span spec = pb_find_bytes(ok, CONSUME_OK__SPEC);
-    struct span group = pb_find_bytes(ok, CONSUME_OK__GROUP);
-    uint64_t drain_ms = pb_find_varint(spec, GROUP_SPEC__DRAIN_TIMEOUT_MS);
-    self->is_exclusive =
-        pb_find_varint(spec, GROUP_SPEC__MODE) == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
+    struct span spec = consume_ok_view(ok).spec;
+    struct span group = consume_ok_view(ok).group;
+    uint64_t drain_ms = group_spec_view(spec).drain_timeout_ms;
+    self->is_exclusive = group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     atomic_store(&self->is_strict,
-                 self->is_exclusive && pb_find_varint(spec, GROUP_SPEC__ORDER) ==
-                                           RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
-    self->is_keyed =
-        pb_find_varint(spec, GROUP_SPEC__MODE) == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
-    self->has_gaps = self->is_keyed || pb_find_bytes(spec, GROUP_SPEC__FILTER).size != 0;
+                 self->is_exclusive &&
+                     group_spec_view(spec).order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
+    self->is_keyed = group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    self->has_gaps = self->is_keyed || group_spec_view(spec).filter.size != 0;
     self->group_drain_ms = drain_ms != 0 ? drain_ms : DRAIN_MS_DEFAULT;
-    keeper_set_ack_wait(self, pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS));
+    keeper_set_ack_wait(self, group_spec_view(spec).ack_wait_ms);
     self->is_active = false;
     self->epoch = 0;
-    stream_pin_set(&self->pin, pb_find_bytes(ok, CONSUME_OK__STREAM_ID));
+    stream_pin_set(&self->pin, consume_ok_view(ok).stream_id);
     if (!self->options.ephemeral) {
         return;
     }
@@ -36,7 +33,7 @@ void consumer_note_ok(struct rg_consumer *self, struct span ok)
         mem_free(self->group);
         self->group = mem_text(group.data, group.size);
     }
-    acks_resume_at(&self->acks, pb_find_varint(ok, CONSUME_OK__FLOOR) + 1);
+    acks_resume_at(&self->acks, consume_ok_view(ok).floor + 1);
 }
 
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)

@@ -35,7 +35,7 @@ static void extend_flush(struct rg_consumer *self, struct buf *body, size_t size
 /* Name all offsets that the consumer holds. Lock held. */
 static void extend_all(struct rg_consumer *self)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct range range;
     for (uint64_t at = 0; acks_find_held(&self->acks, at, &range); at = range.last + 1) {
         acks_append_range(&body, EXTEND__RANGES, range.first, range.last);
@@ -50,7 +50,6 @@ static void extend_all(struct rg_consumer *self)
         }
     }
     extend_flush(self, &body, 1);
-    buf_release(&body);
 }
 
 /* Extend the deadlines. Returns when to do it again. */

@@ -6,9 +6,8 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "client/conn/call.h"
@@ -35,7 +34,7 @@ enum {
 void session_greet(struct rg_client *client)
 {
     Railgun__Hello hello = RAILGUN__HELLO__INIT;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     hello.has_version_min = true;
     hello.version_min = PROTOCOL_VERSION;
     hello.has_version_max = true;
@@ -57,7 +56,6 @@ void session_greet(struct rg_client *client)
     }
     scan_pack(&body, &hello.base);
     conn_queue_frame(client, 0, client->next_corr++, BODY(HELLO), buf_span(&body));
-    buf_release(&body);
 }
 
 static uint64_t value_or(bool is_given, uint64_t value, uint64_t otherwise)
@@ -105,19 +103,18 @@ static void session_learn_peers(struct rg_client *client, char *const *peers, si
 
 static int session_peers(struct rg_client *client, struct span body)
 {
-    Railgun__Peers *message = NULL;
+    LOCAL_MESSAGE(Railgun__Peers, message);
     int result = SCAN_UNPACK(body, railgun__peers, &message);
     if (result == 0) {
         session_learn_peers(client, message->peers, message->n_peers);
         scout_report(client, message->cut_off, message->n_cut_off);
     }
-    SCAN_FREE(&message);
     return result;
 }
 
 static int session_hello_ok(struct rg_client *client, struct span body)
 {
-    Railgun__HelloOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__HelloOk, ok);
     if (client->state != CLIENT_GREETING) {
         return ERR_PROTOCOL;
     }
@@ -141,7 +138,6 @@ static int session_hello_ok(struct rg_client *client, struct span body)
         client->scout.reach = reach;
         reconnect_up(client);
     }
-    SCAN_FREE(&ok);
     return result;
 }
 
@@ -166,7 +162,7 @@ void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms)
 
 static int session_go_away(struct rg_client *client, struct span body)
 {
-    Railgun__GoAway *away = NULL;
+    LOCAL_MESSAGE(Railgun__GoAway, away);
     int result = SCAN_UNPACK(body, railgun__go_away, &away);
     if (result < 0) {
         return result;
@@ -182,7 +178,6 @@ static int session_go_away(struct rg_client *client, struct span body)
                       (away->deadline_ms < limit_ms ? away->deadline_ms : limit_ms) +
                           DRAIN_ENDS_MS);
     }
-    SCAN_FREE(&away);
     return 0;
 }
 
@@ -268,7 +263,7 @@ static int session_credit(struct rg_client *client, const struct frame_view *vie
     struct hot_credit credit;
     int result = hot_credit_read(view->body, &credit);
     if (result == 0 && view->channel == 0) {
-        uint64_t rate = pb_find_varint(view->body, CREDIT__PUBLISH_RATE);
+        uint64_t rate = credit_view(view->body).publish_rate;
         publish_window(client, credit.bytes);
         client->limits.publish_rate = value_or(true, rate, UINT64_MAX);
     }
@@ -277,7 +272,7 @@ static int session_credit(struct rg_client *client, const struct frame_view *vie
 
 static int session_cancel(struct rg_client *client, const struct frame_view *view)
 {
-    Railgun__Cancel *cancel = NULL;
+    LOCAL_MESSAGE(Railgun__Cancel, cancel);
     int result = SCAN_UNPACK(view->body, railgun__cancel, &cancel);
     if (result < 0) {
         return result;
@@ -289,7 +284,6 @@ static int session_cancel(struct rg_client *client, const struct frame_view *vie
         channel_cancelled(client, view->channel, code,
                           span_of(cancel->detail != NULL ? cancel->detail : ""));
     }
-    SCAN_FREE(&cancel);
     return 0;
 }
 

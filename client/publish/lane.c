@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -302,10 +303,7 @@ void pack_store_once(struct pack *pack)
     if (pack->pin != NULL) {
         pb_append_bytes(&pack->fields, PUBLISH__STREAM_ID, uuid_span(&pack->stream.id));
     }
-    if (pack->stream.is_set) {
-        pb_append_varint(&pack->fields, PUBLISH__NEEDS_DEDUP, 1);
-    }
-    pb_append_varint(&pack->fields, PUBLISH__AGAIN, 1);
+    VIEW_WRITE(&pack->fields, publish, .needs_dedup = pack->stream.is_set, .again = true);
     pack_build_head(pack);
 }
 
@@ -316,9 +314,8 @@ static void pack_number(struct rg_client *client, struct pack *pack)
     struct publishing *self = &client->pub;
     const struct pack *oldest = LIST_ENTRY(self->live.next, struct pack, of_live);
     pack->is_numbered = true;
-    pb_append_fixed64(&pack->fields, PUBLISH__PRODUCER, self->producer);
-    pb_append_varint(&pack->fields, PUBLISH__NUMBER, pack->serial + 1);
-    pb_append_varint(&pack->fields, PUBLISH__OLDEST, oldest->serial + 1);
+    VIEW_WRITE(&pack->fields, publish, WITH(producer, self->producer),
+               WITH(number, pack->serial + 1), WITH(oldest, oldest->serial + 1));
 }
 
 /* Would the frame be larger than the server allows now? */
@@ -349,7 +346,7 @@ static void pack_queue(struct rg_client *client, struct pack *pack, struct span 
     }
     pack_build_head(pack);
     if (client->options.repeat_with_ids && pack->with_id == pack->count) {
-        stream_pin_set(&pack->stream, pb_find_bytes(head_extra, PUBLISH__STREAM_ID));
+        stream_pin_set(&pack->stream, publish_view(head_extra).stream_id);
         pack->pin = pack->stream.is_set ? NULL : publish_pin_of(client, stream);
     }
     (void) hash64_put(client->pending, pack->pending.corr, &pack->pending); /* the number is new */

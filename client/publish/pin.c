@@ -13,14 +13,13 @@
 static void pin_answered(struct call *call)
 {
     struct publish_pin *self = call->ud;
-    Railgun__ListOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__ListOk, ok);
     if (call->result == 0 && call->ret_field == RAILGUN__FRAME__BODY_LIST_OK &&
         SCAN_UNPACK(call->ret_body.bytes, railgun__list_ok, &ok) == 0 && ok->n_items != 0 &&
         span_is(self->name, ok->items[0]->name)) {
         const ProtobufCBinaryData *id = &ok->items[0]->stream_id;
         stream_pin_set(&self->stream, span_make(id->data, id->len));
     }
-    SCAN_FREE(&ok);
     slice_release(&call->ret_body);
 }
 

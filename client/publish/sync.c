@@ -20,7 +20,7 @@ enum {
 
 static int expect_encode(struct buf *out, const struct rg_expect *expect)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (expect == NULL) {
         return 0;
     }
@@ -58,7 +58,6 @@ static int expect_encode(struct buf *out, const struct rg_expect *expect)
         return error_note(ERR_USAGE, "expect: unknown kind %d", (int) expect->what);
     }
     pb_append_bytes(out, PUBLISH__EXPECT, buf_span(&body));
-    buf_release(&body);
     return 0;
 }
 
@@ -176,7 +175,7 @@ static int publish_sync(struct rg_client *client, const char *stream,
                         const struct rg_expect *expect, struct rg_record_result *ret_results,
                         struct rg_published *ret_published, const char *function)
 {
-    struct buf extra = {0};
+    LOCAL_BUF(extra);
     int result = messages_check(client, stream, messages, count, function);
     if (result == 0) {
         result = client_check_blocking(client, function);
@@ -193,7 +192,6 @@ static int publish_sync(struct rg_client *client, const char *stream,
                                   ret_results, ret_published);
         client_unlock(client);
     }
-    buf_release(&extra);
     return result;
 }
 

@@ -170,7 +170,7 @@ static int batch_check_messages(struct rg_client *client, const struct rg_es_mes
 {
     struct server_limits limits = ephemeral_limits(client);
     struct topic_memo memo = {0};
-    struct buf scratch = {0};
+    LOCAL_BUF(scratch);
     size_t total = 0;
     int result = 0;
     for (size_t i = 0; i < count && result == 0; i++) {
@@ -186,7 +186,6 @@ static int batch_check_messages(struct rg_client *client, const struct rg_es_mes
             result = error_note(ERR_TOO_LARGE, "the messages are larger than 4 MiB");
         }
     }
-    buf_release(&scratch);
     *ret_total = total;
     return result;
 }
@@ -289,13 +288,12 @@ static int matched_read(struct span body, uint32_t *matched, size_t count)
 static void counted_encode(struct buf *out, const struct rg_es_message *messages, size_t count)
 {
     struct topic_memo memo = {0};
-    struct buf scratch = {0};
+    LOCAL_BUF(scratch);
     for (size_t i = 0; i < count; i++) {
         struct span topic = memo_topic(&memo, messages[i].topic);
         (void) batch_headers(&scratch, &messages[i]); /* the result is in `scratch` */
         ephemeral_append(out, &messages[i], topic, &scratch);
     }
-    buf_release(&scratch);
 }
 
 int rg_es_publish_counted(struct rg_client *client, const char *exchange,
@@ -313,7 +311,7 @@ int rg_es_publish_counted(struct rg_client *client, const char *exchange,
         return result;
     }
     struct ask ask = {.kind = ASK_RECEIPT};
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (exchange != NULL && exchange[0] != 0) {
         pb_append_bytes(&body, ES_PUBLISH__EXCHANGE, span_of(exchange));
     }
@@ -331,7 +329,6 @@ int rg_es_publish_counted(struct rg_client *client, const char *exchange,
         result = error_note(ERR_PROTOCOL, "the receipt cannot be read");
     }
     slice_release(&ask.ret_body);
-    buf_release(&body);
     return result;
 }
 

@@ -79,7 +79,7 @@ static int message_encode(struct rg_client *client, const struct rg_es_message *
                           struct span topic, struct buf *out)
 {
     struct server_limits limits = ephemeral_limits(client);
-    struct buf headers = {0};
+    LOCAL_BUF(headers);
     size_t size = 0;
     int result = ephemeral_check_topic(topic);
     if (result == 0) {
@@ -88,7 +88,6 @@ static int message_encode(struct rg_client *client, const struct rg_es_message *
     if (result == 0) {
         ephemeral_append(out, message, topic, &headers);
     }
-    buf_release(&headers);
     return result;
 }
 
@@ -98,7 +97,7 @@ int rg_request_async(struct rg_client *client, const struct rg_es_message *messa
 {
     static const struct rg_request_options defaults;
     uint8_t head[HEAD_BYTES_MAX];
-    struct buf body = {0};
+    LOCAL_BUF(body);
     int result = client_check(client, "rg_request_async");
     if (result < 0) {
         return result;
@@ -131,13 +130,12 @@ int rg_request_async(struct rg_client *client, const struct rg_es_message *messa
                   buf_span(&body), request_deadline(options));
     }
     client_unlock(client);
-    buf_release(&body);
     return result;
 }
 
 void rg_request_cancel(struct rg_client *client, uint64_t id)
 {
-    struct buf head = {0};
+    LOCAL_BUF(head);
     if (client == NULL || client->is_forked) {
         return;
     }
@@ -147,7 +145,6 @@ void rg_request_cancel(struct rg_client *client, uint64_t id)
         outbox_append(client, RAILGUN__FRAME__BODY_REQUEST_CANCEL, buf_span(&head), none);
     }
     client_unlock(client);
-    buf_release(&head);
 }
 
 /* Copy the payload of the single reply for the caller. */
@@ -185,7 +182,7 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
     struct rg_es_message message = {.payload = {payload, size}};
     struct ask ask = {.kind = ASK_REQUEST};
     uint8_t head[HEAD_BYTES_MAX];
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (ret_payload == NULL) {
         return error_note(ERR_USAGE, "rg_request: ret_payload is NULL");
     }
@@ -210,7 +207,6 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
         result = reply_take(ask.ret_body.bytes, ret_payload, ret_size);
     }
     slice_release(&ask.ret_body);
-    buf_release(&body);
     return result;
 }
 
@@ -241,7 +237,7 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
 {
     struct rg_es_message message = {.payload = {payload, size}};
     uint8_t head[REPLY_TO_BYTES_MAX + 16];
-    struct buf body = {0};
+    LOCAL_BUF(body);
     int result = reply_check(client, reply_to, "rg_reply");
     if (result == 0) {
         result = message_encode(client, &message, none, &body);
@@ -256,7 +252,6 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
                       buf_span(&body));
     }
     client_unlock(client);
-    buf_release(&body);
     return result;
 }
 
@@ -265,7 +260,7 @@ int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,
 {
     struct ask ask = {.kind = ASK_REPLY};
     uint8_t head[REPLY_TO_BYTES_MAX + 16];
-    struct buf body = {0};
+    LOCAL_BUF(body);
     int result = client_check_blocking(client, "rg_reply_message");
     if (result == 0) {
         result = reply_check(client, reply_to, "rg_reply_message");
@@ -287,6 +282,5 @@ int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,
     }
     client_unlock(client);
     slice_release(&ask.ret_body);
-    buf_release(&body);
     return result;
 }

@@ -10,6 +10,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -75,7 +76,7 @@ int subscription_push(struct rg_subscription *self, struct span *messages, size_
 
 int subscription_group_event(struct rg_subscription *self, struct span body)
 {
-    Railgun__GroupEvent *group_event = NULL;
+    LOCAL_MESSAGE(Railgun__GroupEvent, group_event);
     int result = SCAN_UNPACK(body, railgun__group_event, &group_event);
     if (result < 0) {
         return result;
@@ -93,7 +94,6 @@ int subscription_group_event(struct rg_subscription *self, struct span body)
         arrival_event(self,
                       (struct rg_es_event){.type = RG_ES_MISSED, .detail = group_event->detail});
     }
-    SCAN_FREE(&group_event);
     return 0;
 }
 
@@ -121,8 +121,7 @@ static void subscription_ended(struct channel *channel, bool was_attached)
 static void credit_append(struct buf *out, uint32_t field, uint64_t messages)
 {
     struct buf credit = {0};
-    pb_append_varint(&credit, CREDIT__MESSAGES, messages);
-    pb_append_varint(&credit, CREDIT__BYTES, CREDIT_BYTES_ENOUGH);
+    VIEW_WRITE(&credit, credit, WITH(messages, messages), WITH(bytes, CREDIT_BYTES_ENOUGH));
     pb_append_bytes(out, field, buf_span(&credit));
     buf_release(&credit);
 }
@@ -329,8 +328,8 @@ static void subscription_return_unseen(struct rg_subscription *self)
 {
     struct span request = buf_span(&self->request);
     struct pb_field field;
-    struct buf head = {0};
-    struct buf unseen = {0};
+    LOCAL_BUF(head);
+    LOCAL_BUF(unseen);
     while (pb_next(&request, &field) == 1) {
         if (field.number == ES_SUBSCRIBE__EXCHANGE || field.number == ES_SUBSCRIBE__GROUP) {
             pb_append_bytes(&head, field.number, field.bytes);
@@ -340,8 +339,6 @@ static void subscription_return_unseen(struct rg_subscription *self)
     struct span rest = buf_span(&unseen);
     while (rest.size != 0 && subscription_return_some(self, buf_span(&head), &rest)) {
     }
-    buf_release(&unseen);
-    buf_release(&head);
 }
 
 /* Unsubscribe, and give back all messages. Lock held. */

@@ -82,7 +82,7 @@ static void entry_free(struct entry *self)
 static struct entry *entry_new(uint32_t number, struct span message)
 {
     struct entry *self = MEM_NEW(struct entry);
-    struct buf field = {0};
+    LOCAL_BUF(field);
     int error = number == USER_TABLE__USERS ? SCAN_UNPACK(message, railgun__user, &self->user)
                                             : SCAN_UNPACK(message, railgun__quota, &self->quota);
     const char *name = NULL;
@@ -99,7 +99,6 @@ static struct entry *entry_new(uint32_t number, struct span message)
     pb_append_bytes(&field, number, message);
     self->field = mem_copy(field.data, field.size);
     self->size = field.size;
-    buf_release(&field);
     return self;
 }
 

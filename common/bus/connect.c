@@ -87,7 +87,7 @@ static void peer_greet(struct bus_peer *peer)
 {
     struct bus *self = peer->bus;
     struct bus_hello hello;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
 
     peer->session = peer->is_relayed ? 0 : entropy_u64();
     sm_move(&peer->sm, BUS_PEER_GREETING);
@@ -103,7 +103,6 @@ static void peer_greet(struct bus_peer *peer)
     } else {
         loop_timer_start(self->loop, &peer->timer, BUS_HELLO_MS);
     }
-    buf_release(&meta);
 }
 
 static void peer_on_readable(void *ud, void *socket)
@@ -259,11 +258,10 @@ static void peer_open(struct bus_peer *peer)
     struct bus *self = peer->bus;
 
     if (peer->number == 0) {
-        struct buf endpoint = {0};
+        LOCAL_BUF(endpoint);
         sm_move(&peer->sm, BUS_PEER_CONNECTING);
         bus_dir_endpoint(&self->dir, peer->name, &endpoint);
         peer_connect(peer, NULL, buf_text(&endpoint));
-        buf_release(&endpoint);
         return;
     }
     const struct bus_known *known = bus_node_find(self, peer->number);

@@ -207,7 +207,7 @@ static bool join_set_keys(void *socket, const uint8_t public_key[32])
 int join_ask(const char *host, uint16_t port, const uint8_t public_key[32], struct span question,
              uint64_t timeout_ms, struct buf *answer)
 {
-    struct buf endpoint = {0};
+    LOCAL_BUF(endpoint);
     uint8_t text[JOIN_MESSAGE_MAX];
     bool has_colon = strchr(host, ':') != NULL; /* an IPv6 address */
     int ipv6 = 1;
@@ -231,6 +231,5 @@ int join_ask(const char *host, uint16_t port, const uint8_t public_key[32], stru
         (void) zmq_setsockopt(socket, ZMQ_LINGER, &now, sizeof(now));
         (void) zmq_close(socket); /* fails only if this is not a socket */
     }
-    buf_release(&endpoint);
     return error;
 }

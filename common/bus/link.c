@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -434,18 +435,15 @@ int bus_reply(struct bus *self, uint64_t id, const struct bus_outgoing *out)
 
 int bus_reply_error(struct bus *self, uint64_t ticket, int error, const char *detail)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
 
     INVARIANT(error < 0);
-    pb_append_varint(&meta, ERROR__CODE, (uint64_t) -error);
-    pb_append_bytes(&meta, ERROR__TEXT, span_of(err_text(error)));
+    VIEW_WRITE(&meta, error, WITH(code, (uint32_t) -error), WITH(text, span_of(err_text(error))));
     if (detail != NULL) {
         pb_append_bytes(&meta, ERROR__DETAIL, span_of(detail));
     }
     struct bus_outgoing out = {.status = error, .meta = buf_span(&meta)};
-    int rc = bus_reply(self, ticket, &out);
-    buf_release(&meta);
-    return rc;
+    return bus_reply(self, ticket, &out);
 }
 
 void bus_link_deliver_reply(struct bus_link *link, const struct bus_head *head,

@@ -150,7 +150,7 @@ int bus_lock(struct bus *self)
 
 int bus_bind(struct bus *self)
 {
-    struct buf endpoint = {0};
+    LOCAL_BUF(endpoint);
 
     INVARIANT(self->local.router == NULL);
     int rc = bus_lock(self);
@@ -166,7 +166,6 @@ int bus_bind(struct bus *self)
     if (rc < 0) {
         bus_dir_unlink(&self->dir, self->name);
     }
-    buf_release(&endpoint);
     return rc;
 }
 

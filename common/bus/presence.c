@@ -209,12 +209,9 @@ uint64_t presence_mask(const struct presence *self)
 
 bool presence_is_gateway(const char *run_dir, const char *name)
 {
-    struct buf nats = {0};
-    struct buf kafka = {0};
+    LOCAL_BUF(nats);
+    LOCAL_BUF(kafka);
     buf_printf(&nats, "%s/%s.nats.address", run_dir, name);
     buf_printf(&kafka, "%s/%s.kafka.address", run_dir, name);
-    bool is_gateway = access(buf_text(&nats), F_OK) == 0 || access(buf_text(&kafka), F_OK) == 0;
-    buf_release(&nats);
-    buf_release(&kafka);
-    return is_gateway;
+    return access(buf_text(&nats), F_OK) == 0 || access(buf_text(&kafka), F_OK) == 0;
 }

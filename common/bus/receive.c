@@ -190,7 +190,7 @@ static bool hello_is_of_carrier(const struct bus_hello *hello)
 static void receive_hello(struct bus *self, struct bus_incoming *in)
 {
     struct bus_hello hello;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     uint32_t node;
 
     if (in->peer != NULL || bus_hello_read(in->meta, &hello) < 0) {
@@ -239,7 +239,6 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     bus_hello_write(&ours, &meta);
     struct bus_head head = {.kind = BUS_KIND_HELLO_OK};
     rc = bus_link_send(link, &head, buf_span(&meta), NULL); /* if this fails, the session ends */
-    buf_release(&meta);
     if (rc == 0) {
         bus_link_report(link);
         bus_peer_greeted_us(self, node, hello.name);

@@ -21,7 +21,7 @@ static int get_heads(const struct chunk_check *self, struct buf *heads)
 /* `at`: where the chunk's head is. */
 static int check_blocks(const struct chunk_check *self, const struct chunk *chunk, size_t at)
 {
-    struct buf stored = {0};
+    LOCAL_BUF(stored);
     struct chunk_block block = {0};
     int error = 0;
     while (error == 0 && chunk_block_next(chunk, &block)) {
@@ -34,14 +34,13 @@ static int check_blocks(const struct chunk_check *self, const struct chunk *chun
             error = 0;
         }
     }
-    buf_release(&stored);
     return error;
 }
 
 int chunk_check(const struct chunk_check *self)
 {
-    struct buf heads = {0};
-    struct buf first = {0};
+    LOCAL_BUF(heads);
+    LOCAL_BUF(first);
     int error = get_heads(self, &heads);
     bool has_blocks =
         error == 0 && (self->get(self->ud, heads.size, 1, &first) != 0 || first.size != 0);
@@ -54,7 +53,5 @@ int chunk_check(const struct chunk_check *self)
             chunk_close(&chunk);
         }
     }
-    buf_release(&first);
-    buf_release(&heads);
     return error;
 }

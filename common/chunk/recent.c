@@ -15,6 +15,7 @@
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -65,9 +66,9 @@ int recent_state_read(struct span content, struct recent_state *ret_state)
                         PB_TO(STREAM_STATE__APPLIED_INDEX, &self.applied_index),
                         PB_TO(STREAM_STATE__FIRST_OFFSET, &self.first),
                         PB_TO(STREAM_STATE__NEXT_OFFSET, &self.end));
-    uint64_t stored = pb_find_varint(shipped, SHIPPED__END);
+    uint64_t stored = shipped_view(shipped).end;
     self.first = stored > self.first ? stored : self.first;
-    self.repairs = pb_find_varint(config, ENTRY_CONFIG__REPAIRS);
+    self.repairs = entry_config_view(config).repairs;
     *ret_state = self;
     return error != 0 || inner != 0 || self.end == 0 ? ERR_BAD_FORMAT : 0;
 }
@@ -97,23 +98,18 @@ bool recent_is_replaced(const struct recent_state *part, const struct recent_sta
 
 static void put_fields(const struct recent_part *part, struct buf *out)
 {
-    pb_append_bytes(out, RECENT_PART__STREAM_ID, uuid_span(&part->stream));
-    pb_append_fixed64(out, RECENT_PART__SERIES, part->series);
-    pb_append_varint(out, RECENT_PART__FIRST, part->state.first);
-    pb_append_varint(out, RECENT_PART__END, part->state.end);
-    pb_append_varint(out, RECENT_PART__REPAIRS, part->state.repairs);
-    pb_append_fixed64(out, RECENT_PART__LAST_TS_US, part->state.last_ts_us);
-    pb_append_varint(out, RECENT_PART__APPLIED_INDEX, part->state.applied_index);
-    pb_append_fixed64(out, RECENT_PART__SAVED_US, part->state.saved_us);
+    VIEW_WRITE(
+        out, recent_part, WITH(stream_id, uuid_span(&part->stream)), WITH(series, part->series),
+        WITH(first, part->state.first), WITH(end, part->state.end),
+        WITH(repairs, part->state.repairs), WITH(last_ts_us, part->state.last_ts_us),
+        WITH(applied_index, part->state.applied_index), WITH(saved_us, part->state.saved_us));
 }
 
 void recent_put_batch(struct buf *records, uint64_t ts_us, uint32_t count, struct span batch)
 {
-    size_t begin = pb_begin(records, RECENT_CONTENT__BATCHES);
-    pb_append_fixed64(records, RECENT_BATCH__TS_US, ts_us);
-    pb_append_varint(records, RECENT_BATCH__COUNT, count);
-    pb_append_bytes(records, RECENT_BATCH__BATCH, batch);
-    pb_end(records, begin);
+    VIEW_WRITE(records, recent_content,
+               WITH_MESSAGE(batches, recent_batch, WITH(ts_us, ts_us), WITH(count, count),
+                            WITH(batch, batch)));
 }
 
 /* Append the other fields of a RecentPart. */
@@ -123,8 +119,8 @@ static int put_content(struct span content, const uint8_t *key, struct buf *out)
     uint8_t once[CHUNK_KEY_BYTES]; /* for this part alone */
     entropy_fill(salt, sizeof(salt));
     chunk_derive_key(key, salt, once);
-    pb_append_bytes(out, RECENT_PART__SALT, span_make(salt, sizeof(salt)));
-    pb_append_varint(out, RECENT_PART__RAW_BYTES, content.size);
+    VIEW_WRITE(out, recent_part, WITH(salt, span_make(salt, sizeof(salt))),
+               WITH(raw_bytes, (uint32_t) content.size));
     size_t begin = pb_begin(out, RECENT_PART__CONTENT);
     uint8_t *to = buf_reserve(out, content.size + TAG_BYTES);
     size_t size = ZSTD_compress(to, content.size - 1, content.data, content.size, 1);
@@ -142,13 +138,12 @@ static int put_content(struct span content, const uint8_t *key, struct buf *out)
 int recent_put_part(struct buf *object, const struct recent_part *part, const uint8_t *key,
                     struct span state, struct span records)
 {
-    struct buf stored = {0};
-    struct buf content = {0};
-    struct buf again = {0};
+    LOCAL_BUF(stored);
+    LOCAL_BUF(content);
+    LOCAL_BUF(again);
     struct recent_part written;
     put_fields(part, &stored);
-    pb_append_bytes(&content, RECENT_CONTENT__PART, buf_span(&stored));
-    pb_append_bytes(&content, RECENT_CONTENT__STATE, state);
+    VIEW_WRITE(&content, recent_content, WITH(part, buf_span(&stored)), WITH(state, state));
     buf_append(&content, records);
     int error = content.size > RECENT_CONTENT_BYTES_MAX
                     ? ERR_TOO_LARGE
@@ -164,9 +159,6 @@ int recent_put_part(struct buf *object, const struct recent_part *part, const ui
     if (error == 0) {
         recent_copy_part(object, &written);
     }
-    buf_release(&stored);
-    buf_release(&content);
-    buf_release(&again);
     return error;
 }
 
@@ -240,7 +232,7 @@ int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *
 {
     struct span salt = {0};
     struct span stored = {0};
-    struct buf fields = {0};
+    LOCAL_BUF(fields);
     uint64_t raw_bytes = 0;
     uint8_t once[CHUNK_KEY_BYTES];
     int error =
@@ -254,11 +246,9 @@ int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *
     error = chunk_decode(once, 0, stored, (uint32_t) raw_bytes, content);
     OPENSSL_cleanse(once, sizeof(once));
     put_fields(part, &fields);
-    if (error == 0 &&
-        !span_equal(buf_span(&fields), pb_find_bytes(buf_span(content), RECENT_CONTENT__PART))) {
+    if (error == 0 && !span_equal(buf_span(&fields), recent_content_view(buf_span(content)).part)) {
         error = ERR_CORRUPT;
     }
-    buf_release(&fields);
     return error;
 }
 

@@ -14,8 +14,7 @@
 #include "common/chunk/key.h"
 #include "common/store/fs.h"
 #include "common/wire/batch.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 
 enum { NAMED_MAX = 100 }; /* objects in a message */
 
@@ -202,23 +201,22 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
 {
     struct recent_state of_head;
     struct uuid key_id;
-    struct span stream = pb_find_bytes(buf_span(state), STATE_CONTENT__STREAM);
-    struct span config = pb_find_bytes(stream, STREAM_STATE__CONFIG);
+    struct span stream = state_content_view(buf_span(state)).stream;
+    struct span config = stream_state_view(stream).config;
     struct parts *parts = hash_get(self->streams, uuid_span(id));
     if (parts == NULL || recent_state_read(buf_span(state), &of_head) != 0 ||
-        uuid_from_bytes(pb_find_bytes(head, STREAM_HEAD__KEY_ID), &key_id) != 0 ||
-        chunk_key_unwrap(masters, &key_id, pb_find_bytes(head, STREAM_HEAD__WRAPPED), parts->key) !=
-            0) {
+        uuid_from_bytes(stream_head_view(head).key_id, &key_id) != 0 ||
+        chunk_key_unwrap(masters, &key_id, stream_head_view(head).wrapped, parts->key) != 0) {
         return false;
     }
-    if (!span_equal(pb_find_bytes(config, ENTRY_CONFIG__STREAM_ID), uuid_span(id))) {
+    if (!span_equal(entry_config_view(config).stream_id, uuid_span(id))) {
         of_head = (struct recent_state){0}; /* of a relative: each part is newer */
     }
     parts->is_needed = !recent_is_replaced(&parts->newest.state, &of_head);
     parts->is_older = !recent_is_newer(&parts->newest.state, &of_head);
     if (!parts->is_older && open_part(self, parts, &parts->newest)) {
         buf_reset(state);
-        buf_append(state, pb_find_bytes(buf_span(&self->content), RECENT_CONTENT__STATE));
+        buf_append(state, recent_content_view(buf_span(&self->content)).state);
     }
     return !parts->is_older && parts->newest.state.saved_us < of_head.saved_us;
 }

@@ -12,6 +12,7 @@
 #include "common/chunk/key.h"
 #include "common/chunk/private.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 void stream_head_name(const struct uuid *stream, uint64_t now_us,
@@ -46,9 +47,8 @@ int stream_head_write(struct span masters, const struct uuid *key_id, struct spa
     }
     entropy_fill(salt, sizeof(salt));
     chunk_derive_key(key, salt, once);
-    pb_append_bytes(out, STREAM_HEAD__KEY_ID, uuid_span(key_id));
-    pb_append_bytes(out, STREAM_HEAD__WRAPPED, wrapped);
-    pb_append_bytes(out, STREAM_HEAD__SALT, span_make(salt, sizeof(salt)));
+    VIEW_WRITE(out, stream_head, WITH(key_id, uuid_span(key_id)), WITH(wrapped, wrapped),
+               WITH(salt, span_make(salt, sizeof(salt))));
     size_t begin = pb_begin(out, STREAM_HEAD__STATE);
     size_t at = out->size;
     buf_append(out, state);
@@ -108,9 +108,8 @@ bool stream_head_opens(struct span masters, struct span object)
 {
     struct uuid key_id;
     uint8_t key[CHUNK_KEY_BYTES];
-    bool opens =
-        uuid_from_bytes(pb_find_bytes(object, STREAM_HEAD__KEY_ID), &key_id) == 0 &&
-        chunk_key_unwrap(masters, &key_id, pb_find_bytes(object, STREAM_HEAD__WRAPPED), key) == 0;
+    bool opens = uuid_from_bytes(stream_head_view(object).key_id, &key_id) == 0 &&
+                 chunk_key_unwrap(masters, &key_id, stream_head_view(object).wrapped, key) == 0;
     OPENSSL_cleanse(key, sizeof(key));
     return opens;
 }

@@ -15,7 +15,9 @@
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -167,10 +169,8 @@ static int end_block(struct chunk_writer *self)
 
 static void add_time(struct chunk_writer *self, uint64_t ts_us)
 {
-    size_t begin = pb_begin(&self->times, CHUNK_BLOCK__TIMES);
-    pb_append_varint(&self->times, TIME_MARK__AFTER, self->records);
-    pb_append_fixed64(&self->times, TIME_MARK__TS_US, ts_us);
-    pb_end(&self->times, begin);
+    VIEW_WRITE(&self->times, chunk_block,
+               WITH_MESSAGE(times, time_mark, WITH(after, self->records), WITH(ts_us, ts_us)));
 }
 
 int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, uint64_t ts_us,
@@ -272,7 +272,7 @@ static int join_part(struct chunk_writer *self, const struct chunk *chunk,
                      const struct chunk_block *block, struct span stored, uint64_t from,
                      uint64_t end)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     struct chunk_records records;
     struct chunk_batch batch;
     int error = chunk_read(chunk, block, stored, &content, &records);
@@ -294,7 +294,6 @@ static int join_part(struct chunk_writer *self, const struct chunk *chunk,
                 chunk_writer_add(self, batch.base + skip, batch.count, batch.ts_us, batch.batch);
         }
     }
-    buf_release(&content);
     error = error != 0 ? error : more;
     return error == 0 ? end_block(self) : error;
 }

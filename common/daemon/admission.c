@@ -18,9 +18,8 @@
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/wire/catalog.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/mode.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum {
@@ -89,15 +88,14 @@ static int ask_host(const struct invitation *invitation, size_t place,
                     struct cluster_identity *identity)
 {
     const char *host = invitation->hosts[place];
-    struct buf part = {0};
-    struct buf question = {0};
-    struct buf text = {0};
-    Railgun__ClusterJoinOk *answer = NULL;
+    LOCAL_BUF(part);
+    LOCAL_BUF(question);
+    LOCAL_BUF(text);
+    LOCAL_MESSAGE(Railgun__ClusterJoinOk, answer);
     cluster_node_write(&identity->self, &part);
-    pb_append_bytes(&question, CLUSTER_JOIN__SECRET,
-                    span_make(invitation->secret, CLUSTER_KEY_SIZE));
-    pb_append_bytes(&question, CLUSTER_JOIN__NODE, buf_span(&part));
-    pb_append_varint(&question, CLUSTER_JOIN__LEVEL, CLUSTER_LEVEL_NEWEST);
+    VIEW_WRITE(&question, cluster_join,
+               WITH(secret, span_make(invitation->secret, CLUSTER_KEY_SIZE)),
+               WITH(node, buf_span(&part)), WITH(level, CLUSTER_LEVEL_NEWEST));
     int error = ERR_TIMEOUT;
     for (int i = 0; i < TRIES && error == ERR_TIMEOUT; i++) {
         error = join_ask(host, invitation->ports[place], invitation->public_key,
@@ -119,10 +117,6 @@ static int ask_host(const struct invitation *invitation, size_t place,
         /* cannot fail: the host of a token is never longer */
         (void) str_copy(identity->contact.host, CLUSTER_HOST_SIZE, span_of(host));
     }
-    SCAN_FREE(&answer);
-    buf_release(&text);
-    buf_release(&question);
-    buf_release(&part);
     return error;
 }
 
@@ -159,12 +153,11 @@ static int ask_cluster(const struct invitation *invitation, const char *advertis
 
 void admission_owner(const char *data_dir, char ret_cluster[UUID_TEXT_SIZE])
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     ret_cluster[0] = '\0';
     if (small_file_load(data_dir, "cluster-id", &text) == 0 && text.size >= UUID_TEXT_SIZE - 1) {
         (void) snprintf(ret_cluster, UUID_TEXT_SIZE, "%s", buf_text(&text));
     }
-    buf_release(&text);
 }
 
 static const char JOINING_KEY[] = "joining-key";
@@ -173,7 +166,7 @@ static const char JOINING_KEY[] = "joining-key";
  * lost or cannot be stored, the next attempt shows the same keys, and gets the same node number. */
 static int choose_keys(int dir_fd, struct cluster_identity *identity)
 {
-    struct buf secret = {0};
+    LOCAL_BUF(secret);
     int error = fs_read_file(dir_fd, JOINING_KEY, CLUSTER_KEY_SIZE, &secret);
     if (error == 0 && secret.size == CLUSTER_KEY_SIZE) {
         memcpy(identity->secret_key, secret.data, CLUSTER_KEY_SIZE);
@@ -183,7 +176,6 @@ static int choose_keys(int dir_fd, struct cluster_identity *identity)
         error = fs_write_file(NULL, dir_fd, JOINING_KEY,
                               span_make(identity->secret_key, CLUSTER_KEY_SIZE));
     }
-    buf_release(&secret);
     return error;
 }
 

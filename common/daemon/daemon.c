@@ -89,7 +89,7 @@ static int daemon_check_conf(const struct daemon_program *program, const struct 
                              const void *values, struct buf *problem)
 {
     char key[64];
-    struct buf found = {0};
+    LOCAL_BUF(found);
     int rc = check(values, &found);
     if (rc < 0) {
         const char *text = buf_text(&found);
@@ -106,7 +106,6 @@ static int daemon_check_conf(const struct daemon_program *program, const struct 
         }
         buf_append(problem, buf_span(&found));
     }
-    buf_release(&found);
     return rc;
 }
 
@@ -174,7 +173,7 @@ static void daemon_log_lines(enum log_level level, const char *event, const char
 static void daemon_reload(struct daemon_context *self)
 {
     const struct conf_table *table = self->program->table;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     void *fresh = mem_new(table->size);
 
     bool is_ready = self->sm.state == DAEMON_READY;
@@ -199,7 +198,6 @@ static void daemon_reload(struct daemon_context *self)
     }
     conf_release(table, fresh);
     mem_free(fresh);
-    buf_release(&text);
 }
 
 /* --- states --- */
@@ -425,13 +423,12 @@ static void daemon_read_status(void *ud, struct daemon_status *ret_status)
 
 static void daemon_answer_status(struct daemon_context *self, const struct bus_message *message)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct daemon_status status;
     daemon_read_status(self, &status);
     daemon_status_write(&status, &meta);
     struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
     (void) bus_reply(self->bus, message->ticket, &out); /* fails if the sender has disconnected */
-    buf_release(&meta);
 }
 
 void daemon_report(struct daemon_context *context, struct span ask, struct buf *out)
@@ -446,11 +443,10 @@ void daemon_report(struct daemon_context *context, struct span ask, struct buf *
 
 static void daemon_answer_report(struct daemon_context *self, const struct bus_message *message)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     daemon_report(self, message->meta, &meta);
     struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
     (void) bus_reply(self->bus, message->ticket, &out); /* fails if the sender has disconnected */
-    buf_release(&meta);
 }
 
 void daemon_set_readiness(struct daemon_context *context, struct span readiness)
@@ -672,7 +668,7 @@ static int daemon_run(struct daemon_context *self)
 /* Returns 0, or an exit code after printing which limit is too low. */
 static int daemon_check_limits(const struct daemon_context *self)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int exit_code = 0;
     if (!descriptors_take(DESCRIPTORS_DAEMON, &problem)) {
         exit_code = DAEMON_EXIT_USAGE;
@@ -683,7 +679,6 @@ static int daemon_check_limits(const struct daemon_context *self)
     if (exit_code != 0) {
         (void) fprintf(stderr, "%s: %s\n", self->name, buf_text(&problem));
     }
-    buf_release(&problem);
     return exit_code;
 }
 
@@ -691,14 +686,13 @@ static int daemon_check_limits(const struct daemon_context *self)
  * -1. */
 static int daemon_configure(struct daemon_context *self)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int rc = daemon_read_conf(self->program, &self->args, self->values, &problem);
     if (rc < 0) {
         (void) fprintf(stderr, "%s\n", buf_text(&problem));
     } else if (self->args.action == DAEMON_CHECK_CONFIG) {
         (void) printf("%s: configuration ok\n", self->program->name);
     }
-    buf_release(&problem);
     if (rc < 0) {
         return DAEMON_EXIT_USAGE;
     }

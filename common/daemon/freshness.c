@@ -12,8 +12,10 @@
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/changes.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -102,9 +104,8 @@ static bool has_revision(const struct freshness *self, uint64_t revision)
 /* The daemon lacks the revision of this LogSeen, and may not wait for it any longer. */
 static void need(struct freshness *self, struct span seen)
 {
-    struct version version = {pb_find_varint(seen, LOG_SEEN__REVISION),
-                              pb_find_varint(seen, LOG_SEEN__USERS)};
-    uint64_t since = pb_find_varint(seen, LOG_SEEN__SINCE);
+    struct version version = {log_seen_view(seen).revision, log_seen_view(seen).users};
+    uint64_t since = log_seen_view(seen).since;
     struct span item;
     if (version.revision > self->needed.revision ||
         (version.revision == self->needed.revision && version.users != 0)) {
@@ -116,9 +117,9 @@ static void need(struct freshness *self, struct span seen)
     }
     self->stale_upto = version.revision;
     while (pb_next_bytes(&seen, LOG_SEEN__CHANGES, &item)) {
-        if (!has_revision(self, pb_find_varint(item, LOG_SEEN_CHANGE__REVISION))) {
+        if (!has_revision(self, log_seen_change_view(item).revision)) {
             /* only the key matters */
-            (void) hash64_put(self->stale, pb_find_varint(item, LOG_SEEN_CHANGE__LOG_GROUP), self);
+            (void) hash64_put(self->stale, log_seen_change_view(item).log_group, self);
         }
     }
 }
@@ -238,7 +239,7 @@ static void on_wait_timer(struct wheel_timer *timer, void *ud)
 
 void freshness_wait(struct freshness *self, struct span seen, freshness_done_fn *done, void *ud)
 {
-    uint64_t revision = pb_find_varint(seen, LOG_SEEN__REVISION);
+    uint64_t revision = log_seen_view(seen).revision;
     bool has_it = has_revision(self, revision);
     if (!has_it && !self->is_stuck) {
         struct waiter *waiter = MEM_NEW(struct waiter);
@@ -269,11 +270,10 @@ struct asker {
 static void answer_asker(void *ud, bool has_it)
 {
     struct asker *asker = ud;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, LOG_SEEN_OK__IS_OUTDATED, !has_it);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
     (void) bus_reply(asker->bus, asker->ticket, &out); /* the asker may be gone */
-    buf_release(&meta);
     mem_free(asker);
 }
 
@@ -317,7 +317,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
         self->answered.revision == 0 || now_ms(self) >= self->answered.asked_ms + LEASE_MS;
     if (outcome == BUS_OK && reply->status == 0 && is_free) {
         self->answered = self->open;
-        self->answered.revision = pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION);
+        self->answered.revision = catalog_watch_ok_view(reply->meta).revision;
     }
     if (outcome == BUS_OK) {
         look(self);
@@ -353,13 +353,12 @@ void freshness_put_question(const struct freshness *self, uint64_t revision, str
     if (!has_it || self->in_snapshot) {
         return;
     }
-    pb_append_varint(out, LOG_SEEN__USERS, self->own.users);
-    pb_append_varint(out, LOG_SEEN__SINCE, self->since);
+    VIEW_WRITE(out, log_seen, WITH(users, self->own.users), WITH(since, self->since));
     for (size_t i = 0; i < self->recent_count; i++) {
-        size_t change = pb_begin(out, LOG_SEEN__CHANGES);
-        pb_append_varint(out, LOG_SEEN_CHANGE__LOG_GROUP, self->recent[i].log_group);
-        pb_append_varint(out, LOG_SEEN_CHANGE__REVISION, self->recent[i].revision);
-        pb_end(out, change);
+        VIEW_WRITE(out, log_seen,
+                   WITH_MESSAGE(changes, log_seen_change,
+                                WITH(log_group, self->recent[i].log_group),
+                                WITH(revision, self->recent[i].revision)));
     }
 }
 
@@ -367,7 +366,7 @@ void freshness_put_question(const struct freshness *self, uint64_t revision, str
 static bool tell(const struct freshness *self, struct bus_link *link, bool is_first)
 {
     const char *name = bus_link_name(link);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (strncmp(name, "logd-", 5) != 0 &&
         (!self->options.is_logd || strncmp(name, "frontd-", 7) != 0)) {
         return true;
@@ -376,7 +375,6 @@ static bool tell(const struct freshness *self, struct bus_link *link, bool is_fi
     pb_append_varint(&meta, LOG_SEEN__IS_FIRST, is_first);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_REVISION, .meta = buf_span(&meta)};
     int error = bus_event(link, &out);
-    buf_release(&meta);
     return error == 0;
 }
 
@@ -400,9 +398,9 @@ void freshness_greet(struct freshness *self, struct bus_link *link)
 
 void freshness_hear(struct freshness *self, struct span seen)
 {
-    if (pb_find_varint(seen, LOG_SEEN__IS_FIRST) == 0) {
+    if (!log_seen_view(seen).is_first) {
         freshness_wait(self, seen, NULL, NULL);
-    } else if (!has_revision(self, pb_find_varint(seen, LOG_SEEN__REVISION))) {
+    } else if (!has_revision(self, log_seen_view(seen).revision)) {
         note_lack(self);
         need(self, seen);
         look(self);
@@ -436,9 +434,9 @@ static void note_changes(struct freshness *self, struct span changes, uint64_t r
     struct pb_field field;
     while (is_known && pb_next(&changes, &field) == 1) {
         if (field.number == CATALOG_CHANGES__STREAMS) {
-            note_change(self, pb_find_varint(field.bytes, CATALOG_STREAM__LOG_GROUP), revision);
+            note_change(self, catalog_stream_view(field.bytes).log_group, revision);
         } else if (field.number == CATALOG_CHANGES__GROUPS) {
-            note_change(self, pb_find_varint(field.bytes, CATALOG_GROUP__LOG_GROUP), revision);
+            note_change(self, catalog_group_view(field.bytes).log_group, revision);
         } else if (field.number == CATALOG_CHANGES__STREAMS_DELETED) {
             note_change(self, field.value, revision);
         } else if (field.number == CATALOG_CHANGES__GROUPS_DELETED) {
@@ -455,7 +453,7 @@ void freshness_apply(struct freshness *self, struct span changes)
 {
     struct changes_head head;
     struct span users = pb_find_bytes(changes, CATALOG_CHANGES__USERS);
-    uint64_t checksum = pb_find_varint(changes, CATALOG_CHANGES__USERS_CHECKSUM);
+    uint64_t checksum = catalog_changes_view(changes).users_checksum;
     if (changes_read_head(changes, &head) != 0) {
         return;
     }

@@ -10,8 +10,7 @@
 #include "common/base/mem.h"
 #include "common/http/prometheus.h"
 #include "common/run/log.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 
 enum {
     STATUS_OK = 200,
@@ -37,12 +36,11 @@ static void monitor_metrics(void *ud, struct http_request *request)
 {
     const struct monitor *self = ud;
     struct daemon_status status;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     self->read_status(self->ud, &status);
     prometheus_write(status.metrics, &text);
     self->put_metrics(self->ud, &text);
     http_answer(request, STATUS_OK, PROMETHEUS_TYPE, buf_span(&text));
-    buf_release(&text);
 }
 
 static void monitor_live(void *ud, struct http_request *request)
@@ -56,7 +54,7 @@ static void monitor_ready(void *ud, struct http_request *request)
 {
     const struct monitor *self = ud;
     struct daemon_status status;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     self->read_status(self->ud, &status);
     if (strcmp(status.state, "ready") == 0 && (self->is_removed || self->is_catching_up)) {
         status.state = self->is_removed ? "removed" : "starting";
@@ -77,15 +75,14 @@ static void monitor_ready(void *ud, struct http_request *request)
     }
     http_answer(request, is_ready ? STATUS_OK : STATUS_UNAVAILABLE,
                 is_verbose ? type_json : type_text, buf_span(&text));
-    buf_release(&text);
 }
 
 void monitor_set_readiness(struct monitor *self, struct span readiness)
 {
     if (self != NULL) { /* a restart of raftd alone does not take the node out of service */
-        self->has_caught_up |= pb_find_varint(readiness, READINESS__CATCHING_UP) == 0;
+        self->has_caught_up |= !readiness_view(readiness).catching_up;
         self->is_catching_up = !self->has_caught_up;
-        self->is_removed = pb_find_varint(readiness, READINESS__REMOVED) != 0;
+        self->is_removed = readiness_view(readiness).removed;
     }
 }
 

@@ -21,22 +21,19 @@ static const char IDENTITY_FILE[] = "node-key";
 
 int nodes_read_identity(const char *dir, struct cluster_identity *ret_identity)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     int error = small_file_load(dir, IDENTITY_FILE, &content);
     if (error == 0) {
         error = cluster_identity_read(buf_span(&content), ret_identity);
     }
-    buf_release(&content);
     return error;
 }
 
 int nodes_write_identity(const char *dir, const struct cluster_identity *identity)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     cluster_identity_write(identity, &content);
-    int error = small_file_save(dir, IDENTITY_FILE, buf_span(&content));
-    buf_release(&content);
-    return error;
+    return small_file_save(dir, IDENTITY_FILE, buf_span(&content));
 }
 
 int nodes_begin(struct bus *bus, const struct cluster_identity *identity)

@@ -65,11 +65,9 @@ struct witness {
 /* The journal's folder is opened each time, because raftd replaces it. */
 static int open_journal_dir(const char *data_dir)
 {
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_printf(&path, "%s/journal", data_dir);
-    int fd = fs_open_dir(buf_text(&path));
-    buf_release(&path);
-    return fd;
+    return fs_open_dir(buf_text(&path));
 }
 
 /* Write a file in the journal's folder; `content` NULL: remove it. */
@@ -91,11 +89,10 @@ static int put_file(const char *data_dir, const char *name, const struct span *c
 /* A file that is missing has no lists. So has a damaged one, because the daemon can do without. */
 static int read_lists(const struct witness *self, const char *name, struct starts_seen *ret_lists)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     *ret_lists = (struct starts_seen){0};
     int error = small_file_load(self->options.data_dir, name, &content);
     error = error != 0 ? error : starts_read_file(buf_span(&content), ret_lists);
-    buf_release(&content);
     return error == ERR_NOT_FOUND || error == ERR_BAD_FORMAT ? 0 : error;
 }
 
@@ -114,18 +111,17 @@ static void put_verdict(const struct witness *self, const struct span *content)
 static void write_verdict(const struct witness *self)
 {
     char disk[UUID_TEXT_SIZE];
-    struct buf text = {0};
+    LOCAL_BUF(text);
     uuid_format(&self->own.disk, disk);
     buf_printf(&text, "%s %s\n", disk, self->verdict == WITNESS_CONFLICT ? "conflict" : "old");
     struct span content = buf_span(&text);
     put_verdict(self, &content);
-    buf_release(&text);
 }
 
 /* A file that names no disk is for the present one. */
 static void read_verdict(struct witness *self, int dir_fd)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     struct uuid disk;
     if (fs_read_file(dir_fd, VERDICT_FILE, VERDICT_BYTES_MAX, &text) != 0 ||
         text.size < UUID_TEXT_SIZE ||
@@ -137,7 +133,6 @@ static void read_verdict(struct witness *self, int dir_fd)
     } else {
         put_verdict(self, NULL);
     }
-    buf_release(&text);
 }
 
 static int read_own(struct witness *self, const struct uuid *disk)
@@ -171,12 +166,11 @@ uint64_t witness_position(const struct witness *self)
 static int record_start(struct witness *self)
 {
     struct starts next = self->own;
-    struct buf content = {0};
+    LOCAL_BUF(content);
     self->recovered = witness_position(self);
     starts_begin(&next, entropy_u64(), self->recovered, timesource_real_us(timesource_system()));
     starts_write_file(&next, 1, &content);
     int error = small_file_save(self->options.data_dir, OWN_FILE, buf_span(&content));
-    buf_release(&content);
     if (error == 0) {
         self->own = next;
     } else {
@@ -188,10 +182,9 @@ static int record_start(struct witness *self)
 
 static void save(struct witness *self)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     starts_write_file(self->seen.items, self->seen.count, &content);
     saver_begin(self->saver, buf_span(&content));
-    buf_release(&content);
     self->is_unsaved = false;
 }
 
@@ -276,7 +269,7 @@ static void forget_removed_nodes(struct witness *self)
 /* Send all lists. The own one begins when it is first needed, so a lone node has none. */
 static void greet(struct witness *self, struct bus_link *link)
 {
-    struct buf lists = {0};
+    LOCAL_BUF(lists);
     int error = self->own.count == 0 && !uuid_is_nil(&self->own.disk) ? record_start(self) : 0;
     if (error != 0) {
         log_warn("the start list cannot be written",
@@ -292,7 +285,6 @@ static void greet(struct witness *self, struct bus_link *link)
         put_list(&lists, TOLD_SEEN, &self->seen.items[i]);
     }
     tell(self, link, buf_span(&lists));
-    buf_release(&lists);
 }
 
 static void greet_all(struct witness *self)
@@ -412,7 +404,7 @@ static void judge(struct witness *self, uint32_t peer, const struct starts *told
 void witness_receive(struct witness *self, struct bus_link *link, const struct bus_message *message)
 {
     struct span rest = message->meta;
-    struct buf to_pass_on = {0};
+    LOCAL_BUF(to_pass_on);
     struct pb_field field;
     struct starts list;
     while (is_peer(self, link) && pb_next(&rest, &field) == 1) {
@@ -432,7 +424,6 @@ void witness_receive(struct witness *self, struct bus_link *link, const struct b
     if (to_pass_on.size != 0) {
         tell_all(self, buf_span(&to_pass_on));
     }
-    buf_release(&to_pass_on);
 }
 
 bool witness_admits(struct witness *self, const struct bus_link *link, uint64_t position)
@@ -512,7 +503,7 @@ void witness_set_disk(struct witness *self, const struct uuid *disk)
 int witness_declare_restored(const char *data_dir)
 {
     struct stat owner;
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_printf(&path, "%s/journal", data_dir);
     int error = stat(buf_text(&path), &owner) != 0
                     ? ERR_NOT_FOUND
@@ -521,7 +512,6 @@ int witness_declare_restored(const char *data_dir)
     if (error == 0 && geteuid() == 0 && lchown(buf_text(&path), owner.st_uid, owner.st_gid) != 0) {
         error = ERR_IO;
     }
-    buf_release(&path);
     return error;
 }
 

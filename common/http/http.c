@@ -348,7 +348,7 @@ static void request_dispatch(struct http_request *request, const char *path)
 {
     const struct http *self = request->http;
     const struct http_path *found = http_find(self, path);
-    struct buf known = {0};
+    LOCAL_BUF(known);
     if (found != NULL) {
         found->handler(found->ud, request);
         return;
@@ -357,7 +357,6 @@ static void request_dispatch(struct http_request *request, const char *path)
         buf_printf(&known, "%s\n", self->paths[i].path);
     }
     http_answer(request, MHD_HTTP_NOT_FOUND, "text/plain; charset=utf-8", buf_span(&known));
-    buf_release(&known);
 }
 
 /* `methods` are those that are possible at this path: status 405 must name them. */
@@ -471,14 +470,12 @@ static uint16_t file_port(const char *path)
 
 static int file_write(const char *path, const char *address)
 {
-    struct buf temporary = {0};
+    LOCAL_BUF(temporary);
     buf_printf(&temporary, "%s.new", path);
     FILE *file = fopen(buf_text(&temporary), "we");
     bool is_written = file != NULL && fprintf(file, "%s\n", address) > 0;
     is_written = file != NULL && fclose(file) == 0 && is_written;
-    int result = is_written && rename(buf_text(&temporary), path) == 0 ? 0 : err_from_errno(errno);
-    buf_release(&temporary);
-    return result;
+    return is_written && rename(buf_text(&temporary), path) == 0 ? 0 : err_from_errno(errno);
 }
 
 /* Returns the socket, or an error. */

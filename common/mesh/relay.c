@@ -70,7 +70,7 @@ static void relay_collect(const struct mesh_relay *self, bool only_news, struct 
 void mesh_relay_connect(struct mesh_relay *self, struct mesh_port port, uint64_t epoch,
                         uint64_t now_ms)
 {
-    struct buf states = {0};
+    LOCAL_BUF(states);
     if (port.node == 0) {
         self->epochs[port.daemon] = epoch;
     } else {
@@ -81,7 +81,6 @@ void mesh_relay_connect(struct mesh_relay *self, struct mesh_port port, uint64_t
     self->is_outdated = true;
     relay_collect(self, false, &states);
     self->out.send_states(self->out.ud, port, buf_span(&states));
-    buf_release(&states);
 }
 
 void mesh_relay_disconnect(struct mesh_relay *self, struct mesh_port port)
@@ -169,7 +168,7 @@ int mesh_relay_states(struct mesh_relay *self, uint32_t node, struct span states
 static void relay_write_state(struct mesh_relay *self)
 {
     bool links[MESH_NUMBERS] = {false};
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     struct relay_link *link;
     for (size_t at = 0; (link = hash64_next(self->links, &at)) != NULL;) {
         int number = mesh_table_find(&self->map->table, link->node);
@@ -184,13 +183,12 @@ static void relay_write_state(struct mesh_relay *self)
     if (mesh_state_next(&rest, &state) == 0) { /* fails while this node is no member */
         (void) relay_keep(self, &state);
     }
-    buf_release(&bytes);
 }
 
 /* Without news, this is the heartbeat. */
 static void relay_flood(struct mesh_relay *self)
 {
-    struct buf states = {0};
+    LOCAL_BUF(states);
     struct relay_link *link;
     if (self->has_news) {
         relay_collect(self, true, &states);
@@ -205,7 +203,6 @@ static void relay_flood(struct mesh_relay *self)
             self->out.send_states(self->out.ud, (struct mesh_port){0, daemon}, buf_span(&states));
         }
     }
-    buf_release(&states);
 }
 
 uint64_t mesh_relay_due_ms(const struct mesh_relay *self)
@@ -271,7 +268,7 @@ int mesh_relay_frame(struct mesh_relay *self, struct mesh_port from, struct span
     struct mesh_entry entries[MESH_ENTRIES_MAX];
     struct mesh_port ports[MESH_ENTRIES_MAX];
     struct mesh_frame frame;
-    struct buf part = {0};
+    LOCAL_BUF(part);
     int dropped = 0;
     relay_hear(self, from.node, now_ms);
     if (mesh_frame_read(head, body->bytes.size, &frame) != 0) {
@@ -299,6 +296,5 @@ int mesh_relay_frame(struct mesh_relay *self, struct mesh_port from, struct span
         }
         self->out.send_frame(self->out.ud, port, buf_span(&part), body);
     }
-    buf_release(&part);
     return dropped;
 }

@@ -50,10 +50,9 @@ static void look_in_files(struct completing *self, struct found *found,
     if (found->text.size == 0 && !self->are_loaded) {
         self->are_loaded = true;
         /* The tools of AWS also pass over a file that they cannot read, such as another user's. */
-        struct buf ignored = {0};
+        LOCAL_BUF(ignored);
         (void) aws_file_load(&self->files[0], AWS_CREDENTIALS, &ignored);
         (void) aws_file_load(&self->files[1], AWS_CONFIG, &ignored);
-        buf_release(&ignored);
     }
     for (size_t i = 0; i < 2 && self->error == 0 && found->text.size == 0; i++) {
         struct aws_value value = {0};

@@ -171,14 +171,13 @@ static char *conf_node_dir(const char *path)
         begin--;
     }
     struct span name = span_make(path + begin, (size_t) (size - begin));
-    struct buf above = {0};
+    LOCAL_BUF(above);
     if (name.size == 0 || span_is(name, ".") || span_is(name, "..")) {
         buf_printf(&above, "%.*s/..", size != 0 ? size : 1, size != 0 ? path : ".");
     } else {
         buf_printf(&above, "%.*s", begin != 0 ? begin : 1, begin != 0 ? path : ".");
     }
     char *folder = realpath(buf_text(&above), NULL);
-    buf_release(&above);
     return folder;
 }
 
@@ -204,7 +203,7 @@ static int conf_expand(const struct conf_reader *reader, const char *text, struc
 static void conf_take_string(struct conf_reader *reader, unsigned line, const struct conf_key *key,
                              const char *text)
 {
-    struct buf expanded = {0};
+    LOCAL_BUF(expanded);
     enum log_level level; /* used to check log.level, a key of every daemon */
     int error = conf_expand(reader, text, &expanded);
     if (error != 0) {
@@ -222,7 +221,6 @@ static void conf_take_string(struct conf_reader *reader, unsigned line, const st
         mem_free(*string);
         *string = mem_strdup(buf_text(&expanded));
     }
-    buf_release(&expanded);
 }
 
 /* Is the text a number that is too large for uint64_t? */
@@ -272,7 +270,7 @@ static void conf_take_text(struct conf_reader *reader, unsigned line, const stru
 
 void conf_defaults(const struct conf_table *table, void *values)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     struct conf_reader reader = {table, values, &problem, "default", NULL, 0};
 
     memset(values, 0, table->size);
@@ -280,7 +278,6 @@ void conf_defaults(const struct conf_table *table, void *values)
         conf_take_text(&reader, 0, &table->keys[i], table->keys[i].text);
     }
     INVARIANT(reader.problems == 0); /* cannot fail: the defaults are valid */
-    buf_release(&problem);
 }
 
 void conf_release(const struct conf_table *table, void *values)
@@ -335,7 +332,7 @@ static int conf_read(struct conf_reader *reader, struct span text)
 {
     config_t config;
     unsigned line = 0;
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
 
     if (conf_text_parse(text, &config, &line, &reason) < 0) {
         conf_problem(reader, line, NULL);
@@ -344,7 +341,6 @@ static int conf_read(struct conf_reader *reader, struct span text)
         conf_take_group(reader, config_root_setting(&config), "", 0);
         config_destroy(&config);
     }
-    buf_release(&reason);
     return reader->problems == 0 ? 0 : ERR_BAD_CONFIG;
 }
 
@@ -359,7 +355,7 @@ int conf_read_file(const struct conf_table *table, const char *path, void *value
                    struct buf *problem)
 {
     struct conf_reader reader = {table, values, problem, path, path, 0};
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     int error = fd < 0 ? errno : conf_text_load(fd, CONF_FILE_MAX, &text);
     int rc = ERR_IO;
@@ -373,7 +369,6 @@ int conf_read_file(const struct conf_table *table, const char *path, void *value
         buf_append_text(problem, strerror(error));
         rc = error == ENOENT ? ERR_NOT_FOUND : ERR_IO;
     }
-    buf_release(&text);
     return rc;
 }
 
@@ -468,8 +463,8 @@ void conf_put_source(const struct conf_table *table, const char *path, const cha
     if (path == NULL) {
         return;
     }
-    struct buf text = {0};
-    struct buf reason = {0};
+    LOCAL_BUF(text);
+    LOCAL_BUF(reason);
     config_t config;
     unsigned line = 0;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -487,8 +482,6 @@ void conf_put_source(const struct conf_table *table, const char *path, const cha
         buf_printf(out, ":%u", line);
     }
     buf_append_text(out, ": ");
-    buf_release(&reason);
-    buf_release(&text);
 }
 
 /* --- reload --- */
@@ -613,7 +606,7 @@ static void conf_print_comment(const struct conf_key *key, unsigned indent, FILE
     }
     (void) fprintf(out, "%*s# %s\n", (int) indent, "", help);
 
-    struct buf limits = {0};
+    LOCAL_BUF(limits);
     if (key->type != CONF_BOOL) {
         buf_append_text(&limits, " Limits: ");
         conf_put_limit(key->type, key->min, &limits);
@@ -627,7 +620,6 @@ static void conf_print_comment(const struct conf_key *key, unsigned indent, FILE
     if (limits.size != 0) {
         (void) fprintf(out, "%*s#%s\n", (int) indent, "", buf_text(&limits));
     }
-    buf_release(&limits);
 }
 
 /* libconfig needs an L after integers beyond 32 bits. */

@@ -379,14 +379,13 @@ static int value_take(struct parser *self, config_setting_t *parent, const char 
 
 int conf_text_parse(struct span text, config_t *ret_config, unsigned *ret_line, struct buf *problem)
 {
-    struct buf decoded = {0};
+    LOCAL_BUF(decoded);
     struct parser parser = {.line = 1, .problem = problem};
     int error = 0;
     *ret_line = 0;
     text_decode(text, &decoded);
     if (decoded.size != 0 && memchr(decoded.data, '\0', decoded.size) != NULL) {
         buf_append_text(problem, "holds a NUL byte: not a text file");
-        buf_release(&decoded);
         return ERR_BAD_FORMAT;
     }
     parser.at = buf_text(&decoded);
@@ -397,6 +396,5 @@ int conf_text_parse(struct span text, config_t *ret_config, unsigned *ret_line, 
         config_destroy(ret_config);
     }
     buf_release(&parser.value);
-    buf_release(&decoded);
     return error;
 }

@@ -113,9 +113,8 @@ static void explain_missing(struct aws_file files[2], struct buf *problem)
                buf_text(&files[0].path), (int) profile.size, (const char *) profile.data);
     for (size_t i = 0; i < 2 * sizeof(unsupported) / sizeof(unsupported[0]); i++) {
         struct aws_value value = {0};
-        struct buf ignored = {0};
+        LOCAL_BUF(ignored);
         int error = get(&files[i % 2], unsupported[i / 2], &value, &ignored);
-        buf_release(&ignored);
         if (error != 0 || value.line != 0) { /* only its value can be wrong by now */
             buf_printf(problem,
                        ". %s is not supported: set the variables that `aws configure "

@@ -156,7 +156,7 @@ static int file_write(const char *dir, const struct kind *kind, bool is_copy, st
     char name[NAME_BYTES];
     uint8_t header[HEADER_BYTES] = {TAG[0], TAG[1]};
     struct buf bytes = {0};
-    struct buf folder = {0};
+    LOCAL_BUF(folder);
     const char *slash = strchr(kind->name, '/'); /* the folder of the file is synced */
     buf_printf(&folder, "%s%s", dir, slash != NULL ? "/journal" : "");
     (void) snprintf(name, sizeof(name), "%s%s", slash != NULL ? slash + 1 : kind->name,
@@ -167,7 +167,6 @@ static int file_write(const char *dir, const struct kind *kind, bool is_copy, st
     buf_append(&bytes, content);
     int error = fs_save(buf_text(&folder), name, buf_span(&bytes));
     buf_erase(&bytes);
-    buf_release(&folder);
     return error;
 }
 

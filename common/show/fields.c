@@ -341,11 +341,9 @@ int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf
         buf_printf(problem, "'%s' is not path=value", assignment);
         return ERR_USAGE;
     }
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_append(&path, span_make(assignment, (size_t) (equals - assignment)));
-    int error = setting_put(message, buf_text(&path), equals + 1, problem);
-    buf_release(&path);
-    return error;
+    return setting_put(message, buf_text(&path), equals + 1, problem);
 }
 
 /* --- printing --- */
@@ -398,7 +396,7 @@ static void list_show(struct output *out, const char *path, const ProtobufCField
 {
     const uint64_t *values;
     size_t count;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     memcpy(&values, (const char *) message + field->offset, sizeof(values));
     memcpy(&count, (const char *) message + field->quantifier_offset, sizeof(count));
     for (size_t i = 0; i < count; i++) {
@@ -407,7 +405,6 @@ static void list_show(struct output *out, const char *path, const ProtobufCField
     if (count > 0) {
         output_text(out, path, buf_span(&text));
     }
-    buf_release(&text);
 }
 
 static void level_show(struct output *out, const ProtobufCMessage *message, const char *prefix);
@@ -439,13 +436,12 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
 {
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
-        struct buf path = {0};
+        LOCAL_BUF(path);
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
         /* a restore sets these, not the user */
         if (strcmp(field->name, "epochs_above") != 0 && strcmp(field->name, "restored_end") != 0) {
             field_show(out, buf_text(&path), field, message);
         }
-        buf_release(&path);
     }
 }
 

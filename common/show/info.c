@@ -21,12 +21,11 @@ void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id)
 
 void ensure_put_locked(struct output *out, char *const *paths, size_t count)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     for (size_t i = 0; i < count; i++) {
         buf_printf(&text, "%s%s", i == 0 ? "" : " ", paths[i]);
     }
     output_text(out, "locked", buf_span(&text));
-    buf_release(&text);
 }
 
 size_t ensure_count_locked(const Railgun__EnsureOk *answer)
@@ -249,12 +248,11 @@ void show_stream_deleted(struct output *out, const char *name, const Railgun__De
                             ? output_time_us(answer->undelete_until_us, human)
                             : ""));
     if (answer->n_unconfirmed != 0) {
-        struct buf nodes = {0};
+        LOCAL_BUF(nodes);
         for (size_t i = 0; i < answer->n_unconfirmed; i++) {
             buf_printf(&nodes, "%s%u", i != 0 ? "," : "", (unsigned) answer->unconfirmed[i]);
         }
         output_text(out, "unconfirmed_nodes", buf_span(&nodes));
-        buf_release(&nodes);
     }
 }
 

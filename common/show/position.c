@@ -41,7 +41,7 @@ static bool zone_s(const char *text, long *ret_s)
 {
     const char *at = text + strspn(text, " ");
     struct tm parts = {0};
-    struct buf zone = {0};
+    LOCAL_BUF(zone);
     *ret_s = 0;
     if (*text == '\0' || strcasecmp(at, "Z") == 0 || strcmp(at, "UTC") == 0) {
         return true;
@@ -50,7 +50,6 @@ static bool zone_s(const char *text, long *ret_s)
     const char *rest = strptime(buf_text(&zone), "%z", &parts);
     bool is_good = rest != NULL && *rest == '\0' && labs(parts.tm_gmtoff) < DAY_S;
     *ret_s = parts.tm_gmtoff;
-    buf_release(&zone);
     return is_good;
 }
 

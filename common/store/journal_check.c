@@ -146,7 +146,7 @@ static int walk_file(struct walk *self)
 static bool read_index(int dir_fd, struct walk *self)
 {
     char name[JOURNAL_NAME_BYTES];
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     struct journal_index index;
     uint32_t end = 0;
     journal_index_init(&index);
@@ -155,7 +155,6 @@ static bool read_index(int dir_fd, struct walk *self)
                     journal_index_decode(&index, buf_span(&bytes), self->header.seq,
                                          &self->header.salt, &end) == 0;
     journal_index_release(&index);
-    buf_release(&bytes);
     self->end = end;
     return is_right;
 }

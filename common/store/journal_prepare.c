@@ -395,14 +395,13 @@ static void write_index_locked(struct journal *self)
         LIST_ENTRY(list_pop_front(&self->finished), struct journal_finished, node);
     pthread_mutex_unlock(&self->lock);
     char name[JOURNAL_NAME_BYTES];
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     journal_index_name(finished->header.seq, name);
     journal_index_encode(&finished->index, finished->header.seq, finished->header.salt,
                          finished->end, &bytes);
     int error = atomic_load(&self->is_poisoned)
                     ? 0
                     : fs_write_file(self->ops, self->dir_fd, name, buf_span(&bytes));
-    buf_release(&bytes);
     journal_index_release(&finished->index);
     mem_free(finished);
     /* On a full disk there is no .idx: the next start scans the file and writes it then. */

@@ -164,7 +164,7 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
 static bool load_index(struct recovery *self, struct recovered *file)
 {
     char name[JOURNAL_NAME_BYTES];
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     uint64_t salt = 0;
     uint32_t end = 0;
     journal_index_name(file->header.seq, name);
@@ -177,7 +177,6 @@ static bool load_index(struct recovery *self, struct recovered *file)
     }
     bool is_right = error == 0 && (file->is_headless || salt == file->header.salt) &&
                     file->size >= end && end <= file->header.file_bytes;
-    buf_release(&bytes);
     if (!is_right) {
         journal_index_release(&file->scan.index);
         journal_index_init(&file->scan.index);
@@ -538,12 +537,11 @@ static int write_index(struct recovery *self, const struct recovered *file)
 {
     struct journal *journal = self->journal;
     char name[JOURNAL_NAME_BYTES];
-    struct buf bytes = {0};
+    LOCAL_BUF(bytes);
     journal_index_name(file->header.seq, name);
     journal_index_encode(&file->scan.index, file->header.seq, file->header.salt, file->scan.end,
                          &bytes);
     int error = fs_write_file(journal->ops, journal->dir_fd, name, buf_span(&bytes));
-    buf_release(&bytes);
     return error == ERR_STORAGE_FULL ? 0 : error; /* the next start scans the file again */
 }
 

@@ -324,12 +324,11 @@ int journal_scan_file(struct journal_scan *self, const struct fs_ops *ops, int f
     if (error != 0) {
         return error;
     }
-    struct buf payload = {0};
+    LOCAL_BUF(payload);
     scan_frames(self, &window, header, &payload);
     self->bytes = self->end - JOURNAL_FILE_HEADER_BYTES;
     self->is_unreadable = window.unreadable_count != 0;
     error = window.error;
-    buf_release(&payload);
     window_release(&window);
     return error;
 }

@@ -45,13 +45,12 @@ struct record {
 static struct uuid boot_read(void)
 {
     struct uuid boot = {0};
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (fs_read_file(AT_FDCWD, "/proc/sys/kernel/random/boot_id", BOOT_ID_MAX, &text) == 0 &&
         text.size >= UUID_TEXT_SIZE - 1) {
         /* if parsing fails, the boot ID stays nil */
         (void) uuid_parse(span_make(text.data, UUID_TEXT_SIZE - 1), &boot);
     }
-    buf_release(&text);
     return boot;
 }
 

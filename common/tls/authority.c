@@ -197,7 +197,7 @@ int authority_sign(const struct authority *self, struct span public_key, const c
     if (key == NULL) {
         return ERR_BAD_REQUEST;
     }
-    struct buf all_names = {0};
+    LOCAL_BUF(all_names);
     names_write(self, names, name_count, &all_names);
     X509V3_CTX context = {0};
     X509 *issuer = authority_x509(self);
@@ -219,6 +219,5 @@ int authority_sign(const struct authority *self, struct span public_key, const c
     X509_free(made);
     X509_free(issuer);
     EVP_PKEY_free(key);
-    buf_release(&all_names);
     return result;
 }

@@ -366,7 +366,7 @@ static bool company_read(struct company *self, time_t now)
 {
     struct buf chain = {0};
     struct buf key = {0};
-    struct buf flaw = {0};
+    LOCAL_BUF(flaw);
     uint8_t parts[3][SHA256_DIGEST_LENGTH];
     uint8_t hash[SHA256_DIGEST_LENGTH];
     bool is_read = file_read("tls.certificate", self->certificate_file, &chain, &flaw) &&
@@ -387,7 +387,6 @@ static bool company_read(struct company *self, time_t now)
     }
     buf_erase(&chain); /* one file may have both */
     buf_erase(&key);
-    buf_release(&flaw);
     return is_changed;
 }
 

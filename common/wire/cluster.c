@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -60,37 +61,23 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
 
 int cluster_node_read(struct span bytes, struct cluster_node *ret_node)
 {
-    Railgun__ClusterNode *message = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterNode, message);
     if (SCAN_UNPACK(bytes, railgun__cluster_node, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    int error = cluster_node_from(message, ret_node);
-    SCAN_FREE(&message);
-    return error;
+    return cluster_node_from(message, ret_node);
 }
 
 void cluster_node_write(const struct cluster_node *self, struct buf *out)
 {
-    if (self->node != 0) {
-        pb_append_varint(out, CLUSTER_NODE__NODE, self->node);
-    }
-    if (self->drained != 0) {
-        pb_append_varint(out, CLUSTER_NODE__DRAINED, self->drained);
-    }
-    pb_append_bytes(out, CLUSTER_NODE__PUBLIC_KEY, span_make(self->public_key, CLUSTER_KEY_SIZE));
-    pb_append_bytes(out, CLUSTER_NODE__NAME, span_of(self->name));
-    pb_append_bytes(out, CLUSTER_NODE__HOST, span_of(self->host));
-    pb_append_varint(out, CLUSTER_NODE__CLUSTER_PORT, self->port);
-    pb_append_fixed64(out, CLUSTER_NODE__JOINED_US, self->joined_us);
+    VIEW_WRITE(out, cluster_node, .node = self->node, .drained = self->drained);
+    VIEW_WRITE(out, cluster_node, WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
+               WITH(name, span_of(self->name)), WITH(host, span_of(self->host)),
+               WITH(cluster_port, self->port), WITH(joined_us, self->joined_us));
     if (self->zone[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE__ZONE, span_of(self->zone));
     }
-    if (self->down_s != 0) {
-        pb_append_varint(out, CLUSTER_NODE__DOWN_S, self->down_s);
-    }
-    if (self->is_removing) {
-        pb_append_varint(out, CLUSTER_NODE__REMOVING, 1);
-    }
+    VIEW_WRITE(out, cluster_node, .down_s = self->down_s, .removing = self->is_removing);
     if (self->incarnation != 0) {
         pb_append_varint(out, CLUSTER_NODE__INCARNATION, self->incarnation);
     }
@@ -143,13 +130,10 @@ int cluster_token_from(const struct Railgun__ClusterToken *message, struct clust
 
 void cluster_token_write(const struct cluster_token *self, struct buf *out)
 {
-    pb_append_varint(out, CLUSTER_TOKEN__TOKEN_ID, self->id);
-    pb_append_bytes(out, CLUSTER_TOKEN__PUBLIC_KEY, span_make(self->public_key, CLUSTER_KEY_SIZE));
-    pb_append_fixed64(out, CLUSTER_TOKEN__CREATED_US, self->created_us);
-    pb_append_fixed64(out, CLUSTER_TOKEN__EXPIRES_US, self->expires_us);
-    if (self->uses_left != 0) {
-        pb_append_varint(out, CLUSTER_TOKEN__USES_LEFT, self->uses_left);
-    }
+    VIEW_WRITE(out, cluster_token, WITH(token_id, self->id),
+               WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
+               WITH(created_us, self->created_us), WITH(expires_us, self->expires_us),
+               .uses_left = self->uses_left);
 }
 
 struct cluster_table *cluster_table_new(void)
@@ -187,18 +171,17 @@ struct cluster_table *cluster_table_from(const struct Railgun__ClusterTable *mes
 
 struct cluster_table *cluster_table_load(struct span bytes)
 {
-    Railgun__ClusterTable *message = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterTable, message);
     if (SCAN_UNPACK(bytes, railgun__cluster_table, &message) != 0) {
         return NULL;
     }
     struct cluster_table *table = cluster_table_from(message);
-    SCAN_FREE(&message);
     return table;
 }
 
 void cluster_table_write(const struct cluster_table *self, bool with_tokens, struct buf *out)
 {
-    struct buf part = {0};
+    LOCAL_BUF(part);
     for (size_t i = 0; i < self->node_count; i++) {
         buf_reset(&part);
         cluster_node_write(&self->nodes[i], &part);
@@ -217,7 +200,6 @@ void cluster_table_write(const struct cluster_table *self, bool with_tokens, str
                         span_make(self->joining_key, CLUSTER_KEY_SIZE));
     }
     pb_append_varint(out, CLUSTER_TABLE__NEXT_NODE, self->next_node);
-    buf_release(&part);
 }
 
 const struct cluster_node *cluster_table_find(const struct cluster_table *self, uint32_t node)
@@ -233,7 +215,7 @@ const struct cluster_node *cluster_table_find(const struct cluster_table *self, 
 int cluster_identity_read(struct span bytes, struct cluster_identity *ret_identity)
 {
     struct cluster_identity identity = {0};
-    Railgun__ClusterIdentity *message = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterIdentity, message);
     if (SCAN_UNPACK(bytes, railgun__cluster_identity, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -244,7 +226,6 @@ int cluster_identity_read(struct span bytes, struct cluster_identity *ret_identi
         message->self != NULL && cluster_node_from(message->self, &identity.self) == 0 &&
         key_read(message->has_secret_key, message->secret_key, identity.secret_key) &&
         (message->contact == NULL || cluster_node_from(message->contact, &identity.contact) == 0);
-    SCAN_FREE(&message);
     if (!is_valid) {
         return ERR_BAD_FORMAT;
     }
@@ -254,17 +235,15 @@ int cluster_identity_read(struct span bytes, struct cluster_identity *ret_identi
 
 void cluster_identity_write(const struct cluster_identity *self, struct buf *out)
 {
-    struct buf part = {0};
+    LOCAL_BUF(part);
     pb_append_bytes(out, CLUSTER_IDENTITY__CLUSTER,
                     span_make(self->cluster.bytes, sizeof(self->cluster.bytes)));
     cluster_node_write(&self->self, &part);
-    pb_append_bytes(out, CLUSTER_IDENTITY__SELF, buf_span(&part));
-    pb_append_bytes(out, CLUSTER_IDENTITY__SECRET_KEY,
-                    span_make(self->secret_key, CLUSTER_KEY_SIZE));
+    VIEW_WRITE(out, cluster_identity, WITH(self, buf_span(&part)),
+               WITH(secret_key, span_make(self->secret_key, CLUSTER_KEY_SIZE)));
     if (self->contact.node != 0) {
         buf_reset(&part);
         cluster_node_write(&self->contact, &part);
         pb_append_bytes(out, CLUSTER_IDENTITY__CONTACT, buf_span(&part));
     }
-    buf_release(&part);
 }

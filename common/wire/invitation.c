@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -54,13 +55,11 @@ static int text_decode(struct span text, struct buf *out)
 
 void invitation_write(const struct invitation *self, struct buf *out)
 {
-    struct buf message = {0};
-    pb_append_bytes(&message, CLUSTER_INVITATION__CLUSTER,
-                    span_make(self->cluster.bytes, sizeof(self->cluster.bytes)));
-    pb_append_bytes(&message, CLUSTER_INVITATION__PUBLIC_KEY,
-                    span_make(self->public_key, CLUSTER_KEY_SIZE));
-    pb_append_bytes(&message, CLUSTER_INVITATION__SECRET,
-                    span_make(self->secret, CLUSTER_KEY_SIZE));
+    LOCAL_BUF(message);
+    VIEW_WRITE(&message, cluster_invitation,
+               WITH(cluster, span_make(self->cluster.bytes, sizeof(self->cluster.bytes))),
+               WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
+               WITH(secret, span_make(self->secret, CLUSTER_KEY_SIZE)));
     for (size_t i = 0; i < self->host_count; i++) {
         pb_append_bytes(&message, CLUSTER_INVITATION__HOSTS, span_of(self->hosts[i]));
         pb_append_varint(&message, CLUSTER_INVITATION__PORTS, self->ports[i]);
@@ -74,7 +73,6 @@ void invitation_write(const struct invitation *self, struct buf *out)
     }
     buf_append_text(out, INVITATION_PREFIX);
     text_encode(buf_span(&message), out);
-    buf_release(&message);
 }
 
 static int invitation_from(const Railgun__ClusterInvitation *message,
@@ -118,7 +116,7 @@ static bool checksum_is_right(struct span message, const uint8_t *checksum)
 
 static int packed_read(struct span bytes, struct invitation *ret_invitation)
 {
-    Railgun__ClusterInvitation *message = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterInvitation, message);
     if (bytes.size < CHECKSUM_SIZE) {
         return ERR_BAD_FORMAT;
     }
@@ -127,15 +125,14 @@ static int packed_read(struct span bytes, struct invitation *ret_invitation)
     if (error == 0) {
         error = invitation_from(message, ret_invitation);
     }
-    SCAN_FREE(&message);
     return error == 0 && checksum_is_right(packed, bytes.data + packed.size) ? 0 : ERR_BAD_FORMAT;
 }
 
 int invitation_read(struct span text, struct invitation *ret_invitation)
 {
     size_t prefix = sizeof(INVITATION_PREFIX) - 1;
-    struct buf clean = {0};
-    struct buf bytes = {0};
+    LOCAL_BUF(clean);
+    LOCAL_BUF(bytes);
     int error = ERR_BAD_FORMAT;
     if (text.size > INVITATION_TEXT_MAX) {
         return error;
@@ -151,7 +148,5 @@ int invitation_read(struct span text, struct invitation *ret_invitation)
     if (error == 0) {
         error = packed_read(buf_span(&bytes), ret_invitation);
     }
-    buf_release(&bytes);
-    buf_release(&clean);
     return error;
 }

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -11,8 +13,8 @@ static int skipped_read(struct span message, uint32_t number, struct cluster_ski
 {
     struct span item;
     while (pb_next_bytes(&message, number, &item)) {
-        uint64_t first = pb_find_varint(item, CATALOG_RANGE__FIRST);
-        uint64_t last = pb_find_varint(item, CATALOG_RANGE__LAST);
+        uint64_t first = catalog_range_view(item).first;
+        uint64_t last = catalog_range_view(item).last;
         if (first > last || self->count == CLUSTER_SKIPPED_MAX ||
             (self->count != 0 && first <= self->ranges[self->count - 1].last)) {
             return ERR_BAD_FORMAT;
@@ -59,9 +61,8 @@ const char *cluster_settings_change(struct cluster_settings *self, struct span m
 void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
 {
     size_t settings = pb_begin(out, number);
-    pb_append_varint(out, CLUSTER_SETTINGS__REPAIR_AFTER_MS, cluster_repair_after_ms(self));
-    pb_append_varint(out, CLUSTER_SETTINGS__BALANCE, !self->is_balance_off);
-    pb_append_varint(out, CLUSTER_SETTINGS__LEAVES, cluster_leaves(self));
+    VIEW_WRITE(out, cluster_settings, WITH(repair_after_ms, cluster_repair_after_ms(self)),
+               WITH(balance, !self->is_balance_off), WITH(leaves, cluster_leaves(self)));
     pb_end(out, settings);
 }
 
@@ -74,8 +75,7 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
                         PB_TO(CATALOG_MODE__GENERATION, &mode.generation),
                         PB_TO(CATALOG_MODE__BEGAN_AT, &mode.began_at));
     if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
-        cluster_settings_change(&mode.settings, pb_find_bytes(message, CATALOG_MODE__SETTINGS)) !=
-            NULL ||
+        cluster_settings_change(&mode.settings, catalog_mode_view(message).settings) != NULL ||
         skipped_read(message, CATALOG_MODE__SKIPPED_LOG_GROUPS, &mode.log_groups) != 0 ||
         skipped_read(message, CATALOG_MODE__SKIPPED_GROUP_IDS, &mode.group_ids) != 0) {
         return ERR_BAD_FORMAT;
@@ -88,8 +88,8 @@ static void skipped_write(const struct cluster_skipped *self, uint32_t number, s
 {
     for (size_t i = 0; i < self->count; i++) {
         size_t range = pb_begin(out, number);
-        pb_append_varint(out, CATALOG_RANGE__FIRST, self->ranges[i].first);
-        pb_append_varint(out, CATALOG_RANGE__LAST, self->ranges[i].last);
+        VIEW_WRITE(out, catalog_range, WITH(first, self->ranges[i].first),
+                   WITH(last, self->ranges[i].last));
         pb_end(out, range);
     }
 }
@@ -102,10 +102,9 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
         cluster_settings_write(&self->settings, CATALOG_MODE__SETTINGS, out);
     }
     if (self->generation != 0) {
-        pb_append_varint(out, CATALOG_MODE__ON_HOLD, self->is_on_hold);
-        pb_append_varint(out, CATALOG_MODE__RECOVERIES, self->recoveries);
-        pb_append_varint(out, CATALOG_MODE__GENERATION, self->generation);
-        pb_append_varint(out, CATALOG_MODE__BEGAN_AT, self->began_at);
+        VIEW_WRITE(out, catalog_mode, WITH(on_hold, self->is_on_hold),
+                   WITH(recoveries, self->recoveries), WITH(generation, self->generation),
+                   WITH(began_at, self->began_at));
     }
     skipped_write(&self->log_groups, CATALOG_MODE__SKIPPED_LOG_GROUPS, out);
     skipped_write(&self->group_ids, CATALOG_MODE__SKIPPED_GROUP_IDS, out);
@@ -115,7 +114,7 @@ bool cluster_mode_learn(struct cluster_mode *self, struct span changes)
 {
     struct span message = pb_find_bytes(changes, CATALOG_CHANGES__MODE);
     /* The snapshot of an older raftd has no mode. */
-    return (message.size != 0 || pb_find_varint(changes, CATALOG_CHANGES__RESET) != 0) &&
+    return (message.size != 0 || catalog_changes_view(changes).reset) &&
            cluster_mode_read(message, self) == 0;
 }
 

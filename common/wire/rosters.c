@@ -2,6 +2,7 @@
 #include "common/wire/rosters.h"
 
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -23,20 +24,20 @@ void rosters_release(struct rosters *self)
 
 bool rosters_accept(const struct rosters *self, struct span change)
 {
-    const struct roster *old = hash_get(self->by_key, pb_find_bytes(change, CATALOG_ROSTER__KEY));
-    return pb_find_varint(change, CATALOG_ROSTER__AFTER) == (old != NULL ? old->version : 0);
+    const struct roster *old = hash_get(self->by_key, catalog_roster_view(change).key);
+    return catalog_roster_view(change).after == (old != NULL ? old->version : 0);
 }
 
 void rosters_put(struct rosters *self, struct span change, uint64_t snapshot)
 {
-    uint64_t version = pb_find_varint(change, CATALOG_ROSTER__VERSION);
-    roster_remove(self, pb_find_bytes(change, CATALOG_ROSTER__KEY));
+    uint64_t version = catalog_roster_view(change).version;
+    roster_remove(self, catalog_roster_view(change).key);
     if (version != 0) {
         struct roster *roster = MEM_NEW(struct roster);
         buf_append(&roster->message, change);
-        roster->key = pb_find_bytes(buf_span(&roster->message), CATALOG_ROSTER__KEY);
+        roster->key = catalog_roster_view(buf_span(&roster->message)).key;
         roster->version = version;
-        roster->node = (uint32_t) pb_find_varint(change, CATALOG_ROSTER__NODE);
+        roster->node = catalog_roster_view(change).node;
         roster->snapshot = snapshot;
         self->bytes += change.size;
         (void) hash_put(self->by_key, roster->key, roster); /* the key is new */
@@ -49,13 +50,12 @@ void rosters_sweep(struct rosters *self, uint64_t snapshot,
     size_t cursor = 0;
     for (const struct roster *each; (each = hash_next(self->by_key, &cursor)) != NULL;) {
         if (each->snapshot != snapshot) {
-            struct buf change = {0};
+            LOCAL_BUF(change);
             pb_append_bytes(&change, CATALOG_ROSTER__KEY, each->key);
             roster_remove(self, each->key);
             if (on_change != NULL) {
                 on_change(ud, buf_span(&change));
             }
-            buf_release(&change);
         }
     }
 }

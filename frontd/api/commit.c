@@ -3,6 +3,7 @@
 
 #include "common/base/text.h"
 #include "common/show/record_json.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -82,17 +83,16 @@ static void take_output(struct commit *self)
         (void) parser_fail(parser, "an output needs a stream and at least one record");
         return;
     }
-    size_t begin = pb_begin(self->txn, TXN__OUTPUTS);
-    pb_append_bytes(self->txn, OUTPUT__STREAM, name);
-    pb_append_bytes(self->txn, OUTPUT__BATCH, buf_span(&self->batch));
-    pb_end(self->txn, begin);
+    VIEW_WRITE(
+        self->txn, txn,
+        WITH_MESSAGE(outputs, output, WITH(stream, name), WITH(batch, buf_span(&self->batch))));
     self->counts.outputs++;
 }
 
 const char *commit_read(struct span body, struct buf *txn, struct commit_counts *ret_counts)
 {
-    struct buf copy = {0};
-    struct buf receipts = {0};
+    LOCAL_BUF(copy);
+    LOCAL_BUF(receipts);
     struct text field;
     text_decode(body, &copy);
     (void) buf_text(&copy); /* now it has memory, even if it is empty */
@@ -118,7 +118,5 @@ const char *commit_read(struct span body, struct buf *txn, struct commit_counts 
     *ret_counts = self.counts;
     buf_release(&self.batch);
     buf_release(&self.headers);
-    buf_release(&receipts);
-    buf_release(&copy);
     return self.parser.problem;
 }

@@ -14,6 +14,7 @@
 #include "common/base/str.h"
 #include "common/show/record_json.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -136,9 +137,7 @@ static void send_batch(struct publish *self)
     const char *fence = web_header(call, "Railgun-Fence");
     pb_append_bytes(out, PUBLISH__STREAM, name);
     if (self->expected != 0) {
-        size_t begin = pb_begin(out, PUBLISH__EXPECT);
-        pb_append_varint(out, EXPECT__NEXT_OFFSET, self->expected);
-        pb_end(out, begin);
+        VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(next_offset, self->expected)));
     }
     if (fence != NULL) {
         pb_append_bytes(out, PUBLISH__FENCE, span_of(fence));
@@ -204,8 +203,7 @@ static void keep_headers(struct publish *self, struct span body)
 static bool message_fits(const struct publish *self)
 {
     const struct catalog_stream *stream = stream_of(self->call);
-    uint64_t most =
-        stream != NULL ? pb_find_varint(stream->spec, STREAM_SPEC__RECORD_MAX_BYTES) : 0;
+    uint64_t most = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
     struct batch_limits limits = batch_limits_default();
     struct batch_summary summary;
     uint32_t wrong = 0;
@@ -342,8 +340,8 @@ static void respond_lines(struct publish *self)
 static void check_stream(struct publish *self)
 {
     struct buf *out = &self->message;
-    pb_append_varint(out, DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(out, DESCRIBE__NAME, span_of(web_param(self->call, "stream")));
+    VIEW_WRITE(out, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, span_of(web_param(self->call, "stream"))));
     (void) web_ask(self->call, 0, RAILGUN__FRAME__BODY_DESCRIBE, buf_span(out));
     buf_reset(out);
     self->is_open = true;
@@ -390,12 +388,12 @@ static void lines_body(struct web_call *call, struct span piece)
 
 static void count_stored(struct publish *self, struct span ok)
 {
-    uint64_t base = pb_find_varint(ok, PUBLISH_OK__BASE_OFFSET);
-    uint64_t count = pb_find_varint(ok, PUBLISH_OK__COUNT);
+    uint64_t base = publish_ok_view(ok).base_offset;
+    uint64_t count = publish_ok_view(ok).count;
     uint64_t next = count != 0 ? base + count : 0;
     for (struct span duplicate; pb_next_bytes(&ok, PUBLISH_OK__EXCEPTIONS, &duplicate);) {
         self->duplicates++;
-        next = max_u64(next, pb_find_varint(duplicate, RECORD_RESULT__OFFSET) + 1);
+        next = max_u64(next, record_result_view(duplicate).offset + 1);
     }
     if (count != 0) {
         self->first_offset = self->records == 0 ? base : self->first_offset;
@@ -443,10 +441,10 @@ static void lines_error(struct web_call *call, const struct web_answer *answer)
         memcpy(&self->lines.bad_line, self->open_numbers.data + record * sizeof(uint64_t),
                sizeof(uint64_t));
     }
-    struct buf error = {0};
+    LOCAL_BUF(error);
     buf_append(&error, answer->body);
     if (self->stored_lines != 0) { /* the detail may say that nothing was stored */
-        struct span detail = pb_find_bytes(answer->body, ERROR__DETAIL);
+        struct span detail = error_view(answer->body).detail;
         const struct err_info *info = err_find((int) code);
         size_t begin = pb_begin(&error, ERROR__DETAIL); /* the last one counts */
         buf_printf(&error, "the first %" PRIu64 " lines are stored. As to the next batch: ",
@@ -455,7 +453,6 @@ static void lines_error(struct web_call *call, const struct web_answer *answer)
         pb_end(&error, begin);
     }
     web_fail_with(call, buf_span(&error));
-    buf_release(&error);
 }
 
 static void lines_problem(struct web_call *call, struct buf *out)

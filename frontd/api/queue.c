@@ -12,6 +12,7 @@
 #include "common/show/record_json.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -55,8 +56,7 @@ static void fetch_leave(struct web_call *call)
     self->is_due = true;
     if (self->is_attached && !self->is_leaving) {
         self->is_leaving = true;
-        pb_append_varint(&cancel, CANCEL__LEASE, 1);
-        pb_append_varint(&cancel, CANCEL__LEASE_MS, self->lease_ms);
+        VIEW_WRITE(&cancel, cancel, .lease = true, WITH(lease_ms, self->lease_ms));
         (void) web_ask(call, CHANNEL, BODY(CANCEL), buf_span(&cancel));
         buf_release(&cancel);
     }
@@ -118,12 +118,12 @@ static void append_delivery(struct buf *out, const Railgun__Deliver *deliver, st
 static void fetch_respond(struct web_call *call, struct span cancel_ok)
 {
     const struct fetch *self = call->ud;
-    struct span lease = pb_find_bytes(cancel_ok, CANCEL_OK__LEASE);
+    struct span lease = cancel_ok_view(cancel_ok).lease;
     struct span rest = buf_span(&self->deliveries);
     struct span meta;
     struct span batch;
     struct receipt receipt;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if (cancel_ok.size == 0) {
         web_fail(call, ERR_NO_QUORUM, "the stream's leader has changed, or does not answer");
         return;
@@ -132,18 +132,16 @@ static void fetch_respond(struct web_call *call, struct span cancel_ok)
     /* without a lease, the group has taken the messages back */
     while (lease.size == sizeof(receipt.lease) && pb_next_bytes(&rest, 1, &meta) &&
            pb_next_bytes(&rest, 2, &batch)) {
-        Railgun__Deliver *deliver = NULL;
+        LOCAL_MESSAGE(Railgun__Deliver, deliver);
         memcpy(receipt.lease, lease.data, lease.size);
         if (SCAN_UNPACK(meta, railgun__deliver, &deliver) == 0) { /* frontd has checked it */
             append_delivery(&out, deliver, batch, &receipt);
         }
-        SCAN_FREE(&deliver);
     }
     out.size -= out.data[out.size - 1] == ',';
     buf_printf(&out, "], \"lease_ms\": %" PRIu64 ", \"paused\": %s}\n",
-               pb_find_varint(cancel_ok, CANCEL_OK__LEASE_MS), self->is_paused ? "true" : "false");
+               cancel_ok_view(cancel_ok).lease_ms, self->is_paused ? "true" : "false");
     web_respond(call, 200, WEB_JSON, buf_span(&out));
-    buf_release(&out);
 }
 
 static void fetch_event(struct web_call *call, uint64_t type)
@@ -166,10 +164,9 @@ static void fetch_answer(struct web_call *call, const struct web_answer *answer)
     switch (answer->type) {
     case BODY(CONSUME_OK):
         self->is_attached = true;
-        self->is_paused = pb_find_varint(body, CONSUME_OK__PAUSED) != 0;
-        self->has_backlog = pb_find_varint(body, CONSUME_OK__FLOOR) + 1 <
-                            pb_find_varint(body, CONSUME_OK__END_OFFSET);
-        fetch_wait(call, pb_find_varint(pb_find_bytes(body, CONSUME_OK__SPEC), GROUP_SPEC__MODE) ==
+        self->is_paused = consume_ok_view(body).paused;
+        self->has_backlog = consume_ok_view(body).floor + 1 < consume_ok_view(body).end_offset;
+        fetch_wait(call, group_spec_view(consume_ok_view(body).spec).mode ==
                                  RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE
                              ? ROLE_MS
                              : DELIVERY_MS);
@@ -183,15 +180,15 @@ static void fetch_answer(struct web_call *call, const struct web_answer *answer)
         fetch_leave(call);
         break;
     case BODY(GROUP_EVENT):
-        fetch_event(call, pb_find_varint(body, GROUP_EVENT__TYPE));
+        fetch_event(call, group_event_view(body).type);
         break;
     case BODY(CANCEL): /* the group or the stream was deleted, for example */
-        if (pb_find_varint(body, CANCEL__CODE) == (uint64_t) -ERR_STALE_DELIVERY) {
+        if (cancel_view(body).code == (uint64_t) -ERR_STALE_DELIVERY) {
             /* a keyed group has just taken the messages back: the request was not wrong */
             web_respond(call, 200, WEB_JSON,
                         span_of("{\"messages\": [], \"lease_ms\": 0, \"paused\": false}\n"));
         } else {
-            web_fail(call, -(int) pb_find_varint(body, CANCEL__CODE), NULL);
+            web_fail(call, -(int) cancel_view(body).code, NULL);
         }
         break;
     case BODY(CANCEL_OK):
@@ -238,14 +235,11 @@ static void fetch(struct web_call *call)
     call->ud = self;
     call->events = &events;
     call->ends_with_client = wait_ms != 0;
-    pb_append_bytes(&consume, CONSUME__STREAM, span_of(web_param(call, "stream")));
-    pb_append_bytes(&consume, CONSUME__GROUP, span_of(web_param(call, "group")));
-    pb_append_bytes(&consume, CONSUME__CONSUMER, span_of(name != NULL ? name : "http"));
-    pb_append_varint(&consume, CONSUME__TAKES_SKIPS, 1);
-    size_t credit = pb_begin(&consume, CONSUME__CREDIT);
-    pb_append_varint(&consume, CREDIT__MESSAGES, limit);
-    pb_append_varint(&consume, CREDIT__BYTES, FETCH_BYTES);
-    pb_end(&consume, credit);
+    VIEW_WRITE(&consume, consume, WITH(stream, span_of(web_param(call, "stream"))),
+               WITH(group, span_of(web_param(call, "group"))),
+               WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true);
+    VIEW_WRITE(&consume, consume,
+               WITH_MESSAGE(credit, credit, WITH(messages, limit), WITH(bytes, FETCH_BYTES)));
     (void) web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
     buf_release(&consume);
 }
@@ -261,7 +255,7 @@ static void settle_answer(struct web_call *call, const struct web_answer *answer
 {
     struct settling *self = call->ud;
     const struct receipt *receipts = (const void *) self->receipts.data;
-    Railgun__SettleOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__SettleOk, ok);
     size_t done = 0;
     size_t already = 0;
     int error = 0;
@@ -290,7 +284,6 @@ static void settle_answer(struct web_call *call, const struct web_answer *answer
     if (ok->lease_ms != 0) {
         buf_printf(&self->members, ",\"lease_ms\":%" PRIu64, ok->lease_ms);
     }
-    SCAN_FREE(&ok);
     if (error != 0) {
         web_fail(call, error,
                  error == ERR_STALE_DELIVERY ? "its lease is over, or its message is reported"
@@ -324,7 +317,7 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
         .on_answer = settle_answer, .on_problem = settle_problem, .on_end = settle_end};
     struct settling *self = MEM_NEW(struct settling);
     const char *reason = web_param(call, "reason");
-    struct buf body = {0};
+    LOCAL_BUF(body);
     uint64_t ms = UINT64_MAX;
     call->ud = self;
     call->events = &events;
@@ -334,17 +327,15 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
                    problem);
         web_fail(call, ERR_BAD_REQUEST, buf_text(&body));
     } else if (web_param_duration(call, time, ms_max, &ms)) {
-        pb_append_bytes(&body, SETTLE__STREAM, span_of(web_param(call, "stream")));
-        pb_append_bytes(&body, SETTLE__GROUP, span_of(web_param(call, "group")));
-        pb_append_varint(&body, SETTLE__OP, op);
-        pb_append_bytes(&body, SETTLE__REASON, span_of(reason != NULL ? reason : ""));
+        VIEW_WRITE(&body, settle, WITH(stream, span_of(web_param(call, "stream"))),
+                   WITH(group, span_of(web_param(call, "group"))), WITH(op, op),
+                   WITH(reason, span_of(reason != NULL ? reason : "")));
         if (ms != UINT64_MAX) {
             pb_append_varint(&body, SETTLE__MS, ms);
         }
         receipts_encode(buf_span(&self->receipts), &body, SETTLE__RECEIPTS);
         (void) web_ask(call, 0, BODY(SETTLE), buf_span(&body));
     }
-    buf_release(&body);
 }
 
 static void ack(struct web_call *call)
@@ -371,12 +362,11 @@ static void extend(struct web_call *call)
 static void commit_answer(struct web_call *call, const struct web_answer *answer)
 {
     const struct commit_counts *counts = call->ud;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if (answer->type == BODY(TXN_OK)) {
         buf_printf(&out, "{\"done\":%zu,\"records\":%zu}\n", counts->receipts, counts->records);
         web_respond(call, 200, WEB_JSON, buf_span(&out));
     }
-    buf_release(&out);
 }
 
 static void commit_end(struct web_call *call)
@@ -390,8 +380,8 @@ static void commit(struct web_call *call)
     struct buf txn = {0};
     call->ud = MEM_NEW(struct commit_counts);
     call->events = &events;
-    pb_append_bytes(&txn, TXN__STREAM, span_of(web_param(call, "stream")));
-    pb_append_bytes(&txn, TXN__GROUP, span_of(web_param(call, "group")));
+    VIEW_WRITE(&txn, txn, WITH(stream, span_of(web_param(call, "stream"))),
+               WITH(group, span_of(web_param(call, "group"))));
     const char *problem = commit_read(call->body, &txn, call->ud);
     if (problem != NULL) {
         buf_reset(&txn);

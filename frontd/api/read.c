@@ -18,6 +18,7 @@
 #include "common/show/record_json.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
@@ -119,7 +120,7 @@ static void page_write(const struct page *page, struct reader *reader, struct bu
     char id[UUID_TEXT_SIZE];
     uint64_t ts_us = 0;
     bool has_mark = pb_next_bytes(&marks, READ_OK__TIMES, &mark);
-    uint64_t after = has_mark ? pb_find_varint(mark, TIME_MARK__AFTER) : 0;
+    uint64_t after = has_mark ? time_mark_view(mark).after : 0;
     buf_reset(out);
     if (events_of != NULL) {
         uuid_format(events_of, id);
@@ -139,7 +140,7 @@ static void page_write(const struct page *page, struct reader *reader, struct bu
         while (has_mark && after <= i) {
             (void) PB_READ(mark, PB_TO(TIME_MARK__TS_US, &ts_us));
             has_mark = pb_next_bytes(&marks, READ_OK__TIMES, &mark);
-            after = has_mark ? pb_find_varint(mark, TIME_MARK__AFTER) : 0;
+            after = has_mark ? time_mark_view(mark).after : 0;
         }
         if (events_of != NULL) {
             buf_append_text(out, "id: ");
@@ -168,8 +169,7 @@ static void put_read(struct buf *out, struct span name, const struct uuid *strea
         pb_append_varint(out, START__OFFSET, from.value);
     }
     pb_end(out, begin);
-    pb_append_varint(out, READ__MAX_RECORDS, records);
-    pb_append_varint(out, READ__MAX_BYTES, bytes);
+    VIEW_WRITE(out, read, WITH(max_records, (uint32_t) records), WITH(max_bytes, bytes));
     if (!uuid_is_nil(stream_id)) {
         pb_append_bytes(out, READ__STREAM_ID, uuid_span(stream_id));
     }
@@ -182,7 +182,7 @@ static struct position position_of(const struct cursor *at)
 
 static void reader_ask(struct reader *self, struct position from)
 {
-    struct buf read = {0};
+    LOCAL_BUF(read);
     uint64_t records = min_u64(min_u64(self->left, self->end - self->at.offset), PAGE_RECORDS);
     put_read(&read, span_of(web_param(self->call, "stream")), &self->at.stream_id, from,
              max_u64(records, 1), PAGE_BYTES);
@@ -196,7 +196,6 @@ static void reader_ask(struct reader *self, struct position from)
         pb_append_varint(&read, READ__LAST_PER_KEY, 1);
     }
     (void) web_ask(self->call, 0, RAILGUN__FRAME__BODY_READ, buf_span(&read));
-    buf_release(&read);
 }
 
 /* --- tails --- */
@@ -225,7 +224,7 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
     struct tail *self = request->ud;
-    struct buf events = {0};
+    LOCAL_BUF(events);
     struct list *node = NULL;
     bool is_read = outcome == BUS_OK && reply->status == 0;
     struct page page = is_read ? page_of(reply->meta, reply->body.bytes) : (struct page){0};
@@ -248,7 +247,6 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
                      outcome == BUS_OK ? NULL : "the stream does not answer");
         }
     }
-    buf_release(&events);
     mem_free(self);
 }
 
@@ -275,7 +273,7 @@ static bool tail_join(struct reader *reader)
     list_push_back(&self->readers, &reader->of_tail);
     (void) hash_put(of->tails, span_make(&self->at, sizeof(self->at)), self); /* the key is new */
 
-    struct buf read = {0};
+    LOCAL_BUF(read);
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
     request->done = tail_done;
@@ -284,7 +282,6 @@ static bool tail_join(struct reader *reader)
     pb_append_varint(&read, READ__WAIT_MS, TAIL_WAIT_MS);
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, buf_span(&read),
                 TAIL_WAIT_MS);
-    buf_release(&read);
     return true;
 }
 
@@ -403,7 +400,7 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
 static void reader_answer(struct web_call *call, const struct web_answer *answer)
 {
     if (answer->type == RAILGUN__FRAME__BODY_READ_OK && is_by_key(call->ud) &&
-        pb_find_varint(answer->body, READ_OK__FILTERED) == 0) {
+        !read_ok_view(answer->body).filtered) {
         web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
     } else if (answer->type == RAILGUN__FRAME__BODY_READ_OK) {
         struct page page = page_of(answer->body, answer->batch);

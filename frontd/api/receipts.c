@@ -6,7 +6,7 @@
 #include "common/base/hex.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 void receipt_append(struct buf *out, const struct receipt *receipt)
@@ -53,7 +53,7 @@ void receipts_take_list(struct parser *parser, struct buf *out)
 
 const char *receipts_read(struct span body, struct buf *out)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     struct text name;
     text_decode(body, &copy);
     (void) buf_text(&copy); /* now it has memory, even if it is empty */
@@ -77,7 +77,6 @@ const char *receipts_read(struct span body, struct buf *out)
     if (parser.at != parser.end) {
         (void) parser_fail(&parser, "something follows the receipts");
     }
-    buf_release(&copy);
     return parser.problem;
 }
 
@@ -86,8 +85,8 @@ void receipts_encode(struct span read, struct buf *out, uint32_t number)
     const struct receipt *receipts = (const void *) read.data;
     for (size_t i = 0; i < read.size / sizeof(*receipts); i++) {
         size_t begin = pb_begin(out, number);
-        pb_append_bytes(out, RECEIPT__LEASE, span_make(receipts[i].lease, RECEIPT_LEASE_SIZE));
-        pb_append_varint(out, RECEIPT__OFFSET, receipts[i].offset);
+        VIEW_WRITE(out, receipt, WITH(lease, span_make(receipts[i].lease, RECEIPT_LEASE_SIZE)),
+                   WITH(offset, receipts[i].offset));
         pb_end(out, begin);
     }
 }

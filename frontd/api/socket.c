@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -113,14 +114,13 @@ static void complete_hello(const struct socket *self, struct span frame, struct 
     if (frame_parse(frame, &view) != 0 || view.field != BODY(HELLO)) {
         return;
     }
-    if (pb_find_bytes(view.body, HELLO__NAMESPACE).data == NULL) {
+    if (hello_view(view.body).namespace_.data == NULL) {
         pb_append_bytes(&hello, HELLO__NAMESPACE, buf_span(&self->namespace_));
     }
-    if (self->token.size != 0 && pb_find_bytes(view.body, HELLO__AUTH).data == NULL) {
-        size_t begin = pb_begin(&hello, HELLO__AUTH);
-        pb_append_bytes(&hello, AUTH__MECHANISM, span_of("token"));
-        pb_append_bytes(&hello, AUTH__DATA, buf_span(&self->token));
-        pb_end(&hello, begin);
+    if (self->token.size != 0 && hello_view(view.body).auth.data == NULL) {
+        VIEW_WRITE(&hello, hello,
+                   WITH_MESSAGE(auth, auth, WITH(mechanism, span_of("token")),
+                                WITH(data, buf_span(&self->token))));
     }
     buf_append(&hello, view.body);
     frame_append(out, view.channel, view.corr, view.field, buf_span(&hello));
@@ -236,12 +236,11 @@ static void socket_closed(void *ud)
 
 static void add_accept(struct web_call *call, const char *key)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     uint8_t hash[SHA_DIGEST_LENGTH];
     uint8_t accept[ACCEPT_SIZE + 1];
     buf_printf(&text, "%s258EAFA5-E914-47DA-95CA-C5AB0DC85B11", key);
     (void) EVP_EncodeBlock(accept, SHA1(text.data, text.size, hash), sizeof(hash));
-    buf_release(&text);
     web_add_header(call, "Upgrade", span_of("websocket"));
     web_add_header(call, "Connection", span_of("Upgrade"));
     web_add_header(call, "Sec-WebSocket-Accept", span_make(accept, ACCEPT_SIZE));

@@ -114,7 +114,7 @@ static void take_object(struct reading *self, unsigned depth)
 int api_spec_read(struct span body, ProtobufCMessage *spec, struct buf *problem)
 {
     struct reading self = {.spec = spec, .problem = problem};
-    struct buf json = {0};
+    LOCAL_BUF(json);
     if (body.size != 0) {
         text_decode(body, &json);
     }
@@ -131,7 +131,6 @@ int api_spec_read(struct span body, ProtobufCMessage *spec, struct buf *problem)
         buf_printf(problem, "the body must be like {\"max_age\": \"24h\"}: %s",
                    self.parser.problem);
     }
-    buf_release(&json);
     buf_release(&self.path);
     buf_release(&self.value);
     return self.parser.problem != NULL ? ERR_BAD_CONFIG : 0;

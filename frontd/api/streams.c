@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/info.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
@@ -25,9 +26,9 @@ enum { LIST_PAGE = 1000 };
 static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
 {
     const char *group = web_param(call, "group");
-    pb_append_varint(more, DESCRIBE__KIND,
-                     group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(more, DESCRIBE__NAME, span_of(web_param(call, "stream")));
+    VIEW_WRITE(more, describe,
+               WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+               WITH(name, span_of(web_param(call, "stream"))));
     if (group != NULL) {
         pb_append_bytes(more, DESCRIBE__GROUP, span_of(group));
     }
@@ -37,10 +38,9 @@ static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
 
 static void respond(struct web_call *call, unsigned status, struct output *out)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     output_render(&out, &text);
     web_respond(call, status, WEB_JSON, buf_span(&text));
-    buf_release(&text);
 }
 
 /* `result` is that of SCAN_UNPACK. Returns false after web_fail. */
@@ -67,7 +67,7 @@ static bool read_flag(struct web_call *call, const char *name, uint32_t field, s
 
 static void described(struct web_call *call, const struct web_answer *answer)
 {
-    Railgun__DescribeOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     if (answer->type != BODY(DESCRIBE_OK) ||
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__describe_ok, &ok))) {
         return;
@@ -79,7 +79,6 @@ static void described(struct web_call *call, const struct web_answer *answer)
         show_stream(out, ok->stream);
     }
     respond(call, 200, out);
-    SCAN_FREE(&ok);
 }
 
 static void describe(struct web_call *call)
@@ -104,7 +103,7 @@ static void refuse_differing(struct web_call *call, const Railgun__EnsureOk *ok)
 {
     char detail[] = "the stored configuration differs: use it, or give a higher ?version= to "
                     "change it";
-    struct buf message = {0};
+    LOCAL_BUF(message);
     Railgun__Error error = RAILGUN__ERROR__INIT;
     error.has_code = true;
     error.code = -ERR_DIFFERS;
@@ -113,7 +112,6 @@ static void refuse_differing(struct web_call *call, const Railgun__EnsureOk *ok)
     error.diff = ok->diff;
     scan_pack(&message, &error.base);
     web_fail_with(call, buf_span(&message));
-    buf_release(&message);
 }
 
 static bool only_creates(const struct web_call *call)
@@ -130,17 +128,15 @@ static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct 
         catalog_find_stream(catalog, call->session->namespace_, span_of(web_param(call, "stream")));
     bool is_new = stream == NULL ||
                   catalog_find_group(catalog, stream, span_of(web_param(call, "group"))) == NULL;
-    bool is_check =
-        pb_find_varint(buf_span(message), ENSURE__MODE) == RAILGUN__ENSURE__MODE__MODE_CHECK;
+    bool is_check = ensure_view(buf_span(message)).mode == RAILGUN__ENSURE__MODE__MODE_CHECK;
     const char *given = spec->push->secret;
     if (given != NULL ? strcmp(given, "new") != 0 : !is_new || is_check) {
         return;
     }
     struct buf *secret = call->ud = MEM_NEW(struct buf);
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     push_secret_make(secret);
     (void) setting_put(&spec->base, "push.secret", buf_text(secret), &problem); /* any text fits */
-    buf_release(&problem);
     if (given == NULL) { /* never replace the secret of a push that was made just now */
         pb_append_varint(message, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
     }
@@ -175,7 +171,7 @@ static void ensured(struct web_call *call, const struct web_answer *answer)
     static const char *const results[] = {"unknown", "created",       "unchanged",
                                           "updated", "stale_version", "differs"};
     const char *mode = web_param(call, "mode");
-    Railgun__EnsureOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, ok);
     if (answer->type != BODY(ENSURE_OK) ||
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__ensure_ok, &ok))) {
         return;
@@ -203,7 +199,6 @@ static void ensured(struct web_call *call, const struct web_answer *answer)
         }
         respond(call, result == RAILGUN__ENSURE_OK__RESULT__CREATED ? 201 : 200, out);
     }
-    SCAN_FREE(&ok);
 }
 
 /* Returns false after web_fail. */
@@ -236,8 +231,8 @@ static void ensure(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = ensured, .on_end = ensure_end};
     bool is_group = web_param(call, "group") != NULL;
-    struct buf message = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(message);
+    LOCAL_BUF(problem);
     ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
                                                   : &railgun__stream_spec__descriptor);
     call->events = &events;
@@ -253,15 +248,13 @@ static void ensure(struct web_call *call)
         ask_about(call, BODY(ENSURE), &message);
     }
     SCAN_FREE(&spec);
-    buf_release(&message);
-    buf_release(&problem);
 }
 
 /* --- delete --- */
 
 static void deleted(struct web_call *call, const struct web_answer *answer)
 {
-    Railgun__DeleteOk *ok = NULL;
+    LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     if (answer->type != BODY(DELETE_OK) ||
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__delete_ok, &ok))) {
         return;
@@ -274,7 +267,6 @@ static void deleted(struct web_call *call, const struct web_answer *answer)
         show_stream_deleted(out, web_param(call, "stream"), ok);
     }
     respond(call, 200, out);
-    SCAN_FREE(&ok);
 }
 
 /* Without reads_unconfirmed, the answer is TIMEOUT while a node may still accept publishes. */
@@ -302,25 +294,24 @@ static void list_ask(struct web_call *call)
     const struct listing *self = call->ud;
     const char *stream = web_param(call, "stream");
     const char *prefix = web_param(call, "prefix");
-    struct buf message = {0};
+    LOCAL_BUF(message);
     pb_append_varint(&message, LIST__KIND,
                      self->is_of_groups ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM);
     if (stream != NULL) {
         pb_append_bytes(&message, LIST__STREAM, span_of(stream));
     }
-    pb_append_bytes(&message, LIST__PREFIX, span_of(prefix != NULL ? prefix : ""));
-    pb_append_bytes(&message, LIST__AFTER, buf_span(&self->after));
-    pb_append_varint(&message, LIST__LIMIT, min_u64(self->left, LIST_PAGE));
-    pb_append_varint(&message, LIST__COUNTS, self->has_counts);
+    VIEW_WRITE(&message, list, WITH(prefix, span_of(prefix != NULL ? prefix : "")),
+               WITH(after, buf_span(&self->after)),
+               WITH(limit, (uint32_t) min_u64(self->left, LIST_PAGE)),
+               WITH(counts, self->has_counts));
     (void) web_ask(call, 0, BODY(LIST), buf_span(&message));
-    buf_release(&message);
 }
 
 static void listed(struct web_call *call, const struct web_answer *answer)
 {
     struct listing *self = call->ud;
-    Railgun__ListOk *ok = NULL;
-    struct buf text = {0};
+    LOCAL_MESSAGE(Railgun__ListOk, ok);
+    LOCAL_BUF(text);
     if (answer->type != BODY(LIST_OK) ||
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__list_ok, &ok))) {
         return;
@@ -356,8 +347,6 @@ static void listed(struct web_call *call, const struct web_answer *answer)
     } else if (web_has_room(call)) {
         list_ask(call);
     }
-    buf_release(&text);
-    SCAN_FREE(&ok);
 }
 
 static void list_end(struct web_call *call)

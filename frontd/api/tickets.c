@@ -25,6 +25,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 
@@ -106,14 +107,13 @@ static bool link_read(int dir_fd, const char *name, uint8_t ret_key[RANDOM_SIZE]
 
 static int link_write(struct tickets *self, struct span ticket, const uint8_t key[RANDOM_SIZE])
 {
-    struct buf path = {0};
+    LOCAL_BUF(path);
     struct buf text = {0};
     buf_printf(&path, "%s/", buf_text(&self->dir));
     buf_printf(&text, "%" PRIu64 " ", now_ms() + VALID_MS);
     hex_append(&text, span_make(key, RANDOM_SIZE));
     (void) mkdir(buf_text(&self->dir), 0700); /* if it is missing, symlink fails */
     int result = symlink(buf_text(&text), link_name(ticket, &path)) == 0 ? 0 : errno;
-    buf_release(&path);
     buf_erase(&text);
     return result == 0 ? 0 : result == ENOSPC ? ERR_STORAGE_FULL : ERR_INTERNAL;
 }
@@ -143,9 +143,9 @@ static void issue(struct web_call *call)
 {
     struct tickets *self = call->part;
     uint8_t random[2][RANDOM_SIZE];
-    struct buf token = {0};
-    struct buf ticket = {0};
-    struct buf out = {0};
+    LOCAL_BUF(token);
+    LOCAL_BUF(ticket);
+    LOCAL_BUF(out);
     uint32_t *unused = unused_of(self, call->token);
     if (web_param(call, "ticket") != NULL) {
         web_fail(call, ERR_DENIED, "a ticket cannot be exchanged for another one");
@@ -175,21 +175,17 @@ static void issue(struct web_call *call)
     if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(self->loop, &self->timer, VALID_MS);
     }
-    buf_release(&token);
-    buf_release(&ticket);
-    buf_release(&out);
 }
 
 /* Use up a ticket of this node, and append its token. Returns false if it is not valid. */
 static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
 {
     uint8_t key[RANDOM_SIZE];
-    struct buf name = {0};
+    LOCAL_BUF(name);
     int dir_fd = fs_open_dir(buf_text(&self->dir));
     bool is_valid = dir_fd >= 0 && link_read(dir_fd, link_name(ticket, &name), key) &&
                     unlinkat(dir_fd, buf_text(&name), 0) == 0;
     fs_close(dir_fd);
-    buf_release(&name);
     if (!is_valid) {
         return false;
     }
@@ -209,7 +205,7 @@ void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message
     struct buf token = {0};
     struct buf meta = {0};
     /* Replies fail only if the other frontd is gone. */
-    if (use_up(frontd->tickets, pb_find_bytes(message->meta, TICKET_USE__TICKET), &token)) {
+    if (use_up(frontd->tickets, ticket_use_view(message->meta).ticket, &token)) {
         pb_append_bytes(&meta, TICKET_USE__TOKEN, buf_span(&token));
         struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
         (void) bus_reply(frontd->bus, message->ticket, &out);
@@ -245,7 +241,7 @@ static void ask_done(struct request *request, enum bus_outcome outcome,
     call->events = NULL;
     call->ud = NULL;
     if (outcome == BUS_OK) {
-        conclude(call, reply->status == 0, pb_find_bytes(reply->meta, TICKET_USE__TOKEN));
+        conclude(call, reply->status == 0, ticket_use_view(reply->meta).token);
     } else {
         web_fail(call, ERR_NO_QUORUM, "the node that gave the ticket does not answer: get another");
     }

@@ -11,6 +11,7 @@
 #include "common/base/text.h"
 #include "common/show/record_json.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 
@@ -33,32 +34,30 @@ static struct span param(const struct web_call *call, const char *name)
 /* Send a frame that is `body`, then the request's body as an EsMessage. Releases `body`. */
 static void ask_with_message(struct web_call *call, uint32_t type, struct buf *body)
 {
-    struct buf headers = {0};
+    LOCAL_BUF(headers);
     struct span key = {0};
     if (api_key_and_headers(call, &key, &headers)) {
         es_append(body, param(call, "topic"), call->body, key, buf_span(&headers),
                   (struct span){0});
         (void) web_ask(call, 0, type, buf_span(body));
     }
-    buf_release(&headers);
     buf_release(body);
 }
 
 /* Append a message as `adminctl es sub -o json` writes it. A reply has no topic. */
 static void append_message(struct buf *out, struct span message, bool is_reply)
 {
-    struct span reply_to = pb_find_bytes(message, ES_MESSAGE__REPLY_TO);
+    struct span reply_to = es_message_view(message).reply_to;
     buf_append_byte(out, '{');
     if (!is_reply) {
-        record_json_field(out, "topic", pb_find_bytes(message, ES_MESSAGE__TOPIC));
+        record_json_field(out, "topic", es_message_view(message).topic);
         buf_append_text(out, ", ");
     }
     if (reply_to.size != 0) {
         record_json_field(out, "reply_to", reply_to);
         buf_append_text(out, ", ");
     }
-    record_json_end(out, pb_find_bytes(message, ES_MESSAGE__KEY), message,
-                    pb_find_bytes(message, ES_MESSAGE__PAYLOAD));
+    record_json_end(out, es_message_view(message).key, message, es_message_view(message).payload);
 }
 
 /* --- publishing --- */
@@ -190,17 +189,17 @@ static void publish(struct web_call *call)
 
 static void append_event(struct buf *out, struct span event)
 {
-    uint64_t type = pb_find_varint(event, GROUP_EVENT__TYPE);
+    uint64_t type = group_event_view(event).type;
     if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED) {
         buf_printf(out, "event: dropped\ndata: {\"count\":%" PRIu64 ",\"first_topic\":",
-                   pb_find_varint(event, GROUP_EVENT__COUNT));
-        json_string(out, pb_find_bytes(event, GROUP_EVENT__FIRST_TOPIC));
+                   group_event_view(event).count);
+        json_string(out, group_event_view(event).first_topic);
         buf_append_text(out, ",\"last_topic\":");
-        json_string(out, pb_find_bytes(event, GROUP_EVENT__LAST_TOPIC));
+        json_string(out, group_event_view(event).last_topic);
         buf_append_text(out, "}\n\n");
     } else if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED) {
         buf_append_text(out, "event: missed\ndata: {\"detail\":");
-        json_string(out, pb_find_bytes(event, GROUP_EVENT__DETAIL));
+        json_string(out, group_event_view(event).detail);
         buf_append_text(out, "}\n\n");
     }
 }
@@ -210,9 +209,9 @@ static void subscription_answer(struct web_call *call, const struct web_answer *
 {
     struct span rest = answer->body;
     struct span message;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if (answer->type == BODY(CANCEL)) {
-        web_fail(call, -(int) pb_find_varint(rest, CANCEL__CODE), "the subscription has ended");
+        web_fail(call, -(int) cancel_view(rest).code, "the subscription has ended");
     } else if (answer->type == BODY(GO_AWAY)) {
         web_fail(call, ERR_GOING_AWAY, NULL); /* unless the events have begun, and so ended */
     } else if (answer->type == BODY(ES_SUBSCRIBE_OK)) {
@@ -228,7 +227,6 @@ static void subscription_answer(struct web_call *call, const struct web_answer *
         buf_append_byte(&out, '\n');
     }
     web_write(call, buf_span(&out));
-    buf_release(&out);
 }
 
 static void subscribe(struct web_call *call)
@@ -257,11 +255,9 @@ static void subscribe(struct web_call *call)
         for (struct span rest = param(call, "topic"); rest.size != 0;) {
             pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS, str_take(&rest, ','));
         }
-        pb_append_bytes(&body, ES_SUBSCRIBE__GROUP, param(call, "group"));
-        pb_append_varint(&body, ES_SUBSCRIBE__POLICY, policy);
-        pb_append_varint(&body, ES_SUBSCRIBE__MAX_MESSAGES, messages_max);
-        pb_append_varint(&body, ES_SUBSCRIBE__STICKY_BY_KEY, is_sticky);
-        pb_append_bytes(&body, ES_SUBSCRIBE__CONSUMER, span_of("http"));
+        VIEW_WRITE(&body, es_subscribe, WITH(group, param(call, "group")),
+                   WITH(policy, (uint32_t) policy), WITH(max_messages, (uint32_t) messages_max),
+                   WITH(sticky_by_key, is_sticky), WITH(consumer, span_of("http")));
         (void) web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
         buf_release(&body);
     }
@@ -272,15 +268,14 @@ static void subscribe(struct web_call *call)
 static void request_answer(struct web_call *call, const struct web_answer *answer)
 {
     struct es_result result;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if (answer->type != BODY(RESULT) || es_result_read(answer->body, &result) != 0) {
         return;
     }
     struct span message = answer->batch.size != 0 ? answer->batch : result.message;
     int error = -(int) result.code;
     if (error == 0 && web_param(call, "replies") == NULL) {
-        web_respond(call, 200, "application/octet-stream",
-                    pb_find_bytes(message, ES_MESSAGE__PAYLOAD));
+        web_respond(call, 200, "application/octet-stream", es_message_view(message).payload);
     } else if (error == 0) {
         append_message(&out, message, true);
         web_begin(call, WEB_JSON_LINES);
@@ -294,7 +289,6 @@ static void request_answer(struct web_call *call, const struct web_answer *answe
     if (!result.more) {
         web_end(call);
     }
-    buf_release(&out);
 }
 
 static void request(struct web_call *call)
@@ -307,9 +301,8 @@ static void request(struct web_call *call)
         web_param_number(call, "replies", REPLIES_MAX, &replies)) {
         call->events = &events;
         call->ends_with_client = timeout_ms != 0; /* it may be long */
-        pb_append_bytes(&body, REQUEST__EXCHANGE, param(call, "exchange"));
-        pb_append_varint(&body, REQUEST__TIMEOUT_MS, timeout_ms);
-        pb_append_varint(&body, REQUEST__MAX_REPLIES, replies);
+        VIEW_WRITE(&body, request, WITH(exchange, param(call, "exchange")),
+                   WITH(timeout_ms, (uint32_t) timeout_ms), WITH(max_replies, (uint32_t) replies));
         ask_with_message(call, BODY(REQUEST), &body);
     }
 }

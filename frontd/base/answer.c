@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
 #include "common/wire/pb.h"
@@ -18,8 +19,7 @@ void answer_error_body(struct buf *out, int error, const char *detail)
     if (info == NULL || info->class_ == ERR_CLASS_LOCAL) {
         info = err_find(ERR_INTERNAL);
     }
-    pb_append_varint(out, ERROR__CODE, (uint64_t) info->number);
-    pb_append_bytes(out, ERROR__TEXT, span_of(info->meaning));
+    VIEW_WRITE(out, error, WITH(code, (uint32_t) info->number), WITH(text, span_of(info->meaning)));
     if (detail != NULL) {
         pb_append_bytes(out, ERROR__DETAIL, span_of(detail));
     }
@@ -41,15 +41,15 @@ static unsigned retry_after_ms(int number)
 
 void answer_complete_error(struct buf *out, struct span error)
 {
-    const struct err_info *info = err_find((int) pb_find_varint(error, ERROR__CODE));
+    const struct err_info *info = err_find((int) error_view(error).code);
     buf_append(out, error);
     if (info == NULL || info->class_ != ERR_CLASS_RETRY) {
         return;
     }
-    if (pb_find_bytes(error, ERROR__DETAIL).size == 0) {
+    if (error_view(error).detail.size == 0) {
         pb_append_bytes(out, ERROR__DETAIL, span_of(info->meaning));
     }
-    if (pb_find_varint(error, ERROR__RETRY_AFTER_MS) == 0) {
+    if (error_view(error).retry_after_ms == 0) {
         pb_append_varint(out, ERROR__RETRY_AFTER_MS, retry_after_ms(info->number));
     }
 }
@@ -57,13 +57,11 @@ void answer_complete_error(struct buf *out, struct span error)
 void answer_error_frame(struct buf *out, uint32_t channel, uint64_t corr, int error,
                         const char *detail)
 {
-    struct buf body = {0};
-    struct buf complete = {0};
+    LOCAL_BUF(body);
+    LOCAL_BUF(complete);
     answer_error_body(&body, error, detail);
     answer_complete_error(&complete, buf_span(&body));
     frame_append(out, channel, corr, RAILGUN__FRAME__BODY_ERROR, buf_span(&complete));
-    buf_release(&body);
-    buf_release(&complete);
 }
 
 void answer_append_without(struct buf *out, struct span message, uint64_t without)

@@ -14,8 +14,10 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/search.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -253,9 +255,9 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         PB_TO(CATALOG_STREAM__VERSION, &view.version), PB_TO(CATALOG_STREAM__SPEC, &view.spec),
         PB_TO(CATALOG_STREAM__CREATED_US, &view.created_us),
         PB_TO(CATALOG_STREAM__DELETED_US, &view.deleted_us));
-    struct span repair = pb_find_bytes(message, CATALOG_STREAM__REPAIR);
+    struct span repair = catalog_stream_view(message).repair;
     if (repair.size != 0) { /* offsets are used again: for clients, it is another stream */
-        id = pb_find_bytes(repair, CATALOG_REPAIR__SENDER_ID);
+        id = catalog_repair_view(repair).sender_id;
     }
     if (result != 0 || (id.data != NULL && uuid_from_bytes(id, &view.id) != 0) ||
         view.name.size == 0 || view.log_group == 0) {
@@ -263,8 +265,7 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
     }
     /* The founders are the first replicas. If more were added later, `report` is set. */
     view.is_replicated = report != 0 || (founder.size != 0 && has_two_founders(message));
-    view.home = founder.size != 0 ? (uint32_t) pb_find_varint(founder, CATALOG_REPLICA__NODE)
-                                  : CLUSTER_FOUNDER;
+    view.home = founder.size != 0 ? catalog_replica_view(founder).node : CLUSTER_FOUNDER;
     *ret_view = view;
     return 0;
 }
@@ -363,7 +364,7 @@ static int catalog_put_group(struct catalog *self, struct span message)
     }
     (void) hash_put(stream->groups, group->view.name, group);     /* the key was not in the table */
     (void) hash64_put(self->groups, group->view.group_id, group); /* the key was not in the table */
-    if (pb_find_bytes(view.spec, GROUP_SPEC__PUSH).size != 0 ||
+    if (group_spec_view(view.spec).push.size != 0 ||
         memmem(message.data, message.size, "deliver_subject", strlen("deliver_subject")) != NULL) {
         (void) hash64_put(self->pushes, view.group_id, group);
     }
@@ -631,16 +632,16 @@ const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self
 
 uint64_t catalog_undelete_until_us(const struct catalog_stream *stream)
 {
-    uint64_t grace_ms = pb_find_varint(stream->spec, STREAM_SPEC__DELETE_GRACE_MS);
+    uint64_t grace_ms = stream_spec_view(stream->spec).delete_grace_ms;
     /* cannot overflow: raftd limits the grace period */
     return stream->deleted_us + grace_ms * 1000;
 }
 
 bool catalog_stream_has_dedup(const struct catalog_stream *stream)
 {
-    struct span dedup = pb_find_bytes(stream->spec, STREAM_SPEC__DEDUP);
+    struct span dedup = stream_spec_view(stream->spec).dedup;
     return dedup.data != NULL &&
-           pb_find_varint(dedup, DEDUP_SPEC__MODE) != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
+           dedup_spec_view(dedup).mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
 }
 
 size_t catalog_exchange_count(const struct catalog *self)

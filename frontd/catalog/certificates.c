@@ -16,6 +16,7 @@
 #include "common/tls/company.h"
 #include "common/tls/tls.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -58,12 +59,11 @@ static uint64_t wall_us(void)
 static void own_announce(const struct certificates *self)
 {
     const struct settings *settings = self->frontd->settings;
-    struct buf names = {0};
+    LOCAL_BUF(names);
     struct stat key;
     company_names(self->company, &names);
     log_info("the certificate is in use", "tls.certificate=%s names=\"%s\"",
              settings->tls_certificate, buf_text(&names));
-    buf_release(&names);
     if (stat(settings->tls_key, &key) == 0 && (key.st_mode & S_IROTH) != 0) {
         log_warn("everybody on this machine can read the key", "tls.key=%s remedy=\"chmod o-r\"",
                  settings->tls_key);
@@ -130,7 +130,7 @@ static int present(struct certificates *self, struct span answer)
 /* Store the certificates for the next process, which may start while raftd is away. */
 static void keep(const struct certificates *self, struct span answer)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     struct buf content = {0};
     buf_append(&content, answer);
     int result = tls_server_write_key(self->tls, &key);
@@ -145,20 +145,17 @@ static void keep(const struct certificates *self, struct span answer)
                  self->frontd->settings->daemon.run_dir, self->file, err_name(result));
     }
     buf_erase(&content);
-    buf_release(&key);
 }
 
 /* Use the certificates that the last process stored, until there are new ones. */
 static void take_kept(struct certificates *self)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     if (fs_load(self->frontd->settings->daemon.run_dir, self->file, FILE_BYTES_MAX, &content) ==
             0 &&
-        tls_server_take_key(self->tls,
-                            pb_find_bytes(buf_span(&content), CATALOG_SIGN_OK__SECRET)) == 0) {
+        tls_server_take_key(self->tls, catalog_sign_ok_view(buf_span(&content)).secret) == 0) {
         (void) present(self, buf_span(&content)); /* if this fails, raftd soon sends new ones */
     }
-    buf_release(&content);
 }
 
 static void on_signed(struct request *request, enum bus_outcome outcome,
@@ -199,7 +196,7 @@ const char *certificates_pin(const struct certificates *self)
 
 static void warn_of_names(struct span request)
 {
-    struct buf left_out = {0};
+    LOCAL_BUF(left_out);
     struct span name;
     for (size_t i = 0; pb_next_bytes(&request, CATALOG_SIGN__NAMES, &name); i++) {
         if (i >= NAMES_MAX) {
@@ -212,15 +209,14 @@ static void warn_of_names(struct span request)
                  "left_out=\"%s\" remedy=\"shorten tls.names, or set tls.certificate\"",
                  buf_text(&left_out));
     }
-    buf_release(&left_out);
 }
 
 void certificates_renew(struct certificates *self)
 {
     struct frontd *frontd = self->frontd;
     char host[HOST_SIZE] = "";
-    struct buf key = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(key);
+    LOCAL_BUF(meta);
     if (self->is_asking) {
         self->is_outdated = true;
         return;
@@ -264,8 +260,6 @@ void certificates_renew(struct certificates *self)
     request->is_session_bound = true;
     self->is_asking = true;
     to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN, buf_span(&meta));
-    buf_release(&key);
-    buf_release(&meta);
 }
 
 /* Renew the certificates after a third of their life. Clients compare them with the wall clock,

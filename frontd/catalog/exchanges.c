@@ -69,10 +69,9 @@ static void exchange_key(struct buf *out, struct span namespace_, struct span na
 static struct exchange_entry *exchange_entry_find(const struct catalog_exchanges *self,
                                                   struct span namespace_, struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     exchange_key(&key, namespace_, name);
     struct exchange_entry *entry = (struct exchange_entry *) hash_get(self->by_key, buf_span(&key));
-    buf_release(&key);
     return entry;
 }
 

@@ -32,7 +32,7 @@ static void file_write(const struct frontd *frontd, struct span table)
 {
     const char *dir = frontd->settings->daemon.run_dir;
     bool is_level_3 = catalog_mode(frontd->catalog)->level > CLUSTER_LEVEL_OLDEST;
-    struct buf content = {0};
+    LOCAL_BUF(content);
     char name[NAME_SIZE];
     int dir_fd = fs_open_dir(dir);
     int result = dir_fd < 0 ? dir_fd : 0;
@@ -53,7 +53,6 @@ static void file_write(const struct frontd *frontd, struct span table)
                  dir, name, err_name(result));
     }
     fs_close(dir_fd);
-    buf_release(&content);
 }
 
 void kept_users_write(const struct frontd *frontd)
@@ -75,7 +74,7 @@ static bool has_mark(const struct buf *content, size_t index)
  * not count as complete. */
 static int table_use(const struct frontd *frontd, struct span table, bool is_level_3)
 {
-    struct buf changes = {0};
+    LOCAL_BUF(changes);
     pb_append_varint(&changes, CATALOG_CHANGES__MORE, 1);
     pb_append_bytes(&changes, CATALOG_CHANGES__USERS, table);
     int result = catalog_apply(frontd->catalog, buf_span(&changes));
@@ -86,7 +85,6 @@ static int table_use(const struct frontd *frontd, struct span table, bool is_lev
     if (result == 0) {
         freshness_apply(frontd->freshness, buf_span(&changes));
     }
-    buf_release(&changes);
     return result;
 }
 
@@ -114,7 +112,7 @@ static const char *file_read(int dir_fd, const char *name, struct buf *content,
 void kept_users_take(const struct frontd *frontd)
 {
     const char *dir = frontd->settings->daemon.run_dir;
-    struct buf content = {0};
+    LOCAL_BUF(content);
     struct span table = {0};
     char name[NAME_SIZE];
     int dir_fd = fs_open_dir(dir);
@@ -133,5 +131,4 @@ void kept_users_take(const struct frontd *frontd)
         }
     }
     fs_close(dir_fd);
-    buf_release(&content);
 }

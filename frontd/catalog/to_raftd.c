@@ -11,7 +11,9 @@
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -225,8 +227,7 @@ static void refresh_answered(struct request *request, enum bus_outcome outcome,
         return;
     }
     request->resume = refresh_end;
-    to_raftd_when(request->frontd->raftd, request,
-                  pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION));
+    to_raftd_when(request->frontd->raftd, request, catalog_watch_ok_view(reply->meta).revision);
 }
 
 static void refresh_ask(struct to_raftd *self)
@@ -286,7 +287,7 @@ static void level_answered(struct request *request, enum bus_outcome outcome,
     }
     self->level_error = error == 0 || error == ERR_UNSUPPORTED ? ERR_UNSUPPORTED : ERR_NO_QUORUM;
     request->resume = level_end;
-    to_raftd_when(self, request, error == 0 ? pb_find_varint(reply->meta, ENSURE_OK__REVISION) : 0);
+    to_raftd_when(self, request, error == 0 ? ensure_ok_view(reply->meta).revision : 0);
 }
 
 int to_raftd_raise_level(struct to_raftd *self)
@@ -298,20 +299,16 @@ int to_raftd_raise_level(struct to_raftd *self)
         return ERR_AGAIN;
     }
     struct request *request = request_take(self->frontd->requests);
-    struct buf meta = {0}; /* an Ensure that changes nothing */
-    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, span_of("default"));
-    size_t ensure = pb_begin(&meta, CATALOG_ENSURE__ENSURE);
-    pb_append_varint(&meta, ENSURE__KIND, RAILGUN__KIND__KIND_EXCHANGE);
-    pb_append_bytes(&meta, ENSURE__NAME, span_of("level"));
-    pb_append_varint(&meta, ENSURE__VERSION, 1);
-    pb_append_varint(&meta, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CHECK);
-    pb_end(&meta, ensure);
-    pb_append_varint(&meta, CATALOG_ENSURE__FOR_TRANSACTIONS, 1);
+    LOCAL_BUF(meta); /* an Ensure that changes nothing */
+    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, span_of("default")),
+               WITH_MESSAGE(ensure, ensure, WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                            WITH(name, span_of("level")), .version = 1,
+                            WITH(mode, RAILGUN__ENSURE__MODE__MODE_CHECK)),
+               .for_transactions = true);
     self->is_level_asked = true;
     request->frontd = self->frontd;
     request->done = level_answered;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
-    buf_release(&meta);
     return ERR_AGAIN;
 }
 
@@ -381,13 +378,12 @@ static void to_raftd_watch(struct to_raftd *self)
     if (self->is_watch_open || upstream_link(self->upstream) == NULL) {
         return;
     }
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, CATALOG_WATCH__AFTER_REVISION, catalog_revision(frontd->catalog));
     bool is_own = self->upstream == self->own; /* raftd takes the addresses for those of its node */
     if (is_own && listener_address(frontd->listener)[0] != '\0') {
-        pb_append_bytes(&meta, CATALOG_WATCH__CLIENT, span_of(listener_address(frontd->listener)));
-        pb_append_varint(&meta, CATALOG_WATCH__EVERYWHERE,
-                         listener_is_everywhere(frontd->listener));
+        VIEW_WRITE(&meta, catalog_watch, WITH(client, span_of(listener_address(frontd->listener))),
+                   WITH(everywhere, listener_is_everywhere(frontd->listener)));
     }
     buf_append(&meta, is_own ? buf_span(&frontd->gateways) : (struct span){0});
     if (!uuid_is_nil(&frontd->cluster)) {
@@ -400,7 +396,6 @@ static void to_raftd_watch(struct to_raftd *self)
     request->is_session_bound = true;
     self->is_watch_open = true;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH, buf_span(&meta));
-    buf_release(&meta);
 }
 
 bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link)

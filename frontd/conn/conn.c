@@ -246,11 +246,10 @@ void conn_fail(struct conn *self, int error, const char *detail)
         conn_finish(self);
         return;
     }
-    struct buf frame = {0};
+    LOCAL_BUF(frame);
     answer_error_frame(&frame, 0, 0, error, detail);
     /* if there is no memory, close without the Error frame */
     (void) outq_put(&self->out, buf_span(&frame));
-    buf_release(&frame);
     conn_finish(self);
 }
 
@@ -437,11 +436,10 @@ static void conn_ping_if_quiet(struct conn *self, uint64_t now_ms)
     if (self->protocol != NULL) {
         self->protocol->on_quiet(self->protocol_ud);
     } else {
-        struct buf frame = {0};
+        LOCAL_BUF(frame);
         frame_append(&frame, 0, 0, RAILGUN__FRAME__BODY_PING, (struct span){0});
         struct span part = buf_span(&frame);
         conn_send(self, &part, 1, NULL);
-        buf_release(&frame);
     }
     self->sent_ms = now_ms;
 }

@@ -137,7 +137,7 @@ static void listener_pause(struct listener *self, int system_errno)
 /* Close a connection beyond a limit. The client gets an Error if the socket takes it at once. */
 static void listener_refuse(const struct listener *self, int fd, int error)
 {
-    struct buf frame = {0};
+    LOCAL_BUF(frame);
     if (self->on_accepted != NULL) {
         answer_error_frame(&frame, 0, 0, error, "too many connections");
     } else if (self->gateway.refusal != NULL) {
@@ -145,7 +145,6 @@ static void listener_refuse(const struct listener *self, int fd, int error)
     }
     /* the connection is closed even if this fails */
     (void) send(fd, frame.data, frame.size, MSG_NOSIGNAL | MSG_DONTWAIT);
-    buf_release(&frame);
     (void) close(fd);
 }
 
@@ -446,7 +445,7 @@ int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepte
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char whole[PATH_MAX];
     const struct settings *settings = frontd->settings;
-    struct buf path = {0};
+    LOCAL_BUF(path);
     const void *generic = &address;
     self->frontd = frontd;
     self->on_accepted = on_accepted;
@@ -470,7 +469,6 @@ int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepte
                   err_name(result), err_reason(result));
         listener_close(&self);
     }
-    buf_release(&path);
     *ret_listener = self;
     return result;
 }

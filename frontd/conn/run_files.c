@@ -22,7 +22,7 @@ static bool file_names_port(const struct run_files *self, uint64_t instance, con
     const struct settings *settings = self->frontd->settings;
     char text[ADDRESS_TEXT_SIZE + 1];
     uint64_t port = 0;
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_printf(&path, "%s/frontd-%" PRIu64 ".%s%s", settings->daemon.run_dir, instance,
                self->prefix, kind);
     FILE *file = fopen(buf_text(&path), "re");
@@ -36,7 +36,6 @@ static bool file_names_port(const struct run_files *self, uint64_t instance, con
     if (file != NULL) {
         (void) fclose(file);
     }
-    buf_release(&path);
     return is_ours;
 }
 
@@ -61,8 +60,8 @@ static void run_file_path(const struct run_files *self, const char *kind, struct
 /* Write a file of one line in the run directory, atomically. */
 static int run_file_write(const struct run_files *self, const char *kind, const char *text)
 {
-    struct buf path = {0};
-    struct buf temporary = {0};
+    LOCAL_BUF(path);
+    LOCAL_BUF(temporary);
     ssize_t size = (ssize_t) strlen(text);
     int result = 0;
     run_file_path(self, kind, &path);
@@ -78,8 +77,6 @@ static int run_file_write(const struct run_files *self, const char *kind, const 
     if (result == 0 && rename(buf_text(&temporary), buf_text(&path)) < 0) {
         result = err_from_errno(errno);
     }
-    buf_release(&temporary);
-    buf_release(&path);
     return result;
 }
 
@@ -102,12 +99,11 @@ int run_files_write_port(const struct run_files *self, unsigned port)
 void run_files_remove(const struct run_files *self)
 {
     static const char *const kinds[] = {"port", "address"};
-    struct buf path = {0};
+    LOCAL_BUF(path);
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         buf_reset(&path);
         run_file_path(self, kinds[i], &path);
         /* if the old file cannot be removed, the next start replaces it */
         (void) unlink(buf_text(&path));
     }
-    buf_release(&path);
 }

@@ -12,10 +12,9 @@
 #include "common/base/str.h"
 #include "common/run/address.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/frame.h"
 #include "common/wire/message_json.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "frontd/dashboard/page.h"
 
@@ -89,7 +88,7 @@ static void ask_late(struct wheel_timer *timer, void *ud)
 /* Store events for the page. */
 static void keep_events(struct dashboard *self, struct span body)
 {
-    Railgun__Events *events = NULL;
+    LOCAL_MESSAGE(Railgun__Events, events);
     if (SCAN_UNPACK(body, railgun__events, &events) != 0) {
         return;
     }
@@ -98,22 +97,19 @@ static void keep_events(struct dashboard *self, struct span body)
         buf_reset(kept);
         message_json(kept, &events->events[i]->base);
     }
-    SCAN_FREE(&events);
 }
 
 static void ask_answer(struct ask *self, struct span body, const ProtobufCMessageDescriptor *type,
                        unsigned status)
 {
-    struct buf json = {0};
-    ProtobufCMessage *message = NULL;
+    LOCAL_BUF(json);
+    LOCAL_MESSAGE(ProtobufCMessage, message);
     if (scan_unpack(body, type, NULL, &message) != 0) {
         ask_fail(self);
         return;
     }
     message_json(&json, message);
-    scan_free(&message);
     ask_end(self, status, buf_span(&json));
-    buf_release(&json);
 }
 
 static const ProtobufCMessageDescriptor *answer_type(uint32_t field)
@@ -138,7 +134,7 @@ static const ProtobufCMessageDescriptor *answer_type(uint32_t field)
 
 static unsigned refusal_status(struct span error)
 {
-    int code = (int) pb_find_varint(error, ERROR__CODE);
+    int code = (int) error_view(error).code;
     const struct err_info *info = err_find(code);
     return code == -ERR_NOT_FOUND                             ? STATUS_NOT_FOUND
            : info != NULL && info->class_ == ERR_CLASS_REJECT ? STATUS_BAD_REQUEST
@@ -201,10 +197,9 @@ static void set_text(char **field, const char *text)
 static void put_frame(struct buf *out, uint32_t channel, uint32_t field,
                       const ProtobufCMessage *message)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     scan_pack(&body, message);
     frame_append(out, channel, CORR, field, buf_span(&body));
-    buf_release(&body);
 }
 
 /* The namespace that the page shows. */
@@ -245,7 +240,7 @@ static struct ask *ask(struct dashboard *self, struct http_request *request, uin
                        const ProtobufCMessage *message, uint32_t wanted)
 {
     Railgun__Hello hello = RAILGUN__HELLO__INIT;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     int fd = connect_inside(self);
     if (fd < 0) {
         if (request != NULL) {
@@ -274,7 +269,6 @@ static struct ask *ask(struct dashboard *self, struct http_request *request, uin
         ask_fail(added);
         added = NULL;
     }
-    buf_release(&out);
     return added;
 }
 
@@ -390,7 +384,7 @@ static void handle_events(void *ud, struct http_request *request)
     struct dashboard *self = ud;
     Railgun__Watch watch = RAILGUN__WATCH__INIT;
     Railgun__Ping ping = RAILGUN__PING__INIT;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     choose_watched(self, namespace_of(request));
     if (self->watcher == NULL) {
         self->watcher =
@@ -409,7 +403,6 @@ static void handle_events(void *ud, struct http_request *request)
     }
     buf_append_text(&out, "]}");
     http_answer(request, STATUS_OK, type_json, buf_span(&out));
-    buf_release(&out);
 }
 
 /* --- what can be changed: nothing that removes data --- */

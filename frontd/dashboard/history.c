@@ -8,7 +8,9 @@
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/message_json.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -69,7 +71,7 @@ static bool is_graphed(const struct pb_field *field)
     if (field->number != DAEMON_INFO__COUNTERS && field->number != DAEMON_INFO__HISTOGRAMS) {
         return field->number == DAEMON_INFO__DAEMON;
     }
-    struct span name = pb_find_bytes(field->bytes, COUNTER__NAME);
+    struct span name = counter_view(field->bytes).name;
     const char *at = memmem(graphed, sizeof(graphed), name.data, name.size);
     return at != NULL && at != graphed && at[-1] == ' ' && at[name.size] == ' ';
 }
@@ -137,10 +139,9 @@ static struct request *part_new(struct frontd *frontd, struct sample *sample, ui
 
 static void put_question(struct buf *out, uint64_t log_group, uint64_t group_id)
 {
-    size_t item = pb_begin(out, LOG_COUNTS__ITEMS);
-    pb_append_varint(out, LOG_COUNT__LOG_GROUP, log_group);
-    pb_append_varint(out, LOG_COUNT__GROUP_ID, group_id);
-    pb_end(out, item);
+    VIEW_WRITE(
+        out, log_counts,
+        WITH_MESSAGE(items, log_count, WITH(log_group, log_group), WITH(group_id, group_id)));
 }
 
 /* Streams leave at least half of the room to groups. */
@@ -185,7 +186,7 @@ static void ask_frontds(struct frontd *frontd, struct sample *sample)
 static void sample_take(struct sample *self, struct frontd *frontd)
 {
     struct upstream *logd = NULL;
-    struct buf questions = {0};
+    LOCAL_BUF(questions);
     size_t nodes = 0;
     for (size_t at = 0; to_logd_next(frontd->logd, &at) != NULL;) {
         nodes++;
@@ -211,7 +212,6 @@ static void sample_take(struct sample *self, struct frontd *frontd)
     if (nodes <= NODES_MAX) {
         ask_frontds(frontd, self);
     }
-    buf_release(&questions);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -278,9 +278,9 @@ static void respond(struct web_call *call, const ProtobufCMessageDescriptor *typ
                     struct span wanted)
 {
     const struct history *self = call->part;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     const char *before = "";
-    struct buf out = {0};
+    LOCAL_BUF(out);
     buf_append_text(&out, "{\"samples\": [");
     for (uint64_t i = 0; i < SAMPLES; i++) {
         const struct sample *sample = &self->ring[(self->count + i) % SAMPLES];
@@ -299,8 +299,6 @@ static void respond(struct web_call *call, const ProtobufCMessageDescriptor *typ
     }
     buf_append_text(&out, "]}\n");
     web_respond(call, 200, WEB_JSON, buf_span(&out));
-    buf_release(&out);
-    buf_release(&body);
 }
 
 static void deny(struct web_call *call, const char *reason)
@@ -334,11 +332,10 @@ static void get_of_stream_or_group(struct web_call *call)
     } else if (stream == NULL || (group_name != NULL && group == NULL)) {
         web_fail(call, ERR_NOT_FOUND, stream == NULL ? "no such stream" : "no such group");
     } else {
-        struct buf question = {0};
+        LOCAL_BUF(question);
         put_question(&question, stream->log_group, group != NULL ? group->group_id : 0);
         respond(call, &railgun__list_item__descriptor, put_item,
                 pb_find_bytes(buf_span(&question), LOG_COUNTS__ITEMS));
-        buf_release(&question);
     }
 }
 
@@ -346,11 +343,10 @@ static void get_of_stream_or_group(struct web_call *call)
 static void get_of_topics(struct web_call *call)
 {
     const char *exchange = web_param(call, "exchange");
-    struct buf name = {0};
+    LOCAL_BUF(name);
     buf_append(&name, call->session->namespace_);
     buf_printf(&name, "/%s", exchange != NULL ? exchange : "");
     respond(call, &railgun__exchange_info__descriptor, put_exchange, buf_span(&name));
-    buf_release(&name);
 }
 
 static void *history_open(struct frontd *frontd)

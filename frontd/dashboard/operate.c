@@ -9,6 +9,7 @@
 #include "common/base/uuid.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message_json.h"
 #include "common/wire/pb.h"
@@ -23,12 +24,11 @@ WEB_FILE(operate_json, "frontd/dashboard/operate.json");
 /* Append the answer as JSON. Returns false if it is malformed. */
 static bool append_json(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body)
 {
-    ProtobufCMessage *message = NULL;
+    LOCAL_MESSAGE(ProtobufCMessage, message);
     if (scan_unpack(body, type, NULL, &message) != 0) {
         return false;
     }
     message_json(out, message);
-    scan_free(&message);
     return true;
 }
 
@@ -49,14 +49,13 @@ static void on_answer(struct web_call *call, const struct web_answer *answer)
         type = protobuf_c_message_descriptor_get_field(type, only.number)->descriptor;
         body = only.bytes;
     }
-    struct buf json = {0};
+    LOCAL_BUF(json);
     if (append_json(&json, type, body)) {
         buf_append_byte(&json, '\n');
         web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
     } else {
         web_fail(call, ERR_INTERNAL, "a daemon has sent a malformed answer");
     }
-    buf_release(&json);
 }
 
 /* Releases `body`. */
@@ -269,10 +268,8 @@ static bool put_range(struct buf *body, struct span text)
         first == 0 || first > last) {
         return false;
     }
-    size_t range = pb_begin(body, DEAD_LETTERS__RANGES);
-    pb_append_varint(body, OFFSET_RANGE__FIRST, first);
-    pb_append_varint(body, OFFSET_RANGE__LAST, last);
-    pb_end(body, range);
+    VIEW_WRITE(body, dead_letters,
+               WITH_MESSAGE(ranges, offset_range, WITH(first, first), WITH(last, last)));
     return true;
 }
 
@@ -289,8 +286,7 @@ static void change_dead_letters(struct web_call *call, Railgun__DeadLetters__Op 
     if (!is_valid) {
         web_fail(call, ERR_BAD_REQUEST, "offsets: must be all, or a list such as 7,10-12");
     }
-    pb_append_varint(&body, DEAD_LETTERS__OP, op);
-    pb_append_varint(&body, DEAD_LETTERS__ALL, is_all);
+    VIEW_WRITE(&body, dead_letters, WITH(op, op), WITH(all, is_all));
     ask_group(call, BODY(DEAD_LETTERS), &body);
 }
 
@@ -308,8 +304,8 @@ static void post_drop(struct web_call *call)
 
 static void on_events(struct web_call *call, const struct web_answer *answer)
 {
-    struct buf json = {0};
-    struct buf out = {0};
+    LOCAL_BUF(json);
+    LOCAL_BUF(out);
     struct span event;
     if (answer->type == BODY(WATCH_OK)) {
         web_begin(call, WEB_EVENTS);
@@ -326,19 +322,16 @@ static void on_events(struct web_call *call, const struct web_answer *answer)
         }
         web_write(call, buf_span(&out));
     }
-    buf_release(&json);
-    buf_release(&out);
 }
 
 static void get_events(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = on_events};
-    struct buf body = {0};
+    LOCAL_BUF(body);
     call->events = &events;
     put_text(&body, WATCH__STREAM, call, "stream");
     put_text(&body, WATCH__GROUP, call, "group");
     (void) web_ask(call, CHANNEL, BODY(WATCH), buf_span(&body)); /* it is the only request */
-    buf_release(&body);
 }
 
 #define GROUP "/v1/streams/{stream}/groups/{group}"

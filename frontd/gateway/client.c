@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -105,8 +106,7 @@ static void answer(struct session *session, uint32_t channel, uint64_t corr, uin
         self->is_logged_in = true;
         self->events->on_login(self, 0, (struct span){0});
     } else {
-        self->events->on_login(self, -(int) pb_find_varint(body, ERROR__CODE),
-                               pb_find_bytes(body, ERROR__DETAIL));
+        self->events->on_login(self, -(int) error_view(body).code, error_view(body).detail);
     }
 }
 

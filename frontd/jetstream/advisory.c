@@ -40,9 +40,9 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
 {
     const struct span none = {0};
     struct jet *jet = member->jet;
-    struct buf subject = {0};
-    struct buf text = {0};
-    struct buf body = {0};
+    LOCAL_BUF(subject);
+    LOCAL_BUF(text);
+    LOCAL_BUF(body);
     buf_printf(&subject, "$JS.EVENT.ADVISORY.CONSUMER.%s.%s",
                advisory->is_terminated ? "MSG_TERMINATED" : "MAX_DELIVERIES",
                buf_text(&member->key));
@@ -58,7 +58,4 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     }
     es_append(&body, buf_span(&subject), buf_span(&text), none, none, none);
     jet_tell(jet, 0, SESSION_CORR_OWN | ++jet->last_corr, BODY(ES_PUBLISH), buf_span(&body));
-    buf_release(&subject);
-    buf_release(&text);
-    buf_release(&body);
 }

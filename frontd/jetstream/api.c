@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
@@ -15,7 +16,7 @@ enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
 bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
                       const char *names)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     bool is_valid = jet_object_read(request, json);
     if (!is_valid) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid JSON");
@@ -23,7 +24,6 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         is_valid = false;
     }
-    buf_release(&problem);
     return is_valid;
 }
 
@@ -61,7 +61,7 @@ void jet_info_done(struct jet_call *call)
 static bool stream_is_listed(const struct jet *jet, const struct catalog_stream *stream,
                              struct span matcher)
 {
-    struct span subjects = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS);
+    struct span subjects = stream_spec_view(stream->spec).subjects;
     bool matches = matcher.size == 0;
     while (!matches && subjects.size != 0) {
         matches = jet_matchers_overlap(str_take(&subjects, ' '), matcher);
@@ -100,8 +100,8 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
     uint64_t limit = has_infos ? LIST_PAGE : NAMES_PAGE;
     uint64_t total = 0;
     struct span name = {0};
-    struct buf names = {0};
-    struct buf shown = {0};
+    LOCAL_BUF(names);
+    LOCAL_BUF(shown);
     call->is_list = true;
     call->lists_groups = call->stream.size != 0;
     for (; (name = name_after(call, name, matcher)).size != 0; total++) {
@@ -123,15 +123,13 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
                "{\"total\":%" PRIu64 ",\"offset\":%" PRIu64 ",\"limit\":%" PRIu64 ",\"%s\":[%s",
                total, offset, limit, call->lists_groups ? "consumers" : "streams",
                buf_text(&names));
-    buf_release(&names);
-    buf_release(&shown);
     jet_info_done(call);
 }
 
 static void list(struct jet_call *call, struct span json, bool has_infos)
 {
     struct jet_object request;
-    struct buf matcher = {0};
+    LOCAL_BUF(matcher);
     if (jet_request_read(call, &request, json, "offset subject")) {
         struct span subject = jet_text(&request, "subject");
         if (subject.size != 0 && !jet_matcher_append(&matcher, subject)) {
@@ -141,7 +139,6 @@ static void list(struct jet_call *call, struct span json, bool has_infos)
         }
     }
     buf_release(&request.bytes);
-    buf_release(&matcher);
 }
 
 static void list_names(struct jet_call *call, struct span json)
@@ -165,7 +162,7 @@ static void account_listed(struct jet_call *call, const struct jet_answer *answe
     size_t groups = 0;
     const struct catalog_stream *stream = NULL;
     while (answer->error == 0 && pb_next_bytes(&rest, LIST_OK__ITEMS, &item)) {
-        bytes += pb_find_varint(item, LIST_ITEM__BYTES);
+        bytes += list_item_view(item).bytes;
     }
     for (struct span name = {0}; (name = name_after(call, name, (struct span){0})).size != 0;) {
         stream = jet_find_stream(call->jet, name);
@@ -186,8 +183,7 @@ static void account_info(struct jet_call *call, struct span json)
 {
     struct buf body = {0};
     (void) json;
-    pb_append_varint(&body, LIST__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_varint(&body, LIST__COUNTS, 1);
+    VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .counts = true);
     jet_ask(call, 0, BODY(LIST), &body, account_listed);
 }
 

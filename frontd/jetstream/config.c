@@ -13,6 +13,7 @@
 #include "common/base/topic.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -192,7 +193,7 @@ bool jet_matcher_append(struct buf *out, struct span subject)
 /* Append the matchers for a JSON array of subjects. */
 static bool matchers_append(struct buf *out, struct span array, char separator)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     bool is_valid = true;
     buf_append(&copy, array.size != 0 ? array : span_of("[]"));
     struct parser parser = {copy.data, copy.data + copy.size, NULL};
@@ -204,7 +205,6 @@ static bool matchers_append(struct buf *out, struct span array, char separator)
                    jet_matcher_append(out, span_make(text.data, text.size));
         (void) parser_take(&parser, ',');
     }
-    buf_release(&copy);
     return is_valid && parser.problem == NULL;
 }
 
@@ -359,7 +359,7 @@ static const struct setting group_settings[] = {
 /* Write an array or an object of texts again. */
 static bool texts_append(struct buf *out, struct span json, bool is_object)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     const char *brackets = is_object ? "{}" : "[]";
     buf_append(&copy, json);
     struct parser parser = {copy.data, copy.data + copy.size, NULL};
@@ -375,7 +375,6 @@ static bool texts_append(struct buf *out, struct span json, bool is_object)
         json_string(out, span_make(text.data, text.size));
     }
     buf_append_byte(out, (uint8_t) brackets[1]);
-    buf_release(&copy);
     return parser.problem == NULL && (!is_object || count % 2 == 0);
 }
 
@@ -444,7 +443,7 @@ static bool settings_append(struct buf *out, const struct setting *table, struct
                             struct buf *problem)
 {
     struct jet_object object;
-    struct buf names = {0};
+    LOCAL_BUF(names);
     bool is_valid = jet_object_read(&object, json) || refuse(problem, span_of("invalid JSON"), "");
     char separator = '{';
     for (const struct setting *setting = table; setting->name != NULL; setting++) {
@@ -468,7 +467,6 @@ static bool settings_append(struct buf *out, const struct setting *table, struct
     }
     buf_append_byte(out, '}');
     is_valid = is_valid && jet_object_has_only(&object, buf_text(&names), problem);
-    buf_release(&names);
     buf_release(&object.bytes);
     return is_valid;
 }
@@ -492,12 +490,11 @@ static void number_append(struct buf *out, const char *name, uint64_t number)
 static bool object_end(struct buf *out, const struct setting *table, struct buf *object,
                        struct buf *problem)
 {
-    struct buf ignored = {0};
+    LOCAL_BUF(ignored);
     buf_append_byte(object, '}');
     bool is_valid =
         settings_append(out, table, buf_span(object), problem != NULL ? problem : &ignored);
     buf_release(object);
-    buf_release(&ignored);
     return is_valid;
 }
 
@@ -509,23 +506,21 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     bool is_acked = !span_is(retention, "limits");
     uint64_t age_ms = jet_ms(config, "max_age");
     uint64_t window_ms = jet_ms(config, "duplicate_window");
-    pb_append_varint(spec, STREAM_SPEC__REPLICAS,
-                     min_u64(jet_number(config, "num_replicas"), UINT32_MAX));
-    pb_append_varint(spec, STREAM_SPEC__MAX_AGE_MS, age_ms);
-    pb_append_varint(spec, STREAM_SPEC__MAX_BYTES, jet_number(config, "max_bytes"));
-    pb_append_varint(spec, STREAM_SPEC__MAX_RECORDS, jet_number(config, "max_msgs"));
-    pb_append_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES, jet_number(config, "max_msg_size"));
-    pb_append_bytes(spec, STREAM_SPEC__DESCRIPTION, jet_text(config, "description"));
-    pb_append_varint(spec, STREAM_SPEC__RETENTION,
-                     span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked);
-    if (old.size == 0 || is_acked != (pb_find_varint(old, STREAM_SPEC__RETENTION) != 0)) {
+    VIEW_WRITE(spec, stream_spec,
+               WITH(replicas, (uint32_t) min_u64(jet_number(config, "num_replicas"), UINT32_MAX)),
+               WITH(max_age_ms, age_ms), WITH(max_bytes, jet_number(config, "max_bytes")),
+               WITH(max_records, jet_number(config, "max_msgs")),
+               WITH(record_max_bytes, jet_number(config, "max_msg_size")),
+               WITH(description, jet_text(config, "description")),
+               WITH(retention, span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked));
+    if (old.size == 0 || is_acked != (stream_spec_view(old).retention != 0)) {
         pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
     }
     if (old.size != 0 && window_ms == 0) {
         return;
     }
     size_t dedup = pb_begin(spec, STREAM_SPEC__DEDUP);
-    uint64_t mode = pb_find_varint(pb_find_bytes(old, STREAM_SPEC__DEDUP), DEDUP_SPEC__MODE);
+    uint64_t mode = dedup_spec_view(stream_spec_view(old).dedup).mode;
     pb_append_varint(spec, DEDUP_SPEC__MODE,
                      max_u64(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL));
     if (window_ms == 0) {
@@ -546,7 +541,7 @@ static const char *retention_name(uint64_t retention)
  * a work queue refuses. */
 static bool may_have_retention(struct span wanted, struct span old)
 {
-    uint64_t was = pb_find_varint(old, STREAM_SPEC__RETENTION);
+    uint64_t was = stream_spec_view(old).retention;
     return span_is(wanted, retention_name(was)) ||
            (was == RETENTION(INTEREST) && span_is(wanted, "limits"));
 }
@@ -556,8 +551,8 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
 {
     struct jet_object config;
     struct buf given = {0};
-    struct buf label = {0};
-    struct buf subjects = {0};
+    LOCAL_BUF(label);
+    LOCAL_BUF(subjects);
     (void) jet_object_read(&config, json);
     struct span list = jet_json(&config, "subjects");
     bool has_subjects = is_absent(list) || matchers_append(&subjects, list, ' ');
@@ -583,38 +578,34 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     }
     labels_append(spec, STREAM_SPEC__LABELS, buf_span(&label), old);
     buf_release(&config.bytes);
-    buf_release(&label);
-    buf_release(&subjects);
     return is_valid;
 }
 
 void jet_stream_config(struct buf *out, struct span name, struct span spec)
 {
-    struct span label = jet_label(pb_find_bytes(spec, STREAM_SPEC__LABELS), JET_LABEL_CONFIG);
-    struct span dedup = pb_find_bytes(spec, STREAM_SPEC__DEDUP);
-    struct span subjects = pb_find_bytes(spec, STREAM_SPEC__SUBJECTS);
+    struct span label = jet_label(stream_spec_view(spec).labels, JET_LABEL_CONFIG);
+    struct span dedup = stream_spec_view(spec).dedup;
+    struct span subjects = stream_spec_view(spec).subjects;
     struct jet_object stored;
     struct buf all = {0};
     struct buf stored_subjects = {0};
     object_begin(&all, jet_object_read(&stored, label) ? label : span_of(""), name);
     buf_append_text(&all, ",\"description\":");
-    json_string(&all, pb_find_bytes(spec, STREAM_SPEC__DESCRIPTION));
+    json_string(&all, stream_spec_view(spec).description);
     if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
         !span_equal(buf_span(&stored_subjects), subjects)) {
         subjects_append(&all, "subjects", subjects, ' ');
     }
     buf_release(&stored_subjects);
-    buf_printf(&all, ",\"retention\":\"%s\"",
-               retention_name(pb_find_varint(spec, STREAM_SPEC__RETENTION)));
-    number_append(&all, "num_replicas", pb_find_varint(spec, STREAM_SPEC__REPLICAS));
-    number_append(&all, "max_msgs", pb_find_varint(spec, STREAM_SPEC__MAX_RECORDS));
-    number_append(&all, "max_bytes", pb_find_varint(spec, STREAM_SPEC__MAX_BYTES));
-    number_append(&all, "max_msg_size", pb_find_varint(spec, STREAM_SPEC__RECORD_MAX_BYTES));
-    number_append(&all, "max_age", pb_find_varint(spec, STREAM_SPEC__MAX_AGE_MS) * JET_NS_PER_MS);
-    number_append(&all, "duplicate_window",
-                  pb_find_varint(dedup, DEDUP_SPEC__MODE) != 0
-                      ? pb_find_varint(dedup, DEDUP_SPEC__WINDOW_MS) * JET_NS_PER_MS
-                      : 0);
+    buf_printf(&all, ",\"retention\":\"%s\"", retention_name(stream_spec_view(spec).retention));
+    number_append(&all, "num_replicas", stream_spec_view(spec).replicas);
+    number_append(&all, "max_msgs", stream_spec_view(spec).max_records);
+    number_append(&all, "max_bytes", stream_spec_view(spec).max_bytes);
+    number_append(&all, "max_msg_size", stream_spec_view(spec).record_max_bytes);
+    number_append(&all, "max_age", stream_spec_view(spec).max_age_ms * JET_NS_PER_MS);
+    number_append(
+        &all, "duplicate_window",
+        dedup_spec_view(dedup).mode != 0 ? dedup_spec_view(dedup).window_ms * JET_NS_PER_MS : 0);
     (void) object_end(out, stream_settings, &all, NULL);
     buf_release(&stored.bytes);
 }
@@ -639,15 +630,11 @@ static bool start_append(struct buf *spec, const struct jet_object *config)
     uint64_t us = jet_time_read(jet_text(config, "opt_start_time"));
     size_t start = pb_begin(spec, GROUP_SPEC__START);
     if (offset != 0) {
-        pb_append_varint(spec, START__AT, AT(OFFSET));
-        pb_append_varint(spec, START__OFFSET, offset);
-        pb_append_varint(spec, START__ALLOW_FUTURE, 1);
+        VIEW_WRITE(spec, start, WITH(at, AT(OFFSET)), WITH(offset, offset), .allow_future = true);
     } else if (us != 0) {
-        pb_append_varint(spec, START__AT, AT(TIMESTAMP));
-        pb_append_fixed64(spec, START__TS_US, us);
+        VIEW_WRITE(spec, start, WITH(at, AT(TIMESTAMP)), WITH(ts_us, us));
     } else if (span_is(policy, "last")) {
-        pb_append_varint(spec, START__AT, AT(LAST_N));
-        pb_append_varint(spec, START__OFFSET, 1);
+        VIEW_WRITE(spec, start, WITH(at, AT(LAST_N)), .offset = 1);
     } else {
         pb_append_varint(spec, START__AT, span_is(policy, "new") ? AT(LATEST) : AT(FIRST));
     }
@@ -662,7 +649,7 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
     static const char *const fixed[] = {"deliver_policy", "opt_start_seq", "opt_start_time",
                                         "ack_policy", "deliver_subject"};
     struct jet_object stored;
-    struct buf json = {0};
+    LOCAL_BUF(json);
     const char *changed = NULL;
     jet_group_config(&json, name, old);
     (void) jet_object_read(&stored, buf_span(&json));
@@ -672,7 +659,6 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
         bool may_move = strcmp(fixed[i], "deliver_subject") == 0 && was.size != 0 && is.size != 0;
         changed = span_equal(was, is) || may_move ? changed : fixed[i];
     }
-    buf_release(&json);
     buf_release(&stored.bytes);
     return changed;
 }
@@ -682,7 +668,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
 {
     struct jet_object config;
     struct buf given = {0};
-    struct buf label = {0};
+    LOCAL_BUF(label);
     struct buf filter = {0};
     (void) jet_object_read(&config, json);
     object_begin(&given, json, name);
@@ -695,7 +681,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     }
     buf_release(&config.bytes);
     if (old.size != 0) { /* only a pause request changes this */
-        jet_settings_read(&config, pb_find_bytes(old, GROUP_SPEC__LABELS));
+        jet_settings_read(&config, group_spec_view(old).labels);
         buf_append_text(&given, ",\"pause_until\":");
         json_string(&given, jet_text(&config, "pause_until"));
         buf_release(&config.bytes);
@@ -717,28 +703,27 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     bool has_acks = !span_is(jet_text(&config, "ack_policy"), "none");
     uint64_t in_flight = has_acks ? jet_number(&config, "max_ack_pending") : 0;
     in_flight = in_flight != 0 ? min_u64(in_flight, IN_FLIGHT_MAX) : IN_FLIGHT_MAX;
-    pb_append_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT, in_flight);
-    pb_append_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT_MEMBER, in_flight);
-    pb_append_varint(spec, GROUP_SPEC__ACK_WAIT_MS, has_acks ? jet_ms(&config, "ack_wait") : 0);
-    pb_append_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS, jet_ms(&config, "inactive_threshold"));
-    pb_append_bytes(spec, GROUP_SPEC__DESCRIPTION, jet_text(&config, "description"));
-    pb_append_bytes(spec, GROUP_SPEC__FILTER, buf_span(&filter));
+    VIEW_WRITE(spec, group_spec, WITH(max_in_flight, (uint32_t) in_flight),
+               WITH(max_in_flight_member, (uint32_t) in_flight),
+               WITH(ack_wait_ms, has_acks ? jet_ms(&config, "ack_wait") : 0),
+               WITH(inactive_ttl_ms, jet_ms(&config, "inactive_threshold")));
+    VIEW_WRITE(spec, group_spec, WITH(description, jet_text(&config, "description")),
+               WITH(filter, buf_span(&filter)));
     labels_append(spec, GROUP_SPEC__LABELS, buf_span(&label), old);
     buf_release(&config.bytes);
-    buf_release(&label);
     buf_release(&filter);
     return is_valid;
 }
 
 void jet_group_config(struct buf *out, struct span name, struct span spec)
 {
-    struct span label = jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG);
-    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
-    uint64_t in_flight = pb_find_varint(spec, GROUP_SPEC__MAX_IN_FLIGHT);
-    uint64_t wait_ms = pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS);
+    struct span label = jet_label(group_spec_view(spec).labels, JET_LABEL_CONFIG);
+    struct span filter = group_spec_view(spec).filter;
+    uint64_t in_flight = group_spec_view(spec).max_in_flight;
+    uint64_t wait_ms = group_spec_view(spec).ack_wait_ms;
     struct jet_object stored;
     struct buf all = {0};
-    struct buf stored_filter = {0};
+    LOCAL_BUF(stored_filter);
     bool is_native = !jet_object_read(&stored, label) || label.size == 0;
     object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : label, name);
     if (is_native) {
@@ -746,7 +731,7 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         json_string(&all, name);
     }
     buf_append_text(&all, ",\"description\":");
-    json_string(&all, pb_find_bytes(spec, GROUP_SPEC__DESCRIPTION));
+    json_string(&all, group_spec_view(spec).description);
     if (wait_ms != 0) {
         number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
     }
@@ -754,41 +739,34 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         number_append(&all, "max_ack_pending", in_flight);
     }
     number_append(&all, "inactive_threshold",
-                  pb_find_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS) * JET_NS_PER_MS);
+                  group_spec_view(spec).inactive_ttl_ms * JET_NS_PER_MS);
     if (!filter_append(&stored_filter, &stored) || !span_equal(buf_span(&stored_filter), filter)) {
         buf_append_text(&all, ",\"filter_subject\":null");
         subjects_append(&all, "filter_subjects", filter, ',');
     }
     (void) object_end(out, group_settings, &all, NULL);
     buf_release(&stored.bytes);
-    buf_release(&stored_filter);
 }
 
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)
 {
     struct buf json = {0};
-    struct buf label = {0};
-    struct buf field = {0};
+    LOCAL_BUF(label);
+    LOCAL_BUF(field);
     jet_group_config(&json, name, old);
     json.size--; /* the closing brace */
     buf_append_text(&json, ",\"pause_until\":");
     json_string(&json, until);
     (void) object_end(&label, group_settings, &json, NULL);
     labels_append(&field, GROUP_SPEC__LABELS, buf_span(&label), old);
-    jet_spec_replace(spec, old, GROUP_SPEC__LABELS,
-                     pb_find_bytes(buf_span(&field), GROUP_SPEC__LABELS));
-    buf_release(&label);
-    buf_release(&field);
+    jet_spec_replace(spec, old, GROUP_SPEC__LABELS, group_spec_view(buf_span(&field)).labels);
 }
 
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)
 {
-    struct buf one = {0};
-    struct buf two = {0};
+    LOCAL_BUF(one);
+    LOCAL_BUF(two);
     show(&one, name, spec);
     show(&two, name, other);
-    bool is_equal = span_equal(buf_span(&one), buf_span(&two));
-    buf_release(&one);
-    buf_release(&two);
-    return is_equal;
+    return span_equal(buf_span(&one), buf_span(&two));
 }

@@ -9,6 +9,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
@@ -28,8 +29,8 @@ static const struct catalog_group *group_of(const struct jet_call *call)
 
 static uint64_t unacknowledged(struct span info)
 {
-    return pb_find_varint(info, GROUP_INFO__IN_FLIGHT) + pb_find_varint(info, GROUP_INFO__DELAYED) +
-           pb_find_varint(info, GROUP_INFO__REDELIVERY);
+    return group_info_view(info).in_flight + group_info_view(info).delayed +
+           group_info_view(info).redelivery;
 }
 
 /* Does a subscription get the messages of this push consumer? */
@@ -38,8 +39,8 @@ static bool is_bound(struct span info, const struct jet_member *member)
     struct span item;
     uint64_t count = 0;
     while (pb_next_bytes(&info, GROUP_INFO__MEMBERS, &item)) {
-        count += pb_find_varint(item, MEMBER_INFO__DRAINING) == 0 &&
-                 span_begins_with(pb_find_bytes(item, MEMBER_INFO__CONSUMER), span_of(JET_PUSHER));
+        count += !member_info_view(item).draining &&
+                 span_begins_with(member_info_view(item).consumer, span_of(JET_PUSHER));
     }
     if (member == NULL || member->deliver_subject.size == 0) {
         return count != 0;
@@ -52,16 +53,15 @@ static bool is_bound(struct span info, const struct jet_member *member)
 static struct span spec_of(struct jet_call *call)
 {
     const struct jet_member *member = member_of(call);
-    return member != NULL && member->is_in_memory
-               ? buf_span(&member->spec)
-               : pb_find_bytes(buf_span(&call->info), GROUP_INFO__SPEC);
+    return member != NULL && member->is_in_memory ? buf_span(&member->spec)
+                                                  : group_info_view(buf_span(&call->info)).spec;
 }
 
 /* Append members that tell of a pause, and a comma. */
 static void pause_append(struct buf *out, struct span spec, bool is_group_paused)
 {
     struct jet_object config;
-    jet_settings_read(&config, pb_find_bytes(spec, GROUP_SPEC__LABELS));
+    jet_settings_read(&config, group_spec_view(spec).labels);
     uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
     uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
     buf_printf(out, "\"paused\":%s,\"pause_remaining\":%" PRIu64 ",",
@@ -76,12 +76,12 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     const struct catalog_group *group = group_of(call);
     struct span info = buf_span(&call->info);
     struct buf *out = &call->data;
-    struct buf name = {0};
+    LOCAL_BUF(name);
     uint64_t open = unacknowledged(info);
     uint64_t sequence = member != NULL ? member->sequence : 0;
     jet_show_name(&name, buf_span(&call->group), true);
     buf_append_byte(out, '{');
-    pause_append(out, spec_of(call), pb_find_varint(info, GROUP_INFO__PAUSED) != 0);
+    pause_append(out, spec_of(call), group_info_view(info).paused);
     buf_append_text(out, "\"stream_name\":\"");
     jet_show_name(out, buf_span(&call->stream), false);
     buf_append_text(out, "\",\"name\":");
@@ -97,19 +97,18 @@ static void info_answer(struct jet_call *call, uint64_t pending)
                "},\"ack_floor\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
                "},\"num_ack_pending\":%" PRIu64 ",\"num_redelivered\":%" PRIu64
                ",\"num_waiting\":%" PRIu64 ",\"num_pending\":%" PRIu64 ",\"push_bound\":%s}",
-               sequence, max_u64(pb_find_varint(info, GROUP_INFO__NEXT_OFFSET), 1) - 1,
-               sequence - min_u64(open, sequence), pb_find_varint(info, GROUP_INFO__FLOOR), open,
-               min_u64(open, pb_find_varint(info, GROUP_INFO__REDELIVERED_TOTAL)),
+               sequence, max_u64(group_info_view(info).next_offset, 1) - 1,
+               sequence - min_u64(open, sequence), group_info_view(info).floor, open,
+               min_u64(open, group_info_view(info).redelivered_total),
                member != NULL && member->deliver_subject.size == 0 ? member->pull_count : 0,
                pending, is_bound(info, member) ? "true" : "false");
-    buf_release(&name);
     jet_info_done(call);
 }
 
 /* An upper bound of the messages that were not delivered yet. */
 static uint64_t remaining(struct span info)
 {
-    uint64_t lag = pb_find_varint(info, GROUP_INFO__LAG);
+    uint64_t lag = group_info_view(info).lag;
     return lag - min_u64(lag, unacknowledged(info));
 }
 
@@ -134,12 +133,12 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
         return;
     }
     buf_reset(&call->info);
-    buf_append(&call->info, pb_find_bytes(answer->body, DESCRIBE_OK__GROUP));
+    buf_append(&call->info, describe_ok_view(answer->body).group);
     struct span spec = spec_of(call);
-    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
-    uint64_t next = pb_find_varint(buf_span(&call->info), GROUP_INFO__NEXT_OFFSET);
+    struct span filter = group_spec_view(spec).filter;
+    uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
     uint64_t left = remaining(buf_span(&call->info));
-    (void) str_to_u64(jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_UNTIL), &until);
+    (void) str_to_u64(jet_label(group_spec_view(spec).labels, JET_LABEL_UNTIL), &until);
     if (left != 0 && (next < until || (filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
         call->scan.keeps_offsets = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
@@ -152,9 +151,8 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
 void jet_consumer_describe(struct jet_call *call, jet_done_fn *done)
 {
     struct buf body = {0};
-    pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&body, DESCRIBE__NAME, buf_span(&call->stream));
-    pb_append_bytes(&body, DESCRIBE__GROUP, buf_span(&call->group));
+    VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+               WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
     jet_ask(call, 0, BODY(DESCRIBE), &body, done);
 }
 
@@ -171,8 +169,7 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
     if (jet_has_failed(call, answer)) {
         return;
     }
-    if (pb_find_varint(answer->body, ENSURE_OK__RESULT) ==
-        RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+    if (ensure_ok_view(answer->body).result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the consumer has just been changed by somebody else");
     } else if (call->data.size != 0) { /* a pause */
         jet_info_done(call);
@@ -184,12 +181,10 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
 static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
     struct buf body = {0};
-    pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
-    pb_append_bytes(&body, ENSURE__GROUP, group->name);
-    pb_append_varint(&body, ENSURE__VERSION, group->version + 1);
-    pb_append_varint(&body, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY);
-    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 1);
+    VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+               WITH(name, buf_span(&call->stream)), WITH(group, group->name),
+               WITH(version, group->version + 1),
+               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .allow_data_loss = true);
     pb_append_bytes(&body, ENSURE__GROUP_SPEC, spec);
     jet_ask(call, 0, BODY(ENSURE), &body, updated);
 }
@@ -202,8 +197,7 @@ static void update_if_unbound(struct jet_call *call, const struct jet_answer *an
     if (jet_has_failed(call, answer)) {
         return;
     }
-    if (group == NULL ||
-        is_bound(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP), member_of(call))) {
+    if (group == NULL || is_bound(describe_ok_view(answer->body).group, member_of(call))) {
         jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
     } else {
         update(call, group, buf_span(&call->spec));
@@ -214,8 +208,8 @@ static void update_check(struct jet_call *call, const struct catalog_group *grou
 {
     struct jet_object wanted;
     struct jet_object stored;
-    jet_settings_read(&wanted, pb_find_bytes(spec, GROUP_SPEC__LABELS));
-    jet_settings_read(&stored, pb_find_bytes(group->spec, GROUP_SPEC__LABELS));
+    jet_settings_read(&wanted, group_spec_view(spec).labels);
+    jet_settings_read(&stored, group_spec_view(group->spec).labels);
     if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
         update(call, group, spec);
     } else {
@@ -242,9 +236,9 @@ static void create(struct jet_call *call, struct span json, struct span action, 
     struct jet_member *member = member_of(call);
     bool is_local = member != NULL && (member->is_in_memory || member->is_new);
     bool may_update = group != NULL && !span_is(action, "create");
-    struct buf name = {0};
-    struct buf spec = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(name);
+    LOCAL_BUF(spec);
+    LOCAL_BUF(problem);
     jet_show_name(&name, buf_span(&call->group), true);
     if (!jet_group_spec(&spec, buf_span(&name), json, may_update ? group->spec : span_of(""),
                         &problem)) {
@@ -273,9 +267,6 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         }
         jet_member_create(call, buf_span(&spec), is_in_memory);
     }
-    buf_release(&name);
-    buf_release(&spec);
-    buf_release(&problem);
 }
 
 static bool may_consume(const struct jet_call *call)
@@ -345,8 +336,8 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
 {
     const struct catalog_group *group = group_of(call);
     struct jet_object request;
-    struct buf name = {0};
-    struct buf spec = {0};
+    LOCAL_BUF(name);
+    LOCAL_BUF(spec);
     if (group == NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
         return;
@@ -364,8 +355,6 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         update(call, group, buf_span(&spec));
     }
     buf_release(&request.bytes);
-    buf_release(&name);
-    buf_release(&spec);
 }
 
 void jet_consumer_delete(struct jet_call *call, struct span json)
@@ -384,11 +373,9 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     if (group == NULL) {
         buf_append(&call->jet->lost, buf_span(&call->group));
     }
-    pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
-    pb_append_bytes(&body, DELETE__GROUP, buf_span(&call->group));
-    jet_settings_read(&config,
-                      pb_find_bytes(group != NULL ? group->spec : span_of(""), GROUP_SPEC__LABELS));
+    VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+               WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
+    jet_settings_read(&config, group_spec_view(group != NULL ? group->spec : span_of("")).labels);
     if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), &body, jet_deleted);
     } else {

@@ -7,6 +7,7 @@
 
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
@@ -24,7 +25,7 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
     struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
     bool is_inbox = topic_is_inbox(topic);
     bool is_ordered = is_inbox && self->has_flow_control && self->policy == ACK_NONE &&
-                      pb_find_varint(buf_span(&self->spec), GROUP_SPEC__INACTIVE_TTL_MS) != 0;
+                      group_spec_view(buf_span(&self->spec)).inactive_ttl_ms != 0;
     self->takes_turns = self->is_pushing && self->deliver_group.size == 0 && !is_ordered;
     self->copies =
         self->takes_turns &&
@@ -43,7 +44,7 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
 static void described(struct jet_call *call, const struct jet_answer *answer)
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
-    struct span rest = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    struct span rest = describe_ok_view(answer->body).group;
     struct span item;
     uint64_t oldest = UINT64_MAX;
     bool is_ours = answer->error == 0;
@@ -52,9 +53,9 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     }
     buf_printf(&call->data, COPIER "%" PRIx64, call->jet->id);
     while (answer->error == 0 && pb_next_bytes(&rest, GROUP_INFO__MEMBERS, &item)) {
-        struct span name = pb_find_bytes(item, MEMBER_INFO__CONSUMER);
-        uint64_t number = pb_find_varint(item, MEMBER_INFO__MEMBER);
-        if (number < oldest && pb_find_varint(item, MEMBER_INFO__DRAINING) == 0 &&
+        struct span name = member_info_view(item).consumer;
+        uint64_t number = member_info_view(item).member;
+        if (number < oldest && !member_info_view(item).draining &&
             span_begins_with(name, span_of(COPIER))) {
             oldest = number;
             is_ours = span_equal(name, buf_span(&call->data));
@@ -91,8 +92,8 @@ void jet_copies_flush(struct jet *jet)
 
 void jet_copies_add(struct jet_member *self, const struct nats_message *message)
 {
-    struct buf subjects = {0};
-    struct buf headers = {0};
+    LOCAL_BUF(subjects);
+    LOCAL_BUF(headers);
     struct span key;
     struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
     /* if a large one is refused, the others are not */
@@ -106,16 +107,14 @@ void jet_copies_add(struct jet_member *self, const struct nats_message *message)
     es_header_append(&headers, span_of(HEADER_HEADERS), message->headers);
     es_append(&self->jet->copies, topic, message->payload, key, buf_span(&headers),
               (struct span){0});
-    buf_release(&subjects);
-    buf_release(&headers);
 }
 
 /* Does this consumer deliver to the subject? A native publisher can send what looks like a copy. */
 static bool delivers_to(const struct jet *jet, struct span stream, struct span consumer,
                         struct span subject)
 {
-    struct buf stream_name = {0};
-    struct buf group_name = {0};
+    LOCAL_BUF(stream_name);
+    LOCAL_BUF(group_name);
     struct jet_object config;
     bool delivers = false;
     jet_stream_name(&stream_name, stream);
@@ -123,13 +122,11 @@ static bool delivers_to(const struct jet *jet, struct span stream, struct span c
     const struct catalog_group *group =
         jet_find_group(jet, buf_span(&stream_name), buf_span(&group_name));
     if (group != NULL) {
-        struct span labels = pb_find_bytes(group->spec, GROUP_SPEC__LABELS);
+        struct span labels = group_spec_view(group->spec).labels;
         (void) jet_object_read(&config, jet_label(labels, JET_LABEL_CONFIG)); /* else it is empty */
         delivers = span_equal(jet_text(&config, "deliver_subject"), subject);
         buf_release(&config.bytes);
     }
-    buf_release(&stream_name);
-    buf_release(&group_name);
     return delivers;
 }
 

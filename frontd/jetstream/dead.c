@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/spec_rights.h"
 
@@ -17,11 +18,10 @@ enum { NEWEST_COUNT = 1000 }; /* a search looks at these first */
 
 static const struct catalog_stream *dead_of(const struct jet *jet, struct span queue)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     buf_append(&name, queue);
     buf_append_text(&name, DEAD_SUFFIX);
     const struct catalog_stream *dead = jet_find_stream(jet, buf_span(&name));
-    buf_release(&name);
     return dead;
 }
 
@@ -44,10 +44,10 @@ void jet_dead_append(struct buf *spec, struct span queue)
 /* Has JetStream given this group its dead letters? */
 static bool uses_dead(struct span queue, struct span spec)
 {
-    struct span dlq = pb_find_bytes(spec, GROUP_SPEC__DLQ);
-    return spec_names_dead_of(pb_find_bytes(dlq, DLQ_SPEC__STREAM), queue) &&
-           pb_find_varint(dlq, DLQ_SPEC__MAX_FAILED) == 0 &&
-           jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG).size != 0;
+    struct span dlq = group_spec_view(spec).dlq;
+    return spec_names_dead_of(dlq_spec_view(dlq).stream, queue) &&
+           dlq_spec_view(dlq).max_failed == 0 &&
+           jet_label(group_spec_view(spec).labels, JET_LABEL_CONFIG).size != 0;
 }
 
 bool jet_dead_exists(const struct jet *jet, struct span queue)
@@ -55,7 +55,7 @@ bool jet_dead_exists(const struct jet *jet, struct span queue)
     const struct span none = {0};
     const struct catalog_stream *dead = dead_of(jet, queue);
     const struct catalog_group *group = NULL;
-    if (dead == NULL || pb_find_bytes(dead->spec, STREAM_SPEC__LABELS).size != 0) {
+    if (dead == NULL || stream_spec_view(dead->spec).labels.size != 0) {
         return spec_is_dead_of_queue(dead);
     }
     do { /* version 0.2.0 has set no label */
@@ -87,11 +87,10 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
     struct buf body = {0};
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
     name_append(&body, ENSURE__NAME, buf_span(&call->stream));
-    pb_append_varint(&body, ENSURE__VERSION, dead != NULL ? dead->version + 1 : 1);
-    pb_append_varint(&body, ENSURE__MODE,
-                     dead != NULL ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
-                                  : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
-    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, updates);
+    VIEW_WRITE(&body, ensure, WITH(version, dead != NULL ? dead->version + 1 : 1),
+               WITH(mode, dead != NULL ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
+                                       : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+               WITH(allow_data_loss, updates));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     for (size_t i = 0; sets_limits && i < sizeof(limits) / sizeof(limits[0]); i++) {
         uint64_t limit = pb_find_varint(queue->spec, limits[i]);
@@ -102,13 +101,10 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
         pb_append_bytes(&body, STREAM_SPEC__LABELS, span_of(DEAD_LABEL));
     }
     if (dead == NULL && queue != NULL) {
-        pb_append_varint(&body, STREAM_SPEC__REPLICAS,
-                         pb_find_varint(queue->spec, STREAM_SPEC__REPLICAS));
-        size_t dedup = pb_begin(&body, STREAM_SPEC__DEDUP);
-        pb_append_varint(&body, DEDUP_SPEC__MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
-        pb_append_varint(&body, DEDUP_SPEC__WINDOW_MS, WINDOW_MS);
-        pb_append_varint(&body, DEDUP_SPEC__SHRINK_WHEN_FULL, 1);
-        pb_end(&body, dedup);
+        VIEW_WRITE(&body, stream_spec, WITH(replicas, stream_spec_view(queue->spec).replicas),
+                   WITH_MESSAGE(dedup, dedup_spec,
+                                WITH(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL),
+                                WITH(window_ms, WINDOW_MS), .shrink_when_full = true));
     }
     pb_end(&body, spec);
     if (queue != NULL && differs && (dead == NULL || jet_dead_exists(call->jet, queue->name))) {
@@ -155,9 +151,9 @@ void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
 /* If the record is the copy of the job, answer as if the job had been read from the queue. */
 static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
 {
-    struct buf headers = {0};
-    struct buf body = {0};
-    struct buf batch = {0};
+    LOCAL_BUF(headers);
+    LOCAL_BUF(body);
+    LOCAL_BUF(batch);
     struct span rest = copy->raw;
     struct span name;
     struct span value;
@@ -173,16 +169,11 @@ static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
     }
     if (offset == call->scan.last) {
         batch_append(&batch, copy->payload, (struct span){0}, copy->key, buf_span(&headers));
-        pb_append_varint(&body, READ_OK__BASE_OFFSET, offset);
-        size_t time = pb_begin(&body, READ_OK__TIMES);
-        pb_append_fixed64(&body, TIME_MARK__TS_US, ts_us);
-        pb_end(&body, time);
+        VIEW_WRITE(&body, read_ok, WITH(base_offset, offset),
+                   WITH_MESSAGE(times, time_mark, WITH(ts_us, ts_us)));
         call->scan.done(call,
                         &(struct jet_answer){BODY(READ_OK), buf_span(&body), buf_span(&batch), 0});
     }
-    buf_release(&headers);
-    buf_release(&body);
-    buf_release(&batch);
     return offset == call->scan.last;
 }
 
@@ -192,16 +183,13 @@ static void search(struct jet_call *call, Railgun__Start__At at, uint64_t number
 {
     struct buf body = {0};
     name_append(&body, READ__STREAM, buf_span(&call->stream));
-    size_t start = pb_begin(&body, READ__START);
-    pb_append_varint(&body, START__AT, at);
-    pb_append_varint(&body, START__OFFSET, number);
-    pb_end(&body, start);
+    VIEW_WRITE(&body, read, WITH_MESSAGE(start, start, WITH(at, at), WITH(offset, number)));
     jet_ask_own(call, BODY(READ), &body, searched);
 }
 
 static void searched(struct jet_call *call, const struct jet_answer *answer)
 {
-    uint64_t next = pb_find_varint(answer->body, READ_OK__NEXT_OFFSET);
+    uint64_t next = read_ok_view(answer->body).next_offset;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); call->scan.count++) {
         if (copy_answer(call, &walk.record)) {
             return;
@@ -209,7 +197,7 @@ static void searched(struct jet_call *call, const struct jet_answer *answer)
     }
     if (answer->error != 0) {
         call->scan.done(call, answer);
-    } else if (next < pb_find_varint(answer->body, READ_OK__END_OFFSET)) {
+    } else if (next < read_ok_view(answer->body).end_offset) {
         search(call, RAILGUN__START__AT__AT_OFFSET, next);
     } else if (call->scan.count >= NEWEST_COUNT && call->scan.retries++ == 0) {
         search(call, RAILGUN__START__AT__AT_FIRST, 0);

@@ -15,6 +15,7 @@
 #include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
@@ -31,8 +32,7 @@ static const unsigned tag_bits[COUNT] = {[ATTEMPT] = 4, [OFFSET] = 3, [PENDING] 
 static void range_append(struct buf *out, uint32_t field, uint64_t first, uint64_t last)
 {
     size_t range = pb_begin(out, field);
-    pb_append_varint(out, OFFSET_RANGE__FIRST, first);
-    pb_append_varint(out, OFFSET_RANGE__LAST, last);
+    VIEW_WRITE(out, offset_range, WITH(first, first), WITH(last, last));
     pb_end(out, range);
 }
 
@@ -107,9 +107,9 @@ void jet_returns_flush(struct jet_member *self)
 /* Never deliver this message again. It becomes a dead letter if the group has them. */
 static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead)
 {
-    struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
+    struct span dlq = group_spec_view(buf_span(&self->spec)).dlq;
     self->may_have_more = true;
-    if (may_be_dead && pb_find_bytes(dlq, DLQ_SPEC__STREAM).size != 0) {
+    if (may_be_dead && dlq_spec_view(dlq).stream.size != 0) {
         jet_dead_check(self);
         nack(self, offset, NACK__REJECT, 1);
     } else {
@@ -128,7 +128,7 @@ bool jet_is_stalled(const struct jet_member *self)
 static void flow_check(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
-    struct buf reply = {0};
+    LOCAL_BUF(reply);
     if (!self->has_flow_control || self->flow_number != 0 || self->flow_bytes < FLOW_BYTES) {
         return;
     }
@@ -138,7 +138,6 @@ static void flow_check(struct jet_member *self)
     struct nats_message message = {
         to, buf_span(&reply), span_of("NATS/1.0 100 FlowControl Request\r\n\r\n"), {0}};
     (void) self->jet->host->send(self->jet->client, to, &message);
-    buf_release(&reply);
 }
 
 static void message_make(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt,
@@ -221,9 +220,9 @@ static bool backs_off(const struct jet_member *self, uint64_t attempt)
     if (self->backoff.size == 0) {
         return false;
     }
-    struct span dlq = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__DLQ);
-    uint64_t max = pb_find_varint(dlq, DLQ_SPEC__MAX_FAILED);
-    return pb_find_bytes(dlq, DLQ_SPEC__STREAM).size == 0 || max == 0 || attempt < max;
+    struct span dlq = group_spec_view(buf_span(&self->spec)).dlq;
+    uint64_t max = dlq_spec_view(dlq).max_failed;
+    return dlq_spec_view(dlq).stream.size == 0 || max == 0 || attempt < max;
 }
 
 /* `backoff` is the ack_wait for each attempt; the group knows only the first. A later attempt is
@@ -236,7 +235,7 @@ static void back_off(struct jet_member *self, uint64_t offset, uint64_t attempt)
 
 void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
 {
-    uint64_t remaining = pb_find_varint(answer->body, DELIVER__REMAINING);
+    uint64_t remaining = deliver_view(answer->body).remaining;
     struct span rest = answer->body;
     struct span bytes;
     struct hot_redelivered again = {0};
@@ -313,7 +312,7 @@ static void confirmed(struct jet_call *call, const struct jet_answer *answer)
     struct span result;
     bool is_done = answer->error == 0;
     while (is_done && pb_next_bytes(&rest, ACK_OK__RESULTS, &result)) {
-        is_done = pb_find_varint(result, ACK_RESULT__CODE) == (uint64_t) -ERR_ALREADY;
+        is_done = ack_result_view(result).code == (uint64_t) -ERR_ALREADY;
     }
     if (is_done) {
         jet_send(call->jet, buf_span(&call->reply), (struct span){0});
@@ -337,7 +336,7 @@ static uint64_t delay_ms_of(struct span text)
 
 static void extend(struct jet_member *self, uint64_t offset, struct span reply)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     jet_acks_flush(self);
     self->may_hold = true;
     range_append(&body, EXTEND__RANGES, offset, offset);
@@ -347,7 +346,6 @@ static void extend(struct jet_member *self, uint64_t offset, struct span reply)
     } else {
         jet_tell(self->jet, self->channel, 0, BODY(EXTEND), buf_span(&body));
     }
-    buf_release(&body);
 }
 
 /* Read the numbers of an acknowledgement's subject, and return its tag. */
@@ -449,8 +447,7 @@ bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *me
     } else if (message->reply.size != 0) {
         run_end(self);
         list_remove(&self->acking);
-        pb_append_varint(&self->acks, ACK__SYNC, 1);
-        pb_append_varint(&self->acks, ACK__LATE, 1);
+        VIEW_WRITE(&self->acks, ack, .sync = true, .late = true);
         jet_ask(jet_call_new(jet, message->reply), self->channel, BODY(ACK), &self->acks,
                 confirmed);
     }

@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 
 enum { CHECK_MS = 100 };
 
@@ -85,10 +86,10 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
 {
     struct jetstream *self = ud;
     static const char no_ack[] = "\"no_ack\":true";
-    struct span labels = pb_find_bytes(stream->spec, STREAM_SPEC__LABELS);
+    struct span labels = stream_spec_view(stream->spec).labels;
     bool is_silent =
         labels.size != 0 && memmem(labels.data, labels.size, no_ack, sizeof(no_ack) - 1) != NULL;
-    for (struct span all = pb_find_bytes(stream->spec, STREAM_SPEC__SUBJECTS); all.size != 0;) {
+    for (struct span all = stream_spec_view(stream->spec).subjects; all.size != 0;) {
         struct span matcher = str_take(&all, ' ');
         struct span fixed = span_make(matcher.data, 0);
         unsigned depth = 0;
@@ -134,7 +135,7 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
                       const struct catalog_group *group)
 {
     static const char name[] = "\"deliver_subject\"";
-    struct span label = jet_label(pb_find_bytes(group->spec, GROUP_SPEC__LABELS), JET_LABEL_CONFIG);
+    struct span label = jet_label(group_spec_view(group->spec).labels, JET_LABEL_CONFIG);
     struct jet_object config;
     if (label.size == 0 || memmem(label.data, label.size, name, sizeof(name) - 1) == NULL) {
         return;

@@ -5,6 +5,7 @@
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/to_raftd.h"
 
@@ -100,7 +101,7 @@ void jet_output(struct jet *self, const struct gateway_frame *frame)
     struct jet_call *call = corr != 0 ? hash64_remove(self->calls, corr) : NULL;
     struct jet_member *member = hash64_get(self->channels, frame->channel);
     if (frame->type == BODY(ERROR)) {
-        answer.error = -(int) pb_find_varint(frame->body, ERROR__CODE);
+        answer.error = -(int) error_view(frame->body).code;
     }
     if (call != NULL) {
         jet_done_fn *done = call->done;
@@ -128,18 +129,17 @@ void jet_send(struct jet *self, struct span to, struct span payload)
 
 void jet_send_status(struct jet *self, struct span to, const char *status)
 {
-    struct buf headers = {0};
+    LOCAL_BUF(headers);
     buf_printf(&headers, "NATS/1.0 %s\r\n\r\n", status);
     struct nats_message message = {.subject = to, .headers = buf_span(&headers)};
     if (to.size != 0) {
         (void) self->host->send(self->client, to, &message);
     }
-    buf_release(&headers);
 }
 
 void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text)
 {
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
         code = JET_UNAVAILABLE;
@@ -152,7 +152,6 @@ void jet_send_error(struct jet *self, struct span to, enum jet_code code, const 
     json_string(&out, span_of(text));
     buf_append_text(&out, "}}");
     jet_send(self, to, buf_span(&out));
-    buf_release(&out);
 }
 
 void jet_send_failure(struct jet *self, struct span to, int error, struct span detail)
@@ -160,7 +159,7 @@ void jet_send_failure(struct jet *self, struct span to, int error, struct span d
     const struct err_info *info = err_find(error);
     enum jet_code code =
         info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     gateway_error_text(&text, error, detail);
     if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
         code = strstr(buf_text(&text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
@@ -170,7 +169,6 @@ void jet_send_failure(struct jet *self, struct span to, int error, struct span d
     } else {
         jet_send_error(self, to, error == ERR_TOO_LARGE ? JET_TOO_LARGE : code, buf_text(&text));
     }
-    buf_release(&text);
 }
 
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
@@ -185,7 +183,7 @@ bool jet_has_failed(struct jet_call *call, const struct jet_answer *answer)
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (answer->error != 0) {
         jet_send_failure(call->jet, buf_span(&call->reply), answer->error,
-                         pb_find_bytes(answer->body, ERROR__DETAIL));
+                         error_view(answer->body).detail);
     }
     return answer->error != 0;
 }
@@ -206,22 +204,20 @@ void jet_stream_name(struct buf *out, struct span shown)
 
 void jet_group_name(struct buf *out, struct span shown)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     append_replacing(&name, shown, '~', '.');
     if (name.size != 0) {
         foreign_name_encode(out, buf_span(&name));
     }
-    buf_release(&name);
 }
 
 void jet_show_name(struct buf *out, struct span name, bool is_group)
 {
-    struct buf given = {0};
+    LOCAL_BUF(given);
     if (is_group) {
         foreign_name_decode(&given, name);
     }
     append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
-    buf_release(&given);
 }
 
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)

@@ -11,6 +11,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/stream/channel.h"
 
@@ -54,7 +55,7 @@ void jet_member_wake(struct jet_member *self)
 static void set_spec(struct jet_member *self, struct span spec)
 {
     struct jet_object config;
-    struct buf json = {0};
+    LOCAL_BUF(json);
     buf_reset(&self->spec);
     buf_append(&self->spec, spec);
     jet_group_config(&json, buf_span(&self->group), spec);
@@ -68,7 +69,7 @@ static void set_spec(struct jet_member *self, struct span spec)
     buf_reset(&self->deliver_group);
     buf_append(&self->deliver_group, jet_text(&config, "deliver_group"));
     buf_reset(&self->backoff);
-    if (pb_find_varint(spec, GROUP_SPEC__MODE) == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED) {
+    if (group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED) {
         buf_append(&self->backoff, jet_json(&config, "backoff"));
     }
     self->paused_until_us = jet_time_read(jet_text(&config, "pause_until"));
@@ -82,9 +83,7 @@ static void set_spec(struct jet_member *self, struct span spec)
     self->is_headers_only = jet_flag(&config, "headers_only");
     self->starts_at_last = span_is(jet_text(&config, "deliver_policy"), "last");
     self->is_last_per_subject = span_is(jet_text(&config, "deliver_policy"), "last_per_subject");
-    (void) str_to_u64(jet_label(pb_find_bytes(spec, GROUP_SPEC__LABELS), JET_LABEL_UNTIL),
-                      &self->until);
-    buf_release(&json);
+    (void) str_to_u64(jet_label(group_spec_view(spec).labels, JET_LABEL_UNTIL), &self->until);
     buf_release(&config.bytes);
 }
 
@@ -105,10 +104,9 @@ static void key_append(struct buf *out, struct span stream, struct span group)
 
 struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     key_append(&key, stream, group);
     struct jet_member *member = hash_get(jet->members, buf_span(&key));
-    buf_release(&key);
     return member;
 }
 
@@ -125,7 +123,7 @@ static struct jet_member *member_new(struct jet *jet, struct span stream, struct
     struct jet_member *self = MEM_NEW(struct jet_member);
     self->jet = jet;
     self->used_ms = now_of(self);
-    if (found != NULL && pb_find_varint(found->spec, STREAM_SPEC__EPOCHS_ABOVE) == 0) {
+    if (found != NULL && stream_spec_view(found->spec).epochs_above == 0) {
         self->since_us = found->created_us; /* a restored stream has older records */
     }
     buf_append(&self->stream, stream);
@@ -173,13 +171,11 @@ struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct s
 
 struct jet_member *jet_member_join_key(struct jet *jet, struct span key)
 {
-    struct buf stream = {0};
-    struct buf group = {0};
+    LOCAL_BUF(stream);
+    LOCAL_BUF(group);
     jet_stream_name(&stream, str_take(&key, '.'));
     jet_group_name(&group, key);
     struct jet_member *self = jet_member_join(jet, buf_span(&stream), buf_span(&group));
-    buf_release(&stream);
-    buf_release(&group);
     return self;
 }
 
@@ -247,7 +243,7 @@ void jet_member_end(struct jet_member *self, const char *status)
 static void channel_lost(struct jet_member *self, int error, struct span detail, bool is_open)
 {
     const struct err_info *info = err_find(error);
-    struct buf status = {0};
+    LOCAL_BUF(status);
     channel_close(self, is_open);
     if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED) {
         jet_member_end(self, JET_DELETED);
@@ -261,25 +257,22 @@ static void channel_lost(struct jet_member *self, int error, struct span detail,
         self->retry_ms = error != 0 ? now_of(self) + RETRY_MS : 0;
         jet_member_wake(self);
     }
-    buf_release(&status);
 }
 
 /* --- attaching --- */
 
 static void spec_replace(struct jet_member *self, uint32_t number, struct span bytes)
 {
-    struct buf spec = {0};
+    LOCAL_BUF(spec);
     jet_spec_replace(&spec, buf_span(&self->spec), number, bytes);
     set_spec(self, buf_span(&spec));
-    buf_release(&spec);
 }
 
 static void start_at(struct jet_member *self, uint64_t offset)
 {
     struct buf start = {0};
-    pb_append_varint(&start, START__AT, RAILGUN__START__AT__AT_OFFSET);
-    pb_append_varint(&start, START__OFFSET, offset);
-    pb_append_varint(&start, START__ALLOW_FUTURE, 1);
+    VIEW_WRITE(&start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, offset),
+               .allow_future = true);
     spec_replace(self, GROUP_SPEC__START, buf_span(&start));
     buf_release(&start);
 }
@@ -288,8 +281,8 @@ static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t
                         jet_done_fn *done)
 {
     struct buf body = {0};
-    pb_append_bytes(&body, CONSUME__STREAM, buf_span(&self->stream));
-    pb_append_bytes(&body, CONSUME__GROUP, buf_span(&self->group));
+    VIEW_WRITE(&body, consume, WITH(stream, buf_span(&self->stream)),
+               WITH(group, buf_span(&self->group)));
     size_t name = pb_begin(&body, CONSUME__CONSUMER);
     jet_copies_name(self, &body);
     pb_end(&body, name);
@@ -297,9 +290,8 @@ static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t
         pb_append_bytes(&body, CONSUME__SPEC, buf_span(&self->spec));
     }
     pb_append_varint(&body, CONSUME__EPHEMERAL, self->is_in_memory);
-    pb_append_varint(&body, CONSUME__ON_GAP, RAILGUN__CONSUME__ON_GAP__GAP_FIRST);
-    pb_append_varint(&body, CONSUME__TAKES_SKIPS, 1);
-    pb_append_varint(&body, CONSUME__COUNTS_REMAINING, 1);
+    VIEW_WRITE(&body, consume, WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST),
+               .takes_skips = true, .counts_remaining = true);
     jet_ask(call, channel, BODY(CONSUME), &body, done);
 }
 
@@ -308,7 +300,7 @@ static struct jet_member *member_after(struct jet_call *call, const struct jet_a
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
     if (jet_has_failed(call, answer) && self != NULL) {
-        channel_lost(self, answer->error, pb_find_bytes(answer->body, ERROR__DETAIL), true);
+        channel_lost(self, answer->error, error_view(answer->body).detail, true);
     } else if (answer->error == 0 && self == NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (self != NULL && call->scan.offsets.size != 0) {
@@ -337,7 +329,7 @@ static void opened(struct jet_call *call, const struct jet_answer *answer)
 static void attached(struct jet_call *call, const struct jet_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
-    uint64_t next = pb_find_varint(answer->body, CONSUME_OK__FLOOR) + 1;
+    uint64_t next = consume_ok_view(answer->body).floor + 1;
     if (self == NULL) {
         return;
     }
@@ -347,7 +339,7 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
         start_at(self, next);
     } else if (self->is_new && group != NULL) {
         self->group_id = group->group_id;
-        if (pb_find_varint(answer->body, CONSUME_OK__CREATED) == 0 &&
+        if (!consume_ok_view(answer->body).created &&
             !jet_config_equal(jet_group_config, group->name, buf_span(&self->spec), group->spec)) {
             jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE); /* another connection was faster */
             jet_member_end(self, NULL);
@@ -356,11 +348,11 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
     }
     if (self->sequence == 0) {
         /* So an ordered client goes on after a reconnect, unless a gap tells of lost messages. */
-        self->sequence = pb_find_varint(answer->body, CONSUME_OK__ACKED_TOTAL);
+        self->sequence = consume_ok_view(answer->body).acked_total;
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
         call->scan.keeps_offsets = true;
-        jet_scan(call, 0, pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__FILTER), true, opened);
+        jet_scan(call, 0, group_spec_view(buf_span(&self->spec)).filter, true, opened);
     } else {
         opened(call, answer);
     }
@@ -370,7 +362,7 @@ static void attached(struct jet_call *call, const struct jet_answer *answer)
 static void lasts_found(struct jet_call *call, const struct jet_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
-    struct buf labels = {0};
+    LOCAL_BUF(labels);
     uint64_t first = call->scan.end;
     if (self == NULL) {
         return;
@@ -380,11 +372,10 @@ static void lasts_found(struct jet_call *call, const struct jet_answer *answer)
     }
     start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
     if (self->is_last_per_subject) {
-        buf_append(&labels, pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__LABELS));
+        buf_append(&labels, group_spec_view(buf_span(&self->spec)).labels);
         buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, call->scan.end);
         spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
     }
-    buf_release(&labels);
     consume_ask(call, self, self->channel, attached);
 }
 
@@ -395,7 +386,7 @@ static uint32_t channel_next(struct jet *jet)
 
 static void attach(struct jet_member *self, struct jet_call *call)
 {
-    struct span filter = pb_find_bytes(buf_span(&self->spec), GROUP_SPEC__FILTER);
+    struct span filter = group_spec_view(buf_span(&self->spec)).filter;
     self->state = MEMBER_OPENING;
     self->channel = call->channel = channel_next(self->jet);
     (void) hash64_put(self->jet->channels, self->channel, self);
@@ -436,7 +427,7 @@ static void created_too(struct jet_call *call, const struct jet_answer *answer)
     }
     jet_tell(call->jet, call->channel, ++call->jet->last_corr, BODY(CANCEL), (struct span){0});
     if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
-                         pb_find_bytes(answer->body, CONSUME_OK__SPEC))) {
+                         consume_ok_view(answer->body).spec)) {
         jet_consumer_info(call, (struct span){0});
     } else {
         jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
@@ -453,7 +444,7 @@ void jet_member_create_too(struct jet_call *call, struct jet_member *member)
 
 void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (status != NULL) {
         buf_append_text(&text, status);
         if (!pull->is_push) {
@@ -469,7 +460,6 @@ void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *
     member->used_ms = now_of(member);
     list_remove(&pull->link);
     buf_release(&pull->to);
-    buf_release(&text);
     mem_free(pull);
 }
 
@@ -487,7 +477,7 @@ static void pull_add(struct jet_member *self, struct jet_pull wanted, struct spa
 
 static void pull_ask(struct jet_member *self, struct jet_pull *pull)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     uint64_t messages = min_u64(pull->messages, pull->is_push ? PUSH_MESSAGES : PULL_MESSAGES);
     uint64_t bytes = pull->bytes != 0 ? min_u64(pull->bytes, PULL_BYTES) : PULL_BYTES;
     uint64_t wait_ms = pull->expires_ms != 0 ? pull->expires_ms - now_of(self) : PULL_WAIT_MS;
@@ -502,20 +492,20 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     self->is_narrow = bytes < PULL_BYTES;
     self->pull_bytes = 0;
     jet_acks_flush(self);
-    pb_append_varint(&body, PULL__MESSAGES, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1));
-    pb_append_varint(&body, PULL__BYTES, bytes);
-    pb_append_varint(&body, PULL__WAIT_MS,
-                     self->is_last_pull ? 0 : min_u64(wait_ms, to_beat(self, PULL_WAIT_MS)));
+    VIEW_WRITE(
+        &body, pull, WITH(messages, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1)),
+        WITH(bytes, bytes),
+        WITH(wait_ms,
+             (uint32_t) (self->is_last_pull ? 0 : min_u64(wait_ms, to_beat(self, PULL_WAIT_MS)))));
     self->served = pull;
     self->is_giving_back = self->may_have_more = false;
     self->pull_corr = ++self->jet->last_corr;
     jet_tell(self->jet, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
-    buf_release(&body);
 }
 
 static void heartbeat(struct jet_member *self, struct jet_pull *pull)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_printf(&text,
                "100 Idle Heartbeat\r\nNats-Last-Consumer: %" PRIu64
                "\r\nNats-Last-Stream: %" PRIu64,
@@ -526,7 +516,6 @@ static void heartbeat(struct jet_member *self, struct jet_pull *pull)
     }
     jet_send_status(self->jet, buf_span(&pull->to), buf_text(&text));
     pull->sent_ms = now_of(self);
-    buf_release(&text);
 }
 
 static bool is_bound(const struct jet_member *self)
@@ -595,9 +584,9 @@ static void push_check(struct jet_member *self)
 static uint64_t idle_until_ms(const struct jet_member *self)
 {
     struct span spec = buf_span(&self->spec);
-    uint64_t wait_ms = pb_find_varint(spec, GROUP_SPEC__ACK_WAIT_MS);
+    uint64_t wait_ms = group_spec_view(spec).ack_wait_ms;
     if (self->is_in_memory) {
-        return self->used_ms + pb_find_varint(spec, GROUP_SPEC__INACTIVE_TTL_MS);
+        return self->used_ms + group_spec_view(spec).inactive_ttl_ms;
     }
     if (self->ack_by_ms != 0) { /* a new member would let the connection wait again */
         return self->used_ms + ATTACHING_MS;
@@ -675,7 +664,7 @@ void jet_member_run(struct jet_member *self)
 /* logd waits if the next record does not fit the bytes that are left. So a Pull is ended before. */
 static void delivered(struct jet_member *self, const struct jet_answer *answer)
 {
-    bool has_more = pb_find_varint(answer->body, DELIVER__REMAINING) != 0;
+    bool has_more = deliver_view(answer->body).remaining != 0;
     self->pull_bytes += answer->batch.size;
     self->may_have_more |= has_more;
     self->may_not_fit = self->is_narrow && has_more;
@@ -698,8 +687,7 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
     if (answer->type == BODY(DELIVER)) {
         delivered(self, answer);
     } else if (answer->type == BODY(GROUP_EVENT)) {
-        if (pb_find_varint(answer->body, GROUP_EVENT__TYPE) ==
-            RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
+        if (group_event_view(answer->body).type == RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
             self->last_offset = 0;
             if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
                 channel_close(self, true);
@@ -707,7 +695,7 @@ void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_
         }
         jet_member_wake(self); /* the leader may be lost */
     } else if (answer->type == BODY(CANCEL)) {
-        channel_lost(self, -(int) pb_find_varint(answer->body, CANCEL__CODE), none, false);
+        channel_lost(self, -(int) cancel_view(answer->body).code, none, false);
     } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
         channel_lost(self, answer->error, none, false);
     } else if (corr != 0 && corr == self->pull_corr) {

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 
 #include "frontd/session/auth.h"
@@ -28,10 +29,9 @@ static void item_fail(struct jet *jet, const struct pb_field *item, int error, s
     if (item->number == ITEM_REPLY) {
         jet_send_failure(jet, item->bytes, error, detail);
     } else {
-        struct buf text = {0};
+        LOCAL_BUF(text);
         gateway_error_text(&text, error, detail);
         jet->host->refuse(jet->client, item->bytes, buf_text(&text));
-        buf_release(&text);
     }
 }
 
@@ -39,24 +39,23 @@ static void store_failed(struct jet_call *call, const struct jet_answer *answer)
 {
     struct span items = buf_span(&call->items);
     struct pb_field item;
-    struct buf text = {0};
-    bool is_by_id = pb_find_bytes(buf_span(&call->info), EXPECT__LAST_ID).data != NULL;
+    LOCAL_BUF(text);
+    bool is_by_id = expect_view(buf_span(&call->info)).last_id.data != NULL;
     if (is_by_id) {
         buf_append_text(&text, "wrong last msg ID: ");
-        buf_append(&text, pb_find_bytes(answer->body, ERROR__LAST_ID));
+        buf_append(&text, error_view(answer->body).last_id);
     } else {
         buf_printf(&text, "wrong last sequence: %" PRIu64,
-                   pb_find_varint(answer->body, ERROR__NEXT_OFFSET) - 1);
+                   error_view(answer->body).next_offset - 1);
     }
     while (pb_next(&items, &item) == 1) {
         if (answer->error == ERR_WRONG_OFFSET && item.number == ITEM_REPLY) {
             jet_send_error(call->jet, item.bytes, is_by_id ? JET_WRONG_LAST_ID : JET_WRONG_SEQUENCE,
                            buf_text(&text));
         } else {
-            item_fail(call->jet, &item, answer->error, pb_find_bytes(answer->body, ERROR__DETAIL));
+            item_fail(call->jet, &item, answer->error, error_view(answer->body).detail);
         }
     }
-    buf_release(&text);
 }
 
 static void exception_next(struct span *rest, struct hot_result *ret_result)
@@ -74,12 +73,12 @@ static void stored(struct jet_call *call, const struct jet_answer *answer)
     struct span exceptions = answer->body;
     struct hot_result exception = {0};
     struct pb_field item;
-    struct buf out = {0};
+    LOCAL_BUF(out);
     if (answer->error != 0) {
         store_failed(call, answer);
         return;
     }
-    uint64_t offset = pb_find_varint(answer->body, PUBLISH_OK__BASE_OFFSET);
+    uint64_t offset = publish_ok_view(answer->body).base_offset;
     buf_append_text(&out, "{\"stream\":\"");
     jet_show_name(&out, buf_span(&call->stream), false);
     buf_append_text(&out, "\",\"seq\":");
@@ -100,15 +99,13 @@ static void stored(struct jet_call *call, const struct jet_answer *answer)
             exception_next(&exceptions, &exception);
         }
     }
-    buf_release(&out);
 }
 
 static void batch_send(struct jet_call *call)
 {
     struct buf body = {0};
     list_remove(&call->link);
-    pb_append_bytes(&body, PUBLISH__STREAM, buf_span(&call->stream));
-    pb_append_varint(&body, PUBLISH__ATOMIC, 0);
+    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, false));
     if (call->info.size != 0) {
         pb_append_bytes(&body, PUBLISH__EXPECT, buf_span(&call->info));
     }
@@ -167,12 +164,11 @@ static void wish_read(struct wishes *self, struct span stream, struct span name,
     if (span_is(name, "Nats-Msg-Id")) {
         self->id = id_of(value, self->hash);
     } else if (span_is(name, "Nats-Expected-Stream")) {
-        struct buf expected = {0};
+        LOCAL_BUF(expected);
         jet_stream_name(&expected, value);
         if (!span_equal(buf_span(&expected), stream)) {
             wish_refuse(self, JET_WRONG_STREAM, span_of("expected stream"), " does not match");
         }
-        buf_release(&expected);
     } else if (is_by_id || span_is(name, "Nats-Expected-Last-Sequence")) {
         if (self->expect.size != 0) {
             wish_refuse(self, JET_REFUSED, name, " with another condition" JET_UNSUPPORTED);

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 
 #define AT(name) RAILGUN__START__AT__AT_##name
@@ -87,11 +88,9 @@ void jet_headers_append(struct buf *out, const struct batch_record *record, cons
 static void read_ask(struct jet_call *call, uint64_t from, struct span more, jet_done_fn *done)
 {
     struct buf body = {0};
-    pb_append_bytes(&body, READ__STREAM, buf_span(&call->stream));
-    size_t start = pb_begin(&body, READ__START);
-    pb_append_varint(&body, START__AT, from != 0 ? AT(OFFSET) : AT(FIRST));
-    pb_append_varint(&body, START__OFFSET, from);
-    pb_end(&body, start);
+    VIEW_WRITE(&body, read, WITH(stream, buf_span(&call->stream)),
+               WITH_MESSAGE(start, start, WITH(at, from != 0 ? AT(OFFSET) : AT(FIRST)),
+                            WITH(offset, from)));
     buf_append(&body, more);
     call->scan.from = from;
     jet_ask(call, 0, BODY(READ), &body, done);
@@ -124,7 +123,7 @@ static void scanned(struct jet_call *call, const struct jet_answer *answer)
 {
     static const struct jet_answer too_many = {.type = BODY(ERROR), .error = ERR_QUOTA};
     struct jet_scan *scan = &call->scan;
-    uint64_t next = pb_find_varint(answer->body, READ_OK__NEXT_OFFSET);
+    uint64_t next = read_ok_view(answer->body).next_offset;
     if (answer->error == ERR_OVERLOADED && ++scan->retries < SCAN_RETRIES_MAX) {
         /* logd is still building its table of keys */
         jet_pause(call, SCAN_RETRY_MS, scan_again);
@@ -138,7 +137,7 @@ static void scanned(struct jet_call *call, const struct jet_answer *answer)
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;
     }
-    scan->end = scan->end != 0 ? scan->end : pb_find_varint(answer->body, READ_OK__END_OFFSET);
+    scan->end = scan->end != 0 ? scan->end : read_ok_view(answer->body).end_offset;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); scan->count++) {
         scan->last = walk.offset;
         buf_append(&scan->offsets,
@@ -172,9 +171,9 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
 
 static void get_answer(struct jet_call *call, const struct jet_walk *walk)
 {
-    struct buf stream = {0};
-    struct buf out = {0};
-    struct buf headers = {0};
+    LOCAL_BUF(stream);
+    LOCAL_BUF(out);
+    LOCAL_BUF(headers);
     jet_show_name(&stream, buf_span(&call->stream), false);
     struct span subject = jet_subject_of(&walk->record, buf_span(&stream));
     if (call->is_direct) {
@@ -202,9 +201,6 @@ static void get_answer(struct jet_call *call, const struct jet_walk *walk)
         buf_append(&call->data, buf_span(&out));
         jet_info_done(call);
     }
-    buf_release(&stream);
-    buf_release(&out);
-    buf_release(&headers);
 }
 
 static void got(struct jet_call *call, const struct jet_answer *answer)
@@ -226,8 +222,8 @@ static void got(struct jet_call *call, const struct jet_answer *answer)
 static void got_at(struct jet_call *call, const struct jet_answer *answer)
 {
     if (answer->error != ERR_OUT_OF_RANGE ||
-        call->scan.from >= pb_find_varint(answer->body, ERROR__FIRST_OFFSET) ||
-        !jet_retention_is_acked(call) || !jet_dead_find(call, call->scan.from, got)) {
+        call->scan.from >= error_view(answer->body).first_offset || !jet_retention_is_acked(call) ||
+        !jet_dead_find(call, call->scan.from, got)) {
         got(call, answer);
     }
 }
@@ -241,7 +237,7 @@ static void get_at(struct jet_call *call, uint64_t offset)
 static void get_found(struct jet_call *call, const struct jet_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE &&
-        call->scan.from < pb_find_varint(answer->body, ERROR__FIRST_OFFSET)) {
+        call->scan.from < error_view(answer->body).first_offset) {
         read_ask(call, 0, buf_span(&call->scan.read), scanned);
     } else if (answer->error == 0 && call->scan.last != 0) {
         get_at(call, call->scan.last);
@@ -253,7 +249,7 @@ static void get_found(struct jet_call *call, const struct jet_answer *answer)
 void jet_get(struct jet_call *call, struct span json, struct span subject)
 {
     struct jet_object request;
-    struct buf filter = {0};
+    LOCAL_BUF(filter);
     if (jet_request_read(call, &request, json, "seq last_by_subj next_by_subj")) {
         uint64_t offset = jet_number(&request, "seq");
         struct span next = jet_text(&request, "next_by_subj");
@@ -268,5 +264,4 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
         }
     }
     buf_release(&request.bytes);
-    buf_release(&filter);
 }

@@ -3,6 +3,7 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 
 bool jet_matchers_overlap(struct span one, struct span other)
 {
@@ -41,16 +42,15 @@ static bool has_rival(const struct jet_call *call, struct span filter)
         group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
                                    group != NULL ? stream : none,
                                    group != NULL ? group->name : none, stream, none);
-    } while (group != NULL &&
-             (span_equal(group->name, buf_span(&call->group)) ||
-              !filters_overlap(filter, pb_find_bytes(group->spec, GROUP_SPEC__FILTER))));
+    } while (group != NULL && (span_equal(group->name, buf_span(&call->group)) ||
+                               !filters_overlap(filter, group_spec_view(group->spec).filter)));
     return group != NULL;
 }
 
 bool jet_retention_is_acked(const struct jet_call *call)
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    return stream != NULL && pb_find_varint(stream->spec, STREAM_SPEC__RETENTION) != 0;
+    return stream != NULL && stream_spec_view(stream->spec).retention != 0;
 }
 
 bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config)
@@ -65,13 +65,13 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     if (!jet_retention_is_acked(call)) {
         return true;
     }
-    struct span filter = pb_find_bytes(buf_span(spec), GROUP_SPEC__FILTER);
-    struct span dead_letters = pb_find_bytes(pb_find_bytes(old, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM);
+    struct span filter = group_spec_view(buf_span(spec)).filter;
+    struct span dead_letters = dlq_spec_view(group_spec_view(old).dlq).stream;
     struct jet_object settings;
     struct jet_object config;
     bool is_allowed = false;
     jet_stream_settings(call, &settings);
-    jet_settings_read(&config, pb_find_bytes(buf_span(spec), GROUP_SPEC__LABELS));
+    jet_settings_read(&config, group_spec_view(buf_span(spec)).labels);
     bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
     if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");

@@ -6,14 +6,15 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/wire/client.view.h"
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
 static void described(struct jet_call *call, const struct jet_answer *answer)
 {
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
+    struct span info = describe_ok_view(answer->body).stream;
     struct buf *out = &call->data;
-    struct buf name = {0};
+    LOCAL_BUF(name);
     uint64_t created_us = 0;
     uint64_t first_us = 0;
     uint64_t last_us = 0;
@@ -27,23 +28,22 @@ static void described(struct jet_call *call, const struct jet_answer *answer)
     (void) PB_READ(info, PB_TO(STREAM_INFO__CREATED_US, &created_us),
                    PB_TO(STREAM_INFO__FIRST_TS_US, &first_us),
                    PB_TO(STREAM_INFO__LAST_TS_US, &last_us));
-    uint64_t last = max_u64(pb_find_varint(info, STREAM_INFO__NEXT_OFFSET), 1) - 1;
+    uint64_t last = max_u64(stream_info_view(info).next_offset, 1) - 1;
     jet_show_name(&name, buf_span(&call->stream), false);
     buf_append_text(out, "{\"config\":");
-    jet_stream_config(out, buf_span(&name), pb_find_bytes(info, STREAM_INFO__SPEC));
+    jet_stream_config(out, buf_span(&name), stream_info_view(info).spec);
     buf_append_text(out, ",\"created\":\"");
     jet_time_append(out, created_us);
     buf_printf(out,
                "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
-               ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu64 ",\"first_ts\":\"",
-               pb_find_varint(info, STREAM_INFO__RECORDS), pb_find_varint(info, STREAM_INFO__BYTES),
-               last != 0 ? pb_find_varint(info, STREAM_INFO__FIRST_OFFSET) : 0, last,
-               pb_find_varint(info, STREAM_INFO__GROUPS));
+               ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu32 ",\"first_ts\":\"",
+               stream_info_view(info).records, stream_info_view(info).bytes,
+               last != 0 ? stream_info_view(info).first_offset : 0, last,
+               stream_info_view(info).groups);
     jet_time_append(out, first_us);
     buf_append_text(out, "\",\"last_ts\":\"");
     jet_time_append(out, last_us);
     buf_append_text(out, "\"}}");
-    buf_release(&name);
     jet_info_done(call);
 }
 
@@ -52,8 +52,8 @@ void jet_stream_info(struct jet_call *call, struct span json)
     struct jet_object request;
     struct buf body = {0};
     if (jet_request_read(call, &request, json, "offset deleted_details")) {
-        pb_append_varint(&body, DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
-        pb_append_bytes(&body, DESCRIBE__NAME, buf_span(&call->stream));
+        VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                   WITH(name, buf_span(&call->stream)));
         jet_ask(call, 0, BODY(DESCRIBE), &body, described);
     }
     buf_release(&request.bytes);
@@ -68,7 +68,7 @@ static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
 
 static void ensured(struct jet_call *call, const struct jet_answer *answer)
 {
-    uint64_t result = pb_find_varint(answer->body, ENSURE_OK__RESULT);
+    uint64_t result = ensure_ok_view(answer->body).result;
     if (jet_has_failed(call, answer)) {
         return;
     }
@@ -88,8 +88,8 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
     const char *reason = name_check(buf_span(&call->stream));
     struct buf name = {0};
-    struct buf spec = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(spec);
+    LOCAL_BUF(problem);
     struct buf body = {0};
     jet_show_name(&name, buf_span(&call->stream), false);
     is_update = is_update && old != NULL;
@@ -108,19 +108,16 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
                jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {
         jet_stream_info(call, (struct span){0});
     } else {
-        pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
-        pb_append_bytes(&body, ENSURE__NAME, buf_span(&call->stream));
-        pb_append_varint(&body, ENSURE__VERSION, old != NULL ? old->version + is_update : 1);
-        pb_append_varint(&body, ENSURE__MODE,
-                         is_update ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
-                                   : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
-        pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, is_update);
+        VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                   WITH(name, buf_span(&call->stream)),
+                   WITH(version, old != NULL ? old->version + is_update : 1),
+                   WITH(mode, is_update ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
+                                        : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+                   WITH(allow_data_loss, is_update));
         pb_append_bytes(&body, ENSURE__STREAM, buf_span(&spec));
         jet_ask(call, 0, BODY(ENSURE), &body, ensured);
     }
     buf_release(&name);
-    buf_release(&spec);
-    buf_release(&problem);
 }
 
 void jet_stream_create(struct jet_call *call, struct span json)
@@ -146,27 +143,26 @@ void jet_stream_delete(struct jet_call *call, struct span json)
 {
     struct buf body = {0};
     (void) json;
-    pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(&body, DELETE__NAME, buf_span(&call->stream));
+    VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, buf_span(&call->stream)));
     call->has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
     jet_ask(call, 0, BODY(DELETE), &body, deleted);
 }
 
 static void purged(struct jet_call *call, const struct jet_answer *answer)
 {
-    uint64_t end = pb_find_varint(answer->body, ERROR__NEXT_OFFSET);
+    uint64_t end = error_view(answer->body).next_offset;
     if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
         struct buf body = {0};
-        pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
-        pb_append_varint(&body, PURGE__BEFORE, end);
+        VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
         jet_ask(call, 0, BODY(PURGE), &body, purged);
     } else if (answer->error == 0 && call->has_dead) {
         call->has_dead = false;
-        call->scan.count = pb_find_varint(answer->body, PURGE_OK__PURGED);
+        call->scan.count = purge_ok_view(answer->body).purged;
         jet_dead_remove(call, BODY(PURGE), purged);
     } else if (!jet_has_failed(call, answer)) {
         buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}",
-                   call->scan.count + pb_find_varint(answer->body, PURGE_OK__PURGED));
+                   call->scan.count + purge_ok_view(answer->body).purged);
         jet_info_done(call);
     }
 }
@@ -175,7 +171,7 @@ void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_con
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
     struct span spec = stream != NULL ? stream->spec : span_of("");
-    jet_settings_read(ret_config, pb_find_bytes(spec, STREAM_SPEC__LABELS));
+    jet_settings_read(ret_config, stream_spec_view(spec).labels);
 }
 
 void jet_stream_purge(struct jet_call *call, struct span json)

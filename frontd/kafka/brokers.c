@@ -5,6 +5,7 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
@@ -118,11 +119,11 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
     bool is_local = limits_address_is_loopback(&call->session->address);
     bool lists_all = to_logd_is_cut_off(frontd->logd);
     while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
-        uint32_t id = (uint32_t) pb_find_varint(node, CLUSTER_NODE__NODE);
-        bool is_drained = pb_find_varint(node, CLUSTER_NODE__DRAINED) != 0;
+        uint32_t id = cluster_node_view(node).node;
+        bool is_drained = cluster_node_view(node).drained != 0;
         char address[CLUSTER_CLIENT_SIZE];
         brokers[0].is_drained |= is_drained && id == own_id(frontd);
-        if (str_copy(address, sizeof(address), pb_find_bytes(node, CLUSTER_NODE__KAFKA)) == 0 &&
+        if (str_copy(address, sizeof(address), cluster_node_view(node).kafka) == 0 &&
             address[0] != '\0' && id != own_id(frontd) &&
             (lists_all || kafka_is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {

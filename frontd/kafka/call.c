@@ -5,8 +5,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/rgp/frames.h"
@@ -80,7 +80,7 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
         return;
     }
     const struct catalog_stream *stream = catalog_find_stream(
-        call->frontd->catalog, call->session->namespace_, pb_find_bytes(body, READ__STREAM));
+        call->frontd->catalog, call->session->namespace_, read_view(body).stream);
     if (stream != NULL) {
         ask->stream = stream->id;
     }
@@ -204,8 +204,8 @@ static void outlet_send_batch(struct session *session, uint32_t channel, uint64_
         client->is_leaving = true;
         wake(client);
     } else if (type == BODY(ERROR)) {
-        answer.error = -(int) pb_find_varint(meta, ERROR__CODE);
-        answer.detail = pb_find_bytes(meta, ERROR__DETAIL);
+        answer.error = -(int) error_view(meta).code;
+        answer.detail = error_view(meta).detail;
         if (answer.detail.size == 0) {
             answer.detail = span_of(err_text(answer.error));
         }

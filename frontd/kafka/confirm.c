@@ -3,8 +3,7 @@
 #include "frontd/kafka/private.h"
 
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
@@ -31,8 +30,7 @@ static void confirm_answered(struct request *request, enum bus_outcome outcome,
         return;
     }
     request->resume = confirm_end;
-    to_raftd_when(request->frontd->raftd, request,
-                  pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION));
+    to_raftd_when(request->frontd->raftd, request, catalog_watch_ok_view(reply->meta).revision);
 }
 
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)

@@ -2,6 +2,8 @@
  * then repeats records, but skips none. */
 #include "frontd/kafka/epochs.h"
 
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -19,7 +21,7 @@ static int64_t first_epoch(const struct catalog_stream *stream)
 
 static int64_t of_repair(const struct catalog_stream *stream, uint32_t field)
 {
-    return (int64_t) pb_find_varint(pb_find_bytes(stream->message, CATALOG_STREAM__REPAIR), field);
+    return (int64_t) pb_find_varint(catalog_stream_view(stream->message).repair, field);
 }
 
 int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream)
@@ -33,7 +35,7 @@ int64_t kafka_continued_at(const struct catalog_stream *stream)
 {
     return of_repair(stream, CATALOG_REPAIR__COUNT) != 0
                ? of_repair(stream, CATALOG_REPAIR__LOST_FROM) - 1
-               : (int64_t) pb_find_varint(stream->spec, STREAM_SPEC__RESTORED_END) - 1;
+               : (int64_t) stream_spec_view(stream->spec).restored_end - 1;
 }
 
 int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,

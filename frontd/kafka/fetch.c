@@ -17,8 +17,8 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/epochs.h"
 #include "frontd/kafka/old_records.h"
@@ -103,7 +103,7 @@ static void note_beyond(struct kafka_call *call, struct kafka_partition *partiti
     const struct fetch *self = call->state;
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
     if (stream != NULL && kafka_continued_at(stream) >= 0 && partition->offset >= 0 &&
-        (uint64_t) partition->offset >= pb_find_varint(answer->body, ERROR__NEXT_OFFSET)) {
+        (uint64_t) partition->offset >= error_view(answer->body).next_offset) {
         (void) hash64_put(open_call_of(call)->client->beyond, stream->log_group, call->kafka);
     }
 }
@@ -192,11 +192,10 @@ static void note_offsets(struct kafka_call *call, struct kafka_partition *partit
         uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
         (void) hash64_put(open_call_of(call)->client->seen, known->seen_key, (void *) seen);
     }
-    const struct catalog_stream *stream = catalog_find_stream_id(
-        call->frontd->catalog, pb_find_bytes(answer->body, READ_OK__STREAM_ID));
-    if (stream != NULL &&
-        (uint64_t) partition->offset + pb_find_varint(answer->body, READ_OK__COUNT) ==
-            (uint64_t) known->end_offset) {
+    const struct catalog_stream *stream =
+        catalog_find_stream_id(call->frontd->catalog, read_ok_view(answer->body).stream_id);
+    if (stream != NULL && (uint64_t) partition->offset + read_ok_view(answer->body).count ==
+                              (uint64_t) known->end_offset) {
         ends_watch(call->frontd, stream, (uint64_t) known->first_offset + 1,
                    (uint64_t) known->end_offset + 1);
     }
@@ -249,7 +248,7 @@ static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer
         return;
     }
     partition->known->record_bytes = open_call_of(call)->client->record_bytes =
-        size / max_u64(pb_find_varint(answer->body, READ_OK__COUNT), 1);
+        size / max_u64(read_ok_view(answer->body).count, 1);
     if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
         self->is_full = true;
         return;

@@ -4,9 +4,8 @@
 
 #include "common/base/clock.h"
 #include "common/base/str.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/large.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/topics.h"
 
@@ -34,7 +33,7 @@ uint64_t kafka_message_bytes_most(const struct frontd *frontd)
 
 uint64_t kafka_message_bytes(const struct frontd *frontd, const struct catalog_stream *stream)
 {
-    uint64_t own = stream != NULL ? pb_find_varint(stream->spec, STREAM_SPEC__RECORD_MAX_BYTES) : 0;
+    uint64_t own = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
     return own != 0 ? min_u64(own, kafka_message_bytes_most(frontd))
                     : frontd->settings->record_bytes_max;
 }

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -64,12 +65,12 @@ static void on_searched(struct kafka_call *call, void *ud, const struct kafka_an
             }
         }
     }
-    uint64_t next = pb_find_varint(answer->body, READ_OK__NEXT_OFFSET);
+    uint64_t next = read_ok_view(answer->body).next_offset;
     if (is_highest && partition->has_append_time && page.count != 0) {
         partition->wanted_ms = partition->time_ms; /* earlier records may have this time, too */
         search(call, partition, AT(FIRST), 0);
     } else if ((int64_t) next <= partition->end_offset) {
-        bool remembers = pb_find_varint(answer->body, READ_OK__FILTERED) != 0; /* how far it is */
+        bool remembers = read_ok_view(answer->body).filtered; /* how far it is */
         search(call, partition, remembers ? AT(FIRST) : AT(OFFSET), next);
     }
 }

@@ -5,6 +5,7 @@
 #include "common/access/scram.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -18,10 +19,8 @@ static void say_hello(struct kafka_client *client, struct open_call *call, struc
         pb_append_bytes(&hello, HELLO__CLIENT, client_id);
     }
     if (token != NULL) {
-        size_t begin = pb_begin(&hello, HELLO__AUTH);
-        pb_append_bytes(&hello, AUTH__MECHANISM, span_of("token"));
-        pb_append_bytes(&hello, AUTH__DATA, *token);
-        pb_end(&hello, begin);
+        VIEW_WRITE(&hello, hello,
+                   WITH_MESSAGE(auth, auth, WITH(mechanism, span_of("token")), WITH(data, *token)));
     }
     client->login = LOGIN_ASKED;
     kafka_queue_frame(client, call, RAILGUN__FRAME__BODY_HELLO, buf_span(&hello), answer, NULL);
@@ -116,7 +115,7 @@ void kafka_take_password(struct kafka_call *call, struct span message)
 {
     struct open_call *self = open_call_of(call);
     struct scram *scram = call->session->scram;
-    struct buf answer = {0};
+    LOCAL_BUF(answer);
     if (scram != NULL && scram_take(scram, message, &answer)) {
         send_message(call, buf_span(&answer));
     } else {
@@ -124,7 +123,6 @@ void kafka_take_password(struct kafka_call *call, struct span message)
         (void) str_take(&message, '\0');
         say_hello(self->client, self, call->client_id, &message, on_hello);
     }
-    buf_release(&answer);
     explicit_bzero(self->request.data, self->request.size);
 }
 

@@ -2,6 +2,7 @@
 #include "frontd/kafka/private.h"
 
 #include "common/base/err.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -131,8 +132,8 @@ static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
     pb_append_varint(body, creates ? ENSURE__KIND : DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
     pb_append_bytes(body, creates ? ENSURE__NAME : DESCRIBE__NAME, wanted->name);
     if (creates) {
-        pb_append_varint(body, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
-        pb_append_bytes(body, ENSURE__STREAM, span_of(""));
+        VIEW_WRITE(body, ensure, WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+                   WITH(stream, span_of("")));
     }
     kafka_ask(call, creates ? RAILGUN__FRAME__BODY_ENSURE : RAILGUN__FRAME__BODY_DESCRIBE,
               buf_span(body), on_answer, wanted);

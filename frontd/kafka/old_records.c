@@ -71,13 +71,12 @@ static enum kafka_error unpack(const struct message *wrapper, size_t size_max, s
         wrapper->value.size < LZ4_HEADER_MAX) {
         return kafka_unpack(wrapper->compression, wrapper->value, size_max, plain);
     }
-    struct buf mended = {0};
+    LOCAL_BUF(mended);
     buf_append(&mended, wrapper->value);
     uint8_t *flags = mended.data + AT_FLAGS;
     size_t size = (*flags & HAS_SIZE) != 0 ? 10 : 2;
     flags[size] = (uint8_t) (XXH32(flags, size, 0) >> 8);
     enum kafka_error error = kafka_unpack(KAFKA_LZ4, buf_span(&mended), size_max, plain);
-    buf_release(&mended);
     return error;
 }
 

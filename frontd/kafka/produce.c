@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
@@ -82,10 +83,9 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
 {
     uint64_t after = number_of(batch->sequence);
     uint64_t number = number_of(batch->sequence + batch->count);
-    pb_append_fixed64(body, PUBLISH__PRODUCER, (uint64_t) batch->producer | UINT64_C(1) << 63);
-    pb_append_varint(body, PUBLISH__NUMBER, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number);
-    pb_append_varint(body, PUBLISH__OLDEST, is_oldest ? number : after);
-    pb_append_varint(body, PUBLISH__AFTER, after);
+    VIEW_WRITE(body, publish, WITH(producer, (uint64_t) batch->producer | UINT64_C(1) << 63),
+               WITH(number, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number),
+               WITH(oldest, is_oldest ? number : after), WITH(after, after));
 }
 
 /* --- Produce --- */
@@ -99,8 +99,8 @@ static void on_published(struct kafka_call *call, void *ud, const struct kafka_a
                            ? KAFKA_INVALID_PRODUCER_EPOCH
                            : kafka_error_of(answer->error);
     if (answer->error == 0) {
-        partition->offset = (int64_t) pb_find_varint(answer->body, PUBLISH_OK__BASE_OFFSET) - 1;
-        *call->kafka->produced += pb_find_varint(answer->body, PUBLISH_OK__COUNT);
+        partition->offset = (int64_t) publish_ok_view(answer->body).base_offset - 1;
+        *call->kafka->produced += publish_ok_view(answer->body).count;
     }
     if (answer->error == 0 && partition->has_append_time) {
         uint64_t time_us = 0;
@@ -178,7 +178,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     if (is_idempotent) {
         append_numbers(body, &batch, is_oldest);
     }
-    struct span records = pb_find_bytes(buf_span(body), PUBLISH__BATCH);
+    struct span records = publish_view(buf_span(body)).batch;
     if (exists && !self->must_close &&
         kafka_takes_batch(call->frontd, stream, partition, records) &&
         (!partition->is_compacted || has_keys(call, partition, records))) {

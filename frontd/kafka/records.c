@@ -3,6 +3,7 @@
 #include "frontd/kafka/records.h"
 
 #include "common/base/crc32c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
 #include "common/wire/pb.h"
@@ -212,7 +213,7 @@ static struct hot_time next_time(struct span *meta)
 struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time)
 {
     struct kafka_page self = {.meta = meta, .batch = batch, .has_append_time = has_append_time};
-    self.base = (int64_t) pb_find_varint(meta, READ_OK__BASE_OFFSET) - 1;
+    self.base = (int64_t) read_ok_view(meta).base_offset - 1;
     self.next = next_time(&self.meta);
     self.epoch = -1;
     return self;

@@ -3,6 +3,7 @@
 #include "frontd/kafka/replicas.h"
 
 #include "common/raft/members.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -50,8 +51,8 @@ struct hash64 *kafka_node_states(struct kafka_call *call)
         state_add(states, (uint64_t) brokers[i].id, IS_BROKER);
     }
     for (struct span node; pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node);) {
-        if (pb_find_bytes(node, CLUSTER_NODE__KAFKA).size == 0) {
-            state_add(states, pb_find_varint(node, CLUSTER_NODE__NODE), HAS_NO_GATEWAY);
+        if (cluster_node_view(node).kafka.size == 0) {
+            state_add(states, cluster_node_view(node).node, HAS_NO_GATEWAY);
         }
     }
     const struct upstream *logd = NULL;
@@ -81,7 +82,7 @@ static void replicas_read(struct replicas *self, const struct catalog_stream *st
     for (struct span rest = stream->message; pb_next(&rest, &field) == 1;) {
         if (field.number == CATALOG_STREAM__PLACEMENT ||
             field.number == (has_moved ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS)) {
-            int64_t node = (int64_t) pb_find_varint(field.bytes, CATALOG_REPLICA__NODE);
+            int64_t node = (int64_t) catalog_replica_view(field.bytes).node;
             if (self->count < NODES_MAX && replicas_find(self, node) == self->count) {
                 self->nodes[self->count++] = node;
             }

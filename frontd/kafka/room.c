@@ -8,6 +8,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/to_logd.h"
@@ -76,16 +77,14 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
         return;
     }
     struct request *request = request_take(frontd->requests);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     request->frontd = frontd;
     request->done = on_answer;
-    pb_append_varint(&meta, LOG_GROUP_CONTROL__GROUP_ID, group->group_id);
-    pb_append_varint(&meta, LOG_GROUP_CONTROL__KAFKA,
-                     has_members ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS
-                                 : RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO);
+    VIEW_WRITE(&meta, log_group_control, WITH(group_id, group->group_id),
+               WITH(kafka, has_members ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS
+                                       : RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO));
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream,
                 buf_span(&meta), 0);
-    buf_release(&meta);
     self->asks++;
 }
 

@@ -5,8 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/str.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
@@ -55,7 +54,7 @@ bool kafka_is_internal(struct span topic)
 
 struct span kafka_label(const struct catalog_stream *first, const char *name)
 {
-    struct span labels = pb_find_bytes(first->spec, STREAM_SPEC__LABELS);
+    struct span labels = stream_spec_view(first->spec).labels;
     while (labels.size != 0) {
         struct span value = str_take(&labels, '\n');
         if (span_is(str_take(&value, '='), name)) {

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -53,13 +54,12 @@ static void change_refuse(struct kafka_call *call, struct change *change, int er
                           struct span about, struct span problem)
 {
     if (change->error == 0) {
-        struct buf text = {0};
+        LOCAL_BUF(text);
         buf_append(&text, about);
         buf_append_text(&text, ": ");
         buf_append(&text, problem);
         change->error = error;
         change->message = kafka_keep(call, buf_span(&text));
-        buf_release(&text);
     }
 }
 
@@ -68,11 +68,10 @@ static void change_answer(struct kafka_call *call, void *ud, const struct kafka_
     struct change *change = ud;
     int error = kafka_error_of(answer->error);
     if (error != 0 && change->error == 0) {
-        struct buf text = {0};
+        LOCAL_BUF(text);
         gateway_error_text(&text, answer->error, answer->detail);
         change->error = error == KAFKA_NOT_LEADER_OR_FOLLOWER ? KAFKA_REQUEST_TIMED_OUT : error;
         change->message = kafka_keep(call, buf_span(&text));
-        buf_release(&text);
     }
 }
 
@@ -102,13 +101,12 @@ static void change_find(struct kafka_call *call, struct change *change)
     const struct catalog_stream *first = NULL;
     change_fail(change, kafka_find_partition(call, change->name, 0, &first), NULL);
     if (change->error == 0) {
-        struct buf settings = {0};
+        LOCAL_BUF(settings);
         settings_of_stream(first, &settings);
         change->settings = kafka_keep(call, buf_span(&settings));
         change->id = kafka_keep(call, uuid_span(&first->id));
         change->version = first->version;
         change->count = change->old_count = kafka_partition_count(first);
-        buf_release(&settings);
     }
 }
 
@@ -149,13 +147,12 @@ static void ensure_answer(struct kafka_call *call, void *ud, const struct kafka_
     change_answer(call, ud, answer);
     for (struct span rest = answer->body, diff;
          answer->error == 0 && pb_next_bytes(&rest, ENSURE_OK__DIFF, &diff);) {
-        if (span_is(pb_find_bytes(diff, DIFF__EFFECT), "locked")) {
-            change_refuse(call, change, KAFKA_POLICY_VIOLATION, pb_find_bytes(diff, DIFF__PATH),
+        if (span_is(diff_view(diff).effect, "locked")) {
+            change_refuse(call, change, KAFKA_POLICY_VIOLATION, diff_view(diff).path,
                           span_of("an operator has locked this field"));
         }
     }
-    if (pb_find_varint(answer->body, ENSURE_OK__RESULT) ==
-        RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+    if (ensure_ok_view(answer->body).result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         change_fail(change, KAFKA_REQUEST_TIMED_OUT, "the topic was changed meanwhile: try again");
     }
 }
@@ -164,10 +161,10 @@ static void created_answer(struct kafka_call *call, void *ud, const struct kafka
 {
     struct change *change = ud;
     change_answer(call, ud, answer);
-    if (pb_find_varint(answer->body, ENSURE_OK__RESULT) != RAILGUN__ENSURE_OK__RESULT__CREATED) {
+    if (ensure_ok_view(answer->body).result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
         change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists already");
     } else if (change->error == 0) {
-        change->id = kafka_keep(call, pb_find_bytes(answer->body, ENSURE_OK__STREAM_ID));
+        change->id = kafka_keep(call, ensure_ok_view(answer->body).stream_id);
     }
 }
 
@@ -181,14 +178,12 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
     }
     uint64_t version = stream != NULL ? stream->version : 0;
     version = is_first ? change->version : version;
-    struct buf body = {0};
-    pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(&body, ENSURE__NAME, name);
-    pb_append_varint(&body, ENSURE__VERSION, version + 1);
-    pb_append_varint(&body, ENSURE__MODE,
-                     version == 0 ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
-                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY);
-    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, version != 0);
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM), WITH(name, name),
+               WITH(version, version + 1),
+               WITH(mode, version == 0 ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
+                                       : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY),
+               WITH(allow_data_loss, version != 0));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     if (!is_first || version == 0 || change->count == change->old_count) {
         settings_to_limits(change->settings, &body);
@@ -199,16 +194,15 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
     pb_end(&body, spec);
     kafka_ask(call, RAILGUN__FRAME__BODY_ENSURE, buf_span(&body),
               is_first && version == 0 ? created_answer : ensure_answer, change);
-    buf_release(&body);
 }
 
 static void leftover_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct change *change = ud;
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
+    struct span info = describe_ok_view(answer->body).stream;
     change_answer(call, ud, answer);
-    if (pb_find_varint(info, STREAM_INFO__NEXT_OFFSET) > 1) {
-        change_refuse(call, change, KAFKA_POLICY_VIOLATION, pb_find_bytes(info, STREAM_INFO__NAME),
+    if (stream_info_view(info).next_offset > 1) {
+        change_refuse(call, change, KAFKA_POLICY_VIOLATION, stream_info_view(info).name,
                       span_of("this stream has had records: delete it first"));
     }
 }
@@ -274,7 +268,7 @@ static void changes_ensure(struct kafka_call *call, int64_t only_validates)
 
 static void settings_read(struct kafka_call *call, struct change *change, bool has_operations)
 {
-    struct buf settings = {0};
+    LOCAL_BUF(settings);
     int64_t count = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
     if (count > SETTINGS_MAX) {
@@ -297,7 +291,6 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
     }
     KAFKA_READ(&call->in, SKIP(TAGS));
     change->settings = kafka_keep(call, buf_span(&settings));
-    buf_release(&settings);
 }
 
 /* Returns the number of partitions that get replicas by hand. */
@@ -345,8 +338,7 @@ static void create_write(struct kafka_call *call, const struct change *change)
 {
     const struct catalog_stream *first =
         change->error == 0 ? stream_named(call, change->name) : NULL;
-    int64_t replicas =
-        first != NULL ? (int64_t) pb_find_varint(first->spec, STREAM_SPEC__REPLICAS) : -1;
+    int64_t replicas = first != NULL ? (int64_t) stream_spec_view(first->spec).replicas : -1;
     KAFKA_WRITE(&call->out, PUT_BYTES(STRING, change->name),
                 PUT_BYTES(UUID, change->id, .since = 7), PUT(I16, change->error),
                 PUT_BYTES(NULLABLE, change->message, .since = 1),

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -47,10 +48,9 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
 
 static struct span native_name(struct kafka_call *call, struct span group)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     foreign_name_encode(&name, group);
     struct span kept = kafka_keep(call, buf_span(&name));
-    buf_release(&name);
     return kept;
 }
 
@@ -233,13 +233,12 @@ static void rosters_take(struct kafka_call *call)
         (void) handover_is_claimed(admin_handover(call), buf_span(&group->name));
     }
     for (const struct roster *each; (each = hash_next(rosters, &cursor)) != NULL;) {
-        struct buf name = {0};
+        LOCAL_BUF(name);
         foreign_name_decode(&name, name_path_name(each->key));
         if (span_equal(name_path_namespace(each->key), call->session->namespace_) &&
             coordinator_of(call, buf_span(&name))->is_self) {
             handover_take(admin_handover(call), buf_span(&name));
         }
-        buf_release(&name);
     }
 }
 
@@ -311,7 +310,7 @@ void admin_list_groups(struct kafka_call *call)
     size_t cursor = 0;
     int64_t count = 0;
     for (const struct known_group *group; (group = hash_next(known, &cursor)) != NULL;) {
-        struct buf foreign = {0};
+        LOCAL_BUF(foreign);
         foreign_name_decode(&foreign, group->name);
         struct span name = buf_span(&foreign);
         bool is_classic = group->members == NULL || !group->members->is_incremental;
@@ -325,7 +324,6 @@ void admin_list_groups(struct kafka_call *call)
                         PUT_BYTES(STRING, span_of(type), .since = 5), PUT_TAGS());
             count++;
         }
-        buf_release(&foreign);
     }
     kafka_end_array(&call->out, begin, count);
     hash_destroy(&known);
@@ -430,7 +428,7 @@ static void deletion_answer(struct kafka_call *call, void *ud, const struct kafk
 static void deletion_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct deletion *deletion = ud;
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    struct span info = describe_ok_view(answer->body).group;
     deletion_answer(call, ud, answer);
     if (answer->error == 0 && pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
         deletion->error = KAFKA_NON_EMPTY_GROUP;
@@ -530,7 +528,7 @@ static void position_gone(struct kafka_call *call, void *ud, const struct kafka_
 static void position_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__GROUP);
+    struct span info = describe_ok_view(answer->body).group;
     if (answer->error != 0) {
         position_gone(call, ud, answer);
     } else if (pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {

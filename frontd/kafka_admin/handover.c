@@ -7,8 +7,7 @@
 #include "common/base/rand.h"
 #include "common/run/loop.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/base/foreign_name.h"
 #include "frontd/catalog/to_raftd.h"
@@ -58,10 +57,9 @@ struct held_reply {
 static void key_make(struct buf *out, struct span namespace_, struct span group)
 {
     uint8_t room[NAME_PATH_SIZE_MAX];
-    struct buf native = {0};
+    LOCAL_BUF(native);
     foreign_name_encode(&native, group);
     buf_append(out, name_path(namespace_, buf_span(&native), room));
-    buf_release(&native);
 }
 
 static const struct roster *roster_of(const struct frontd *frontd, const struct buf *key)
@@ -76,10 +74,9 @@ bool handover_is_on(const struct frontd *frontd)
 
 uint32_t handover_node(const struct frontd *frontd, struct span namespace_, struct span group)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     key_make(&key, namespace_, group);
     const struct roster *roster = roster_of(frontd, &key);
-    buf_release(&key);
     return roster != NULL ? roster->node : 0;
 }
 
@@ -137,8 +134,7 @@ static bool held_check(struct held *held)
 {
     const struct roster *roster = roster_of(held->handover->frontd, &held->key);
     uint64_t found = roster != NULL ? roster->version : 0;
-    if (held->write.size != 0 &&
-        found == pb_find_varint(buf_span(&held->write), CATALOG_ROSTER__VERSION)) {
+    if (held->write.size != 0 && found == catalog_roster_view(buf_span(&held->write)).version) {
         held->version = found;
         held->is_claimed = found != 0;
         buf_release(&held->write);
@@ -171,10 +167,9 @@ static void held_prepare(struct held *held)
     }
     held->content = content;
     held->write_ms = loop_now_ms(frontd->loop);
-    pb_append_bytes(out, CATALOG_ROSTER__KEY, buf_span(&held->key));
-    pb_append_varint(out, CATALOG_ROSTER__VERSION, has_members ? entropy_u64() : 0);
-    pb_append_varint(out, CATALOG_ROSTER__AFTER, held->version);
-    pb_append_varint(out, CATALOG_ROSTER__NODE, frontd->node);
+    VIEW_WRITE(out, catalog_roster, WITH(key, buf_span(&held->key)),
+               WITH(version, has_members ? entropy_u64() : 0), WITH(after, held->version),
+               WITH(node, (uint32_t) frontd->node));
 }
 
 static void held_look(struct held *held);
@@ -200,8 +195,7 @@ static void write_answered(struct request *request, enum bus_outcome outcome,
         return;
     }
     request->resume = write_ended;
-    to_raftd_when(request->frontd->raftd, request,
-                  pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION));
+    to_raftd_when(request->frontd->raftd, request, catalog_watch_ok_view(reply->meta).revision);
 }
 
 /* Do what is due. May free `held`. */
@@ -267,10 +261,9 @@ void handover_drop(struct handover *self, struct span group)
 
 bool handover_borrow(struct handover *self, struct span group)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     key_make(&key, self->namespace_, group);
     const struct roster *roster = roster_of(self->frontd, &key);
-    buf_release(&key);
     handover_drop(self, group);
     if (roster != NULL) {
         coordinator_load(self->coordinator, group, buf_span(&roster->message),

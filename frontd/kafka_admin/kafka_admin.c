@@ -6,8 +6,7 @@
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/base/foreign_name.h"
 #include "frontd/kafka/brokers.h"
@@ -108,11 +107,10 @@ static void adopt(struct wheel_timer *timer, void *ud)
     size_t cursor = 0;
     for (const struct roster *each; may && (each = hash_next(rosters, &cursor)) != NULL;) {
         if (each->node == frontd->node || !kafka_is_live(frontd, each->node)) {
-            struct buf name = {0};
+            LOCAL_BUF(name);
             foreign_name_decode(&name, name_path_name(each->key));
             handover_take(namespace_of(self, name_path_namespace(each->key))->handover,
                           buf_span(&name));
-            buf_release(&name);
         }
     }
     loop_timer_start(self->loop, timer, ADOPT_MS);
@@ -167,15 +165,11 @@ bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct s
 void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
                      kafka_answer_fn *answer, void *ud)
 {
-    struct buf body = {0};
-    pb_append_varint(&body, DESCRIBE__KIND,
-                     group.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(&body, DESCRIBE__NAME, stream);
-    if (group.size != 0) {
-        pb_append_bytes(&body, DESCRIBE__GROUP, group);
-    }
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, describe,
+               WITH(kind, group.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+               WITH(name, stream), .group = group);
     kafka_ask(call, type, buf_span(&body), answer, ud);
-    buf_release(&body);
 }
 
 /* --- the cluster --- */

@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 #include "common/run/loop.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -36,11 +37,10 @@ static struct group_position *position_of(struct kafka_call *call,
     if (stream == NULL) {
         return NULL;
     }
-    struct buf name = {0};
+    LOCAL_BUF(name);
     foreign_name_decode(&name, partition->group);
     struct group_position *position =
         coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
-    buf_release(&name);
     /* A repair keeps the log group, and a restored cluster may use it again. */
     uint64_t identity = hash_bytes(uuid_span(&stream->id), 0) | 1;
     if (position != NULL && position->identity == 0) {
@@ -54,11 +54,11 @@ static struct group_position *position_of(struct kafka_call *call,
 /* From the answer to a Describe. UNKNOWN if the group has no position. */
 static void position_read(struct span answer, struct group_position *position)
 {
-    struct span info = pb_find_bytes(answer, DESCRIBE_OK__GROUP);
-    uint64_t floor = pb_find_varint(info, GROUP_INFO__FLOOR);
-    bool is_used = floor != 0 || pb_find_varint(info, GROUP_INFO__NEXT_OFFSET) != 0;
+    struct span info = describe_ok_view(answer).group;
+    uint64_t floor = group_info_view(info).floor;
+    bool is_used = floor != 0 || group_info_view(info).next_offset != 0;
     position->floor = is_used ? floor : UNKNOWN;
-    position->settled = is_used ? floor - pb_find_varint(info, GROUP_INFO__GAP_RECORDS) : UNKNOWN;
+    position->settled = is_used ? floor - group_info_view(info).gap_records : UNKNOWN;
 }
 
 /* --- OffsetCommit --- */
@@ -91,23 +91,20 @@ static void commit_read(struct kafka_in *in, struct partition *partition)
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
                        uint64_t floor, kafka_answer_fn *answer)
 {
-    struct buf body = {0};
-    pb_append_bytes(&body, GROUP_CONTROL__STREAM, partition->stream);
-    pb_append_bytes(&body, GROUP_CONTROL__GROUP, partition->group);
-    pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR);
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, group_control, WITH(stream, partition->stream), WITH(group, partition->group),
+               WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR));
     if (floor != KEEP_FLOOR) {
         pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
-        size_t range = pb_begin(&body, GROUP_CONTROL__RANGE);
-        pb_append_varint(&body, OFFSET_RANGE__FIRST, floor == UNKNOWN ? 1 : floor + 1);
-        pb_append_varint(&body, OFFSET_RANGE__LAST,
-                         (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1);
-        pb_end(&body, range);
+        VIEW_WRITE(&body, group_control,
+                   WITH_MESSAGE(
+                       range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
+                       WITH(last, (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1)));
     }
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
     pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
     kafka_ask(call, RAILGUN__FRAME__BODY_GROUP_CONTROL, buf_span(&body), answer, partition);
-    buf_release(&body);
 }
 
 static void commit_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
@@ -116,7 +113,7 @@ static void commit_done(struct kafka_call *call, void *ud, const struct kafka_an
     struct group_position *position = position_of(call, partition);
     partition->error = groups_error_of(answer->error);
     if (partition->error == 0 && position != NULL && position->floor != REPLACED) {
-        position->floor = pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR);
+        position->floor = group_control_ok_view(answer->body).floor;
         position->settled = UNKNOWN;
     }
 }
@@ -129,12 +126,11 @@ static void commit_outside(struct kafka_call *call, void *ud, const struct kafka
     struct partition *partition = ud;
     partition->error = groups_error_of(answer->error);
     if (partition->error == 0) {
-        struct buf note = {0};
+        LOCAL_BUF(note);
         buf_printf(&note, "%" PRId64 " %" PRIu64 " ", partition->number,
-                   pb_find_varint(answer->body, GROUP_CONTROL_OK__FLOOR));
+                   group_control_ok_view(answer->body).floor);
         buf_append(&note, partition->note);
         commit_ask(call, partition, buf_span(&note), KEEP_FLOOR, commit_done);
-        buf_release(&note);
     }
 }
 
@@ -201,7 +197,7 @@ static void commit_described(struct kafka_call *call, void *ud, const struct kaf
     uint64_t noted = UNKNOWN;
     bool holds = false;
     position_read(body, &now);
-    (void) PB_READ(pb_find_bytes(body, DESCRIBE_OK__GROUP), PB_TO(GROUP_INFO__NOTE, &note),
+    (void) PB_READ(describe_ok_view(body).group, PB_TO(GROUP_INFO__NOTE, &note),
                    PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
     bool is_committed = holds || (noted == UNKNOWN && note.size != 0); /* see commit_outside */
     if (known != NULL && known->floor != UNREAD &&
@@ -243,7 +239,7 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_a
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
         commit_beyond(call, ud);
-    } else if (answer->error == 0 && !pb_find_varint(answer->body, GROUP_CONTROL_OK__CHANGED)) {
+    } else if (answer->error == 0 && !group_control_ok_view(answer->body).changed) {
         commit_describe(call, ud);
     } else {
         commit_done(call, ud, answer);
@@ -367,10 +363,9 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_ans
     if (partition->error != 0) {
         return;
     }
-    (void) PB_READ(pb_find_bytes(answer->body, DESCRIBE_OK__GROUP),
-                   PB_TO(GROUP_INFO__FLOOR, &floor), PB_TO(GROUP_INFO__NOTE, &note),
-                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NEXT_OFFSET, &next),
-                   PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
+    (void) PB_READ(describe_ok_view(answer->body).group, PB_TO(GROUP_INFO__FLOOR, &floor),
+                   PB_TO(GROUP_INFO__NOTE, &note), PB_TO(GROUP_INFO__NOTE_FLOOR, &noted),
+                   PB_TO(GROUP_INFO__NEXT_OFFSET, &next), PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
     floor = holds ? noted : floor; /* if records are lost, the client learns it from its Fetch */
     partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
     if (noted == floor) {

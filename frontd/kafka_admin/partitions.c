@@ -3,6 +3,7 @@
 #include "frontd/kafka_admin/private.h"
 
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -101,14 +102,14 @@ static void purge_done(struct kafka_call *call, void *ud, const struct kafka_ans
     struct partition *partition = ud;
     (void) call;
     partition->error = kafka_error_of(answer->error);
-    partition->number = (int64_t) pb_find_varint(answer->body, PURGE_OK__FIRST_OFFSET) - 1;
+    partition->number = (int64_t) purge_ok_view(answer->body).first_offset - 1;
 }
 
 static void purge_begin(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
-    uint64_t end = pb_find_varint(info, STREAM_INFO__NEXT_OFFSET);
+    struct span info = describe_ok_view(answer->body).stream;
+    uint64_t end = stream_info_view(info).next_offset;
     uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
     const struct catalog_stream *first =
         catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
@@ -119,12 +120,10 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct kafka_an
         partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
     if (partition->error == 0) {
-        struct buf body = {0};
-        pb_append_bytes(&body, PURGE__STREAM, partition->stream);
-        pb_append_varint(&body, PURGE__BEFORE, before);
-        pb_append_bytes(&body, PURGE__STREAM_ID, pb_find_bytes(info, STREAM_INFO__STREAM_ID));
+        LOCAL_BUF(body);
+        VIEW_WRITE(&body, purge, WITH(stream, partition->stream), WITH(before, before),
+                   WITH(stream_id, stream_info_view(info).stream_id));
         kafka_ask(call, RAILGUN__FRAME__BODY_PURGE, buf_span(&body), purge_done, partition);
-        buf_release(&body);
     }
 }
 
@@ -148,11 +147,11 @@ void admin_delete_records(struct kafka_call *call)
 static void size_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
 {
     struct partition *partition = ud;
-    struct span info = pb_find_bytes(answer->body, DESCRIBE_OK__STREAM);
+    struct span info = describe_ok_view(answer->body).stream;
     struct pb_field field;
     for (struct span rest = info; answer->error == 0 && pb_next(&rest, &field) == 1;) {
         if (field.number == STREAM_INFO__NODES && field.value == call->frontd->node) {
-            partition->number = (int64_t) pb_find_varint(info, STREAM_INFO__BYTES);
+            partition->number = (int64_t) stream_info_view(info).bytes;
         }
     }
 }

@@ -40,10 +40,9 @@ struct pattern *pattern_new(struct span text)
     int error = 0;
     PCRE2_SIZE error_at = 0;
     uint32_t back_references = 0;
-    struct buf escaped = {0};
+    LOCAL_BUF(escaped);
     escape_hyphens(text, &escaped);
     self->code = pcre2_compile(escaped.data, escaped.size, options, &error, &error_at, NULL);
-    buf_release(&escaped);
     self->context = pcre2_match_context_create(NULL);
     self->match = pcre2_match_data_create(1, NULL);
     if (self->code == NULL || self->context == NULL || self->match == NULL ||

@@ -7,6 +7,7 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -23,9 +24,9 @@ static void member_show(const struct kafka_member *member, struct buf *out)
                           .is_bad = !span_is(join->type, "consumer")};
     int64_t topics = 0;
     size_t shown = pb_begin(out, CATALOG_ROSTER__MEMBERS);
-    pb_append_bytes(out, ROSTER_MEMBER__CLIENT,
-                    pb_is_text(join->client) ? join->client : span_of(""));
-    pb_append_bytes(out, ROSTER_MEMBER__HOST, join->host);
+    VIEW_WRITE(out, roster_member,
+               WITH(client, pb_is_text(join->client) ? join->client : span_of("")),
+               WITH(host, join->host));
     KAFKA_READ(&in, SKIP(I16), GET(ARRAY, &topics));
     for (; topics > 0 && !in.is_bad; topics--) {
         struct span name = {0};
@@ -124,9 +125,9 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
                     PUT(I64, (int64_t) each->settled));
     }
     if (count != 0) {
-        pb_append_varint(roster, CATALOG_ROSTER__KIND,
-                         group->is_incremental ? KIND_CONSUMER : KIND_CLASSIC);
-        pb_append_bytes(roster, CATALOG_ROSTER__STATE, buf_span(&out.bytes));
+        VIEW_WRITE(roster, catalog_roster,
+                   WITH(kind, group->is_incremental ? KIND_CONSUMER : KIND_CLASSIC),
+                   WITH(state, buf_span(&out.bytes)));
     }
     buf_release(&out.bytes);
     return count != 0;
@@ -135,8 +136,8 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
 void coordinator_load(struct coordinator *self, struct span name, struct span roster,
                       uint64_t now_ms)
 {
-    uint64_t kind = pb_find_varint(roster, CATALOG_ROSTER__KIND);
-    struct kafka_in in = {.rest = pb_find_bytes(roster, CATALOG_ROSTER__STATE)};
+    uint64_t kind = catalog_roster_view(roster).kind;
+    struct kafka_in in = {.rest = catalog_roster_view(roster).state};
     const struct kafka_member *member = NULL;
     struct span protocol = {0};
     int64_t generation = 0;

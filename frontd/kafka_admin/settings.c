@@ -7,6 +7,7 @@
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -213,7 +214,7 @@ static uint64_t limit_value(struct span settings, const struct limit *limit)
 void settings_of_stream(const struct catalog_stream *stream, struct buf *out)
 {
     const struct span prefix = span_of(LABEL_PREFIX);
-    struct span labels = pb_find_bytes(stream->spec, STREAM_SPEC__LABELS);
+    struct span labels = stream_spec_view(stream->spec).labels;
     for (struct span name, value; next_line(&labels, &name, &value);) {
         if (span_begins_with(name, prefix)) {
             line_append(out, "", span_make(name.data + prefix.size, name.size - prefix.size),
@@ -283,8 +284,8 @@ void settings_to_limits(struct span settings, struct buf *spec)
 void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
                         struct buf *spec)
 {
-    struct span old = first != NULL ? pb_find_bytes(first->spec, STREAM_SPEC__LABELS) : span_of("");
-    struct buf labels = {0};
+    struct span old = first != NULL ? stream_spec_view(first->spec).labels : span_of("");
+    LOCAL_BUF(labels);
     for (struct span rest = old, name, value; next_line(&rest, &name, &value);) {
         if (name.size != 0 && !span_begins_with(name, span_of(LABEL_PREFIX)) &&
             !span_is(name, KAFKA_PARTITIONS_LABEL)) {
@@ -304,7 +305,6 @@ void settings_to_labels(struct span settings, const struct catalog_stream *first
         pb_append_bytes(spec, STREAM_SPEC__LABELS,
                         span_make(labels.data, labels.size - (labels.size != 0)));
     }
-    buf_release(&labels);
 }
 
 /* --- replies --- */
@@ -352,15 +352,15 @@ static void listing_write(struct kafka_out *out, const struct listing *self)
 static void topic_write(struct kafka_call *call, const struct catalog_stream *first,
                         struct listing listing)
 {
-    struct buf shown = {0};
-    struct buf defaults = {0};
+    LOCAL_BUF(shown);
+    LOCAL_BUF(defaults);
     for (struct span rest = listing.settings, name, value; next_line(&rest, &name, &value);) {
         const struct kept *kept = kept_named(name);
         if (first != NULL && span_is(name, "max.message.bytes")) {
             buf_printf(&shown, "max.message.bytes=%" PRIu64 "\n",
                        kafka_message_bytes(call->frontd, first));
         } else if (first != NULL && span_is(name, "min.insync.replicas") &&
-                   pb_find_varint(first->spec, STREAM_SPEC__REPLICAS) <= 1) {
+                   stream_spec_view(first->spec).replicas <= 1) {
             line_append(&shown, "", name, span_of("1"));
         } else if (limit_named(name) != NULL || span_is(name, "cleanup.policy") ||
                    (kept != NULL && kept_problem(kept, value) == NULL)) {
@@ -369,13 +369,11 @@ static void topic_write(struct kafka_call *call, const struct catalog_stream *fi
     }
     buf_printf(&defaults, "%smax.message.bytes=%" PRIu64 "\n", TOPIC_DEFAULTS,
                kafka_message_bytes(call->frontd, NULL));
-    bool is_replicated = first != NULL && pb_find_varint(first->spec, STREAM_SPEC__REPLICAS) > 1;
+    bool is_replicated = first != NULL && stream_spec_view(first->spec).replicas > 1;
     buf_printf(&defaults, "min.insync.replicas=%d\n", is_replicated ? 2 : 1);
     listing.settings = buf_span(&shown);
     listing.defaults = buf_span(&defaults);
     listing_write(&call->out, &listing);
-    buf_release(&shown);
-    buf_release(&defaults);
 }
 
 void settings_write_created(struct kafka_call *call, const struct catalog_stream *first,
@@ -388,7 +386,7 @@ static void describe_resource(struct kafka_call *call)
 {
     const struct catalog_stream *first = NULL;
     struct listing listing = {0};
-    struct buf settings = {0};
+    LOCAL_BUF(settings);
     struct span name = {0};
     struct span message = {0};
     int64_t type = 0;
@@ -437,7 +435,6 @@ static void describe_resource(struct kafka_call *call)
     if (listing.keys != NULL) {
         hash_destroy(&listing.keys);
     }
-    buf_release(&settings);
 }
 
 void admin_describe_configs(struct kafka_call *call)

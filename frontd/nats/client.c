@@ -51,7 +51,7 @@ static void append_printable(struct buf *out, struct span text)
 void nats_refuse(struct nats_client *self, const char *what, struct span subject,
                  struct span reason)
 {
-    struct buf line = {0};
+    LOCAL_BUF(line);
     ++*self->nats->refused;
     buf_printf(&line, "-ERR 'Permissions Violation for %s to \"", what);
     append_printable(&line, subject);
@@ -59,7 +59,6 @@ void nats_refuse(struct nats_client *self, const char *what, struct span subject
     append_printable(&line, reason);
     buf_append_text(&line, "'\r\n");
     send_text(self, buf_text(&line));
-    buf_release(&line);
 }
 
 /* Clients give up for good after most texts. So failures that pass are not reported: the client
@@ -93,7 +92,7 @@ static void send_info(struct nats_client *self)
 {
     const struct frontd *frontd = self->nats->frontd;
     const struct session *session = self->gateway.session;
-    struct buf line = {0};
+    LOCAL_BUF(line);
     buf_printf(&line,
                "INFO {\"server_id\":\"%s\",\"server_name\":\"railgun-%" PRIu64 "\","
                "\"version\":\"2.10.0\",\"proto\":1,\"go\":\"\",\"headers\":true,"
@@ -118,14 +117,13 @@ static void send_info(struct nats_client *self)
     }
     buf_append_text(&line, "]}\r\n");
     send_text(self, buf_text(&line));
-    buf_release(&line);
 }
 
 static void log_in(struct nats_client *self, struct span text)
 {
     struct nats_options options = self->options;
     struct buf json = {0};
-    struct buf program = {0};
+    LOCAL_BUF(program);
     self->has_connected = true;
     buf_append(&json, text);
     if (!nats_options_read(&json, &options)) {
@@ -143,7 +141,6 @@ static void log_in(struct nats_client *self, struct span text)
     options.takes_no_responders &= options.takes_headers;
     self->options = options;
     buf_erase(&json);
-    buf_release(&program);
 }
 
 /* Without the catalogue, messages for streams would not be stored. So the login waits. If that

@@ -5,6 +5,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 
@@ -51,13 +52,12 @@ void nats_flush(struct nats_client *self)
 /* Answer a native request. If it has ended, the reply is lost, as for an inbox without a SUB. */
 static void reply(struct nats_client *self, const struct nats_message *message, struct span headers)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct span none = {0};
     nats_flush(self);
     pb_append_bytes(&body, REPLY__REPLY_TO, message->subject);
     es_append(&body, none, message->payload, none, headers, none);
     gateway_send(&self->gateway, 0, 0, BODY(REPLY), buf_span(&body), none);
-    buf_release(&body);
 }
 
 static const char *subject_problem(const struct nats_client *self, struct span subject,
@@ -209,10 +209,10 @@ static void read_receipt(struct nats_client *self, const struct batch *batch, st
     }
     for (uint32_t i = 0; pb_take_varint(&matched, &receivers) && pb_next(&rest, &field) == 1; i++) {
         if (receivers == UINT32_MAX) {
-            nats_refuse(self, "Publish", pb_find_bytes(field.bytes, ES_MESSAGE__TOPIC),
+            nats_refuse(self, "Publish", es_message_view(field.bytes).topic,
                         span_of("the message has too many receivers"));
         } else if (receivers == 0 && batch->is_request[i]) {
-            struct span to = pb_find_bytes(field.bytes, ES_MESSAGE__REPLY_TO);
+            struct span to = es_message_view(field.bytes).reply_to;
             struct nats_message status = {.subject = span_make(to.data + 1, to.size - 1),
                                           .headers = span_of("NATS/1.0 503\r\n\r\n")};
             (void) nats_send_here(self, status.subject, &status); /* it may listen elsewhere */
@@ -228,16 +228,14 @@ void nats_published(struct nats_client *self, const struct gateway_frame *frame)
             continue;
         }
         if (frame->type == BODY(ERROR)) {
-            struct buf reason = {0};
-            struct span detail = pb_find_bytes(frame->body, ERROR__DETAIL);
-            buf_append(&reason,
-                       detail.size != 0 ? detail : pb_find_bytes(frame->body, ERROR__TEXT));
+            LOCAL_BUF(reason);
+            struct span detail = error_view(frame->body).detail;
+            buf_append(&reason, detail.size != 0 ? detail : error_view(frame->body).text);
             if (batch->count > 1) {
                 buf_printf(&reason, " (also for %u earlier messages)", batch->count - 1);
             }
             nats_refuse(self, "Publish", span_make(batch->subject, batch->subject_size),
                         buf_span(&reason));
-            buf_release(&reason);
         } else {
             read_receipt(self, batch, pb_find_bytes(frame->body, ES_PUBLISH_OK__MATCHED));
         }

@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 
@@ -102,11 +103,10 @@ void nats_subscriptions_sweep(struct nats_client *self)
         struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
         gateway_send(&self->gateway, one->channel, 0, BODY(CANCEL), none, none);
         if (one->unused.size != 0) {
-            struct buf head = {0};
+            LOCAL_BUF(head);
             pb_append_bytes(&head, ES_RETURN__GROUP, buf_span(&one->group));
             gateway_send(&self->gateway, 0, 0, BODY(ES_RETURN), buf_span(&head),
                          buf_span(&one->unused));
-            buf_release(&head);
         }
         confirm(self, one);
         (void) hash64_remove(self->by_channel, one->channel);
@@ -131,44 +131,41 @@ void nats_subscriptions_free(struct nats_client *self)
  * The switch reads its name, and gives a message to only one of those that overlap. */
 static void name_group(struct buf *out, const struct nats_command *command)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     struct span key;
     (void) topic_split_inbox(command->message.subject, &key);
     buf_append(&name, command->queue);
     if (span_is(command->message.subject, TOPIC_INBOX ">")) {
         buf_append_text(&name, " #");
     } else if (key.size != 0) {
-        struct buf matcher = {0};
+        LOCAL_BUF(matcher);
         bool is_valid =
             nats_matcher(key, &matcher) == NULL && !span_begins_with(key, span_of(TOPIC_INBOX));
         buf_append_byte(&name, ' ');
         buf_append(&name, is_valid ? buf_span(&matcher) : key);
-        buf_release(&matcher);
     }
     foreign_name_encode(out, buf_span(&name));
-    buf_release(&name);
 }
 
 static void send_subscribe(struct nats_client *self, const struct nats_subscription *one,
                            struct span matcher)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS, matcher);
     if (one->group.size != 0) {
         pb_append_bytes(&body, ES_SUBSCRIBE__GROUP, buf_span(&one->group));
     }
-    pb_append_varint(&body, ES_SUBSCRIBE__POLICY, RAILGUN__ES_SUBSCRIBE__POLICY__WAIT);
-    pb_append_varint(&body, ES_SUBSCRIBE__NO_ECHO, !self->options.has_echo);
+    VIEW_WRITE(&body, es_subscribe, WITH(policy, RAILGUN__ES_SUBSCRIBE__POLICY__WAIT),
+               WITH(no_echo, !self->options.has_echo));
     gateway_send(&self->gateway, one->channel, one->channel, BODY(ES_SUBSCRIBE), buf_span(&body),
                  (struct span){0});
-    buf_release(&body);
 }
 
 void nats_subscribe(struct nats_client *self, const struct nats_command *command)
 {
     struct span subject = command->message.subject;
     struct span sid = command->sid;
-    struct buf matcher = {0};
+    LOCAL_BUF(matcher);
     const char *problem =
         sid.size > SID_SIZE_MAX ? "the sid is too long" : nats_matcher(subject, &matcher);
     if (problem != NULL) {
@@ -187,7 +184,6 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         send_subscribe(self, one, buf_span(&matcher));
         jet_interest(self->jet, subject);
     }
-    buf_release(&matcher);
 }
 
 void nats_unsubscribe(struct nats_client *self, const struct nats_command *command)
@@ -399,7 +395,7 @@ bool nats_is_bound(struct gateway_client *client, struct span subject, struct sp
     struct nats_subscription *first =
         hash_get(((struct nats_client *) client)->by_subject, subject);
     struct nats_subscription *one = first;
-    struct buf group = {0};
+    LOCAL_BUF(group);
     if (queue.size != 0) {
         name_group(&group, &(struct nats_command){.message.subject = subject, .queue = queue});
     }
@@ -407,7 +403,6 @@ bool nats_is_bound(struct gateway_client *client, struct span subject, struct sp
         one = LIST_ENTRY(one->of_index.next, struct nats_subscription, of_index);
         one = one != first ? one : NULL;
     }
-    buf_release(&group);
     return one != NULL;
 }
 
@@ -422,12 +417,11 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_frame *fr
     } else if (frame->type == BODY(ES_SUBSCRIBE_OK)) {
         confirm(self, one);
     } else if (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL)) {
-        const struct err_info *info = err_find((int) pb_find_varint(frame->body, ERROR__CODE));
+        const struct err_info *info = err_find((int) error_view(frame->body).code);
         if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
             conn_finish(self->gateway.conn); /* only then do clients subscribe again */
         } else {
-            nats_refuse(self, "Subscription", one->subject,
-                        pb_find_bytes(frame->body, ERROR__DETAIL));
+            nats_refuse(self, "Subscription", one->subject, error_view(frame->body).detail);
         }
         end(self, one);
     }

@@ -11,6 +11,7 @@
 #include "common/base/rand.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -107,12 +108,7 @@ static void result_head(struct buf *out, int error, bool is_more, uint32_t repli
         }
         pb_append_varint(out, RESULT__CODE, (uint64_t) info->number);
     }
-    if (is_more) {
-        pb_append_varint(out, RESULT__MORE, 1);
-    }
-    if (replies != 0) {
-        pb_append_varint(out, RESULT__REPLIES, replies);
-    }
+    VIEW_WRITE(out, result, .more = is_more, .replies = replies);
     if (detail != NULL) {
         pb_append_bytes(out, RESULT__DETAIL, span_of(detail));
     }
@@ -121,10 +117,9 @@ static void result_head(struct buf *out, int error, bool is_more, uint32_t repli
 void asked_refuse(struct session *session, const struct frame_view *view, int error,
                   const char *detail)
 {
-    struct buf head = {0}; /* this allocates memory each time, but refusals are rare */
+    LOCAL_BUF(head); /* this allocates memory each time, but refusals are rare */
     result_head(&head, error, false, 0, detail);
     result_send(session, view->channel, view->corr, &head, NULL);
-    buf_release(&head);
     ++*session->frontd->counters.errors;
 }
 
@@ -370,10 +365,9 @@ bool asked_claim(struct asked *self, struct span name)
 struct asked *asked_find_named(const struct asked_set *self, struct span namespace_,
                                struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     name_key(&key, namespace_, name);
     struct asked *asked = hash_get(self->by_name, buf_span(&key));
-    buf_release(&key);
     return asked != NULL && asked->is_claimed && asked->sm.state == ASKED_SENT ? asked : NULL;
 }
 

@@ -172,7 +172,7 @@ void given_add(struct given_set *self, struct session *session, const struct giv
 static void tell_send(struct given_set *self, unsigned neighbour, struct buf *numbers,
                       bool is_undelivered)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (numbers->size == 0) {
         return;
     }
@@ -183,7 +183,6 @@ static void tell_send(struct given_set *self, unsigned neighbour, struct buf *nu
     /* fails without a session: then the other frontd has no open requests to be told about */
     (void) neighbours_tell(self->frontd->neighbours, neighbour, RAILGUN__BUS_TYPE__BUS_RS_LOST,
                            buf_span(&meta));
-    buf_release(&meta);
     buf_release(numbers);
 }
 

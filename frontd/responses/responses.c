@@ -11,6 +11,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/responses/reply_to.h"
 #include "frontd/responses/private.h"
@@ -279,7 +280,7 @@ static void lost_one(struct responses *self, unsigned from, uint64_t request, bo
 
 void responses_on_lost(struct responses *self, unsigned from, const struct bus_message *message)
 {
-    bool is_undelivered = pb_find_varint(message->meta, RS_LOST__UNDELIVERED) != 0;
+    bool is_undelivered = rs_lost_view(message->meta).undelivered;
     struct span rest = message->meta;
     struct pb_field field;
     /* If the rest is malformed, ignore it: the requests in it end with their timeout. */

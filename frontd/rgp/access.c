@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -214,8 +215,8 @@ static int tell_whether(struct session *self, const struct frame_view *view,
         buf_append_text(&self->frontd->scratch,
                         reason != NULL ? reason : "no role and no rule allows it");
     }
-    pb_append_varint(&body, ACCESS_OK__ALLOWED, is_allowed);
-    pb_append_bytes(&body, ACCESS_OK__REASON, buf_span(&self->frontd->scratch));
+    VIEW_WRITE(&body, access_ok, WITH(allowed, is_allowed),
+               WITH(reason, buf_span(&self->frontd->scratch)));
     buf_reset(&self->frontd->scratch);
     rules_destroy(&rules);
     return access_answer(self, view, &body);
@@ -262,7 +263,7 @@ static int access_change(struct session *self, const struct frame_view *view,
                          const Railgun__Access *change)
 {
     struct request *request = NULL;
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
@@ -272,14 +273,13 @@ static int access_change(struct session *self, const struct frame_view *view,
     }
     describe_change(change, &detail);
     audit_change(self, request, "change of users", NULL, buf_text(&detail));
-    buf_release(&detail);
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, view->body);
     return 0;
 }
 
 int handle_access(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Access *access = NULL;
+    LOCAL_MESSAGE(Railgun__Access, access);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__access, &access);
     if (result != 0) {
@@ -302,6 +302,5 @@ int handle_access(struct session *self, const struct frame_view *view, struct pa
     } else {
         result = access_change(self, view, access);
     }
-    SCAN_FREE(&access);
     return result;
 }

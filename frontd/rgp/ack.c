@@ -8,9 +8,9 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "frontd/stream/channel.h"
@@ -176,7 +176,7 @@ int handle_pull(struct session *self, const struct frame_view *view, struct payl
         credit_grant(&channel->credit, credit.messages,
                      credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes));
         channel_touch(channel);
-        pull_begin(channel, view->corr, (uint32_t) pb_find_varint(view->body, PULL__WAIT_MS));
+        pull_begin(channel, view->corr, pull_view(view->body).wait_ms);
     }
     return result == ERR_AGAIN ? ERR_AGAIN : 0;
 }

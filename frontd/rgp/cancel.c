@@ -102,7 +102,7 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     sm_move(&channel->sm, is_drain || is_lease ? CHANNEL_DRAINING : CHANNEL_CLOSING);
     request->done = is_lease ? lease_done : cancel_done;
     request->number = bus_link_id(link);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     Railgun__LogDetach detach = RAILGUN__LOG_DETACH__INIT;
     detach.has_count_failed = true;
     detach.count_failed = cancel->count_failed;
@@ -120,13 +120,12 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     scan_pack(&meta, &detach.base);
     channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_DETACH, buf_span(&meta),
                 is_drain ? DRAIN_MAX_MS : 0);
-    buf_release(&meta);
     return 0;
 }
 
 int handle_cancel(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Cancel *cancel = NULL;
+    LOCAL_MESSAGE(Railgun__Cancel, cancel);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__cancel, &cancel);
     if (result != 0) {
@@ -148,6 +147,5 @@ int handle_cancel(struct session *self, const struct frame_view *view, struct pa
     } else {
         result = cancel_ask(self, view, channel, cancel);
     }
-    SCAN_FREE(&cancel);
     return result;
 }

@@ -9,10 +9,13 @@
 #include "common/base/mem.h"
 #include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/repair.view.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/catalog.h"
@@ -56,10 +59,9 @@ static void put_leads(struct frontd *frontd, struct buf *out)
         }
     }
     for (size_t i = 0; i < count; i++) {
-        size_t item = pb_begin(out, CLUSTER_OK__LEADS);
-        pb_append_varint(out, CLUSTER_LEADS__NODE, counts[i].node);
-        pb_append_varint(out, CLUSTER_LEADS__STREAMS, counts[i].streams);
-        pb_end(out, item);
+        VIEW_WRITE(out, cluster_ok,
+                   WITH_MESSAGE(leads, cluster_leads, WITH(node, (uint32_t) counts[i].node),
+                                WITH(streams, (uint32_t) counts[i].streams)));
     }
 }
 
@@ -75,10 +77,9 @@ static void put_known_nodes(const struct frontd *frontd, struct buf *out)
     }
     for (size_t i = 0; i < table->node_count; i++) {
         size_t info = pb_begin(out, CLUSTER_OK__NODES);
-        pb_append_varint(out, CLUSTER_NODE_INFO__NODE, table->nodes[i].node);
-        pb_append_bytes(out, CLUSTER_NODE_INFO__NAME, span_of(table->nodes[i].name));
-        pb_append_bytes(out, CLUSTER_NODE_INFO__STATE, span_of("unknown"));
-        pb_append_bytes(out, CLUSTER_NODE_INFO__ZONE, span_of(table->nodes[i].zone));
+        VIEW_WRITE(out, cluster_node_info, WITH(node, table->nodes[i].node),
+                   WITH(name, span_of(table->nodes[i].name)), WITH(state, span_of("unknown")),
+                   WITH(zone, span_of(table->nodes[i].zone)));
         pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, table->nodes[i].drained != 0);
         pb_end(out, info);
     }
@@ -89,7 +90,7 @@ static void put_known_nodes(const struct frontd *frontd, struct buf *out)
 static void put_without_raftd(const struct frontd *frontd, struct buf *out)
 {
     static const char state[] = "no quorum";
-    struct buf why = {0};
+    LOCAL_BUF(why);
     bool waits = waiting_read(frontd->settings->daemon.run_dir, "raftd-0", &why) &&
                  pb_is_text(buf_span(&why));
     put_known_nodes(frontd, out);
@@ -97,27 +98,26 @@ static void put_without_raftd(const struct frontd *frontd, struct buf *out)
     size_t health = pb_begin(out, CLUSTER_OK__HEALTH);
     pb_append_bytes(out, HEALTH__STATE, span_of(state));
     size_t reason = pb_begin(out, HEALTH__REASONS);
-    pb_append_bytes(out, HEALTH_REASON__KIND, span_of(waits ? "daemon_not_ready" : "daemon_down"));
-    pb_append_bytes(out, HEALTH_REASON__STATE, span_of(state));
-    pb_append_varint(out, HEALTH_REASON__NODE, frontd->node);
+    VIEW_WRITE(out, health_reason, WITH(kind, span_of(waits ? "daemon_not_ready" : "daemon_down")),
+               WITH(state, span_of(state)), WITH(node, (uint32_t) frontd->node));
     size_t text = pb_begin(out, HEALTH_REASON__TEXT);
     buf_printf(out, "raftd-0 of this node %s%s, so the catalogue cannot be changed from here",
                waits ? "waits: " : "is down or does not answer", waits ? buf_text(&why) : "");
     pb_end(out, text);
-    pb_append_bytes(out, HEALTH_REASON__REMEDY,
-                    span_of("read its log, and start it; if it hangs, end its process: adminctl "
-                            "status shows the pid. Ask another "
-                            "node for the state of the others"));
-    pb_append_varint(out, HEALTH_REASON__MAY_PASS, 1);
+    VIEW_WRITE(
+        out, health_reason,
+        WITH(remedy, span_of("read its log, and start it; if it hangs, end its process: adminctl "
+                             "status shows the pid. Ask another "
+                             "node for the state of the others")),
+        .may_pass = true);
     pb_end(out, reason);
     pb_end(out, health);
-    buf_release(&why);
 }
 
 static void status_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (request->session == NULL) {
         return;
     }
@@ -131,7 +131,6 @@ static void status_done(struct request *request, enum bus_outcome outcome,
     }
     struct bus_message whole = {.meta = buf_span(&meta)};
     session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
-    buf_release(&meta);
 }
 
 static void probe_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -207,9 +206,9 @@ static void put_settings(struct span settings, struct buf *text)
 /* Append the name of the stream that is moved or repaired. */
 static void put_stream(const struct catalog *catalog, struct span body, struct buf *text)
 {
-    struct span choice = pb_find_bytes(pb_find_bytes(body, CLUSTER__REPAIR), REPAIR__CHOICE);
-    uint64_t log_group = choice.size != 0 ? pb_find_varint(choice, CATALOG_REPLICAS__LOG_GROUP)
-                                          : pb_find_varint(body, CLUSTER__LOG_GROUP);
+    struct span choice = repair_view(cluster_view(body).repair).choice;
+    uint64_t log_group =
+        choice.size != 0 ? catalog_replicas_view(choice).log_group : cluster_view(body).log_group;
     const struct catalog_stream *stream;
     for (size_t at = 0; log_group != 0 && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
         if (stream->log_group == log_group) {
@@ -251,29 +250,28 @@ static void log_change(const struct session *self, struct request *request, uint
         op != RAILGUN__CLUSTER__OP__AUTHORITIES && op != RAILGUN__CLUSTER__OP__STORE &&
         op != RAILGUN__CLUSTER__OP__STORE_LIST && op != RAILGUN__CLUSTER__OP__STORE_READ &&
         op != RAILGUN__CLUSTER__OP__CHECK_STORE && op != RAILGUN__CLUSTER__OP__PLAN &&
-        (op != RAILGUN__CLUSTER__OP__SET || pb_find_bytes(body, CLUSTER__SETTINGS).size != 0)) {
-        struct buf detail = {0};
-        uint64_t node = pb_find_varint(body, CLUSTER__NODE);
+        (op != RAILGUN__CLUSTER__OP__SET || cluster_view(body).settings.size != 0)) {
+        LOCAL_BUF(detail);
+        uint64_t node = cluster_view(body).node;
         buf_printf(&detail, node != 0 ? "%s node %u" : "%s", value->name, (unsigned) node);
         put_stream(self->frontd->catalog, body, &detail);
         put_options(body, &detail);
-        put_settings(pb_find_bytes(body, CLUSTER__SETTINGS), &detail);
+        put_settings(cluster_view(body).settings, &detail);
         audit_change(self, request, "change of the cluster", NULL, buf_text(&detail));
-        buf_release(&detail);
     }
 }
 
 /* A client that waits for a removal repeats its request, which cannot begin another one. */
 static bool only_waits(uint64_t op, struct span body)
 {
-    return op == RAILGUN__CLUSTER__OP__REMOVE_NODE && pb_find_varint(body, CLUSTER__AGAIN) == 1 &&
-           pb_find_varint(body, CLUSTER__ACCEPT_LOSS) == 0;
+    return op == RAILGUN__CLUSTER__OP__REMOVE_NODE && cluster_view(body).again == 1 &&
+           !cluster_view(body).accept_loss;
 }
 
 int handle_cluster(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct request *request = NULL;
-    uint64_t op = pb_find_varint(view->body, CLUSTER__OP);
+    uint64_t op = cluster_view(view->body).op;
     (void) owner;
     if (op == RAILGUN__CLUSTER__OP__CLOSE_CONNECTION) {
         return describe_connections_close(self, view);

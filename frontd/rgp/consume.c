@@ -4,9 +4,10 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/peers.h"
@@ -73,8 +74,8 @@ static bool consume_differs(struct session *self, const struct frame_view *view,
     if (!consume->strict || consume->spec == NULL) {
         return false;
     }
-    struct buf wanted = {0};
-    struct buf body = {0};
+    LOCAL_BUF(wanted);
+    LOCAL_BUF(body);
     scan_pack(&wanted, &consume->spec->base);
     answer_error_body(&body, ERR_DIFFERS, NULL);
     unsigned count = attach_differs(&body, ERROR__DIFF, buf_span(&wanted), group->spec);
@@ -82,8 +83,6 @@ static bool consume_differs(struct session *self, const struct frame_view *view,
         ++*self->frontd->counters.errors;
         session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_ERROR, buf_span(&body));
     }
-    buf_release(&wanted);
-    buf_release(&body);
     return count != 0;
 }
 
@@ -124,10 +123,10 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
         attach_refuse(channel, reply->status, NULL);
         return;
     }
-    uint64_t result = pb_find_varint(reply->meta, ENSURE_OK__RESULT);
+    uint64_t result = ensure_ok_view(reply->meta).result;
     channel->created = result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     request->resume = consume_resume;
-    to_raftd_when(frontd->raftd, request, pb_find_varint(reply->meta, ENSURE_OK__REVISION));
+    to_raftd_when(frontd->raftd, request, ensure_ok_view(reply->meta).revision);
 }
 
 /* Then a node that is alone lets raftd raise its level, together with the group's Ensure. */
@@ -141,8 +140,8 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
     struct frontd *frontd = channel->session->frontd;
     Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
     Railgun__Ensure ensure = RAILGUN__ENSURE__INIT;
-    struct buf ensure_bytes = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(ensure_bytes);
+    LOCAL_BUF(meta);
     ensure.has_kind = true;
     ensure.kind = RAILGUN__KIND__KIND_GROUP;
     ensure.name = consume->stream;
@@ -153,11 +152,9 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
     ensure.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     ensure.group_spec = consume->spec != NULL ? consume->spec : &spec;
     scan_pack(&ensure_bytes, &ensure.base);
-    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, channel->session->namespace_);
-    pb_append_bytes(&meta, CATALOG_ENSURE__ENSURE, buf_span(&ensure_bytes));
-    if (lacks_level(frontd, consume)) {
-        pb_append_varint(&meta, CATALOG_ENSURE__FOR_TRANSACTIONS, 1);
-    }
+    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, channel->session->namespace_),
+               WITH(ensure, buf_span(&ensure_bytes)),
+               .for_transactions = lacks_level(frontd, consume));
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
     request->consumer = channel->consumer;
@@ -167,8 +164,6 @@ static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
                                span_of(consume->group != NULL ? consume->group : "")};
     audit_change(channel->session, request, "change", &about, "a consumer's new group");
     to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
-    buf_release(&ensure_bytes);
-    buf_release(&meta);
 }
 
 static int consume_open(struct session *self, const struct frame_view *view,
@@ -226,12 +221,11 @@ static int consume_open(struct session *self, const struct frame_view *view,
 
 int handle_consume(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Consume *consume = NULL;
+    LOCAL_MESSAGE(Railgun__Consume, consume);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__consume, &consume);
     if (result == 0) {
         result = consume_open(self, view, consume);
     }
-    SCAN_FREE(&consume);
     return result;
 }

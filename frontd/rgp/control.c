@@ -58,12 +58,11 @@ static int control_ask(struct session *self, const struct frame_view *view,
 
 int handle_group_control(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__GroupControl *control = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControl, control);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__group_control, &control);
     if (result == 0) {
         result = control_ask(self, view, control);
     }
-    SCAN_FREE(&control);
     return result;
 }

@@ -48,12 +48,11 @@ static int dead_ask(struct session *self, const struct frame_view *view, Railgun
 
 int handle_dead_letters(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__DeadLetters *ask = NULL;
+    LOCAL_MESSAGE(Railgun__DeadLetters, ask);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__dead_letters, &ask);
     if (result == 0) {
         result = dead_ask(self, view, ask);
     }
-    SCAN_FREE(&ask);
     return result;
 }

@@ -30,12 +30,11 @@ static int dedup_ask(struct session *self, const struct frame_view *view,
 
 int handle_dedup(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Dedup *dedup = NULL;
+    LOCAL_MESSAGE(Railgun__Dedup, dedup);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__dedup, &dedup);
     if (result == 0) {
         result = dedup_ask(self, view, dedup);
     }
-    SCAN_FREE(&dedup);
     return result;
 }

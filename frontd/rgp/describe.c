@@ -7,9 +7,12 @@
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -38,7 +41,7 @@ static uint64_t fields_known(struct span kept)
 /* Send the catalogue's fields, which are in `keep`, then logd's numbers. */
 static void describe_send(struct request *request, uint32_t field, struct span numbers)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     size_t info = pb_begin(&body, field);
     size_t start = body.size;
     buf_append(&body, buf_span(&request->keep));
@@ -52,7 +55,6 @@ static void describe_send(struct request *request, uint32_t field, struct span n
     pb_end(&body, info);
     session_send(request->session, request->channel, request->corr,
                  RAILGUN__FRAME__BODY_DESCRIBE_OK, buf_span(&body));
-    buf_release(&body);
 }
 
 /* Refuse with NO_QUORUM, and name the nodes of the stream: they are needed most when it is
@@ -60,18 +62,18 @@ static void describe_send(struct request *request, uint32_t field, struct span n
 static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
                               const struct bus_message *reply)
 {
-    struct buf detail = {0};
-    struct buf nodes = {0};
+    LOCAL_BUF(detail);
+    LOCAL_BUF(nodes);
     struct pb_field field;
     unsigned count = 0;
-    bool moves = pb_find_varint(buf_span(&request->keep), STREAM_INFO__COPYING) != 0;
+    bool moves = stream_info_view(buf_span(&request->keep)).copying;
     for (struct span rest = buf_span(&request->keep); pb_next(&rest, &field) == 1;) {
         if (field.number == STREAM_INFO__NODES) {
             buf_printf(&nodes, "%s%" PRIu64, count++ == 0 ? "" : ", ", field.value);
         }
     }
     if (outcome == BUS_OK) {
-        buf_append(&detail, pb_find_bytes(reply->meta, ERROR__DETAIL));
+        buf_append(&detail, error_view(reply->meta).detail);
     } else if (request->upstream == NULL) {
         buf_append_text(&detail, "no node leads the stream");
     } else {
@@ -87,8 +89,6 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
     request->error = ERR_NO_QUORUM;
     session_send_error(request->session, request->channel, request->corr, ERR_NO_QUORUM,
                        buf_text(&detail));
-    buf_release(&nodes);
-    buf_release(&detail);
 }
 
 /* The leader is the logd that has answered. When the request began, the stream may have had another
@@ -145,7 +145,7 @@ static bool nodes_append(struct buf *out, const struct frontd *frontd, struct sp
     struct span item;
     bool has_any = false;
     while (pb_next_bytes(&message, from, &item)) {
-        node_append(out, frontd, pb_find_varint(item, CATALOG_REPLICA__NODE));
+        node_append(out, frontd, catalog_replica_view(item).node);
         has_any = true;
     }
     return has_any;
@@ -155,7 +155,7 @@ static void replicas_append(struct buf *out, const struct frontd *frontd,
                             const struct catalog_stream *stream)
 {
     if (nodes_append(out, frontd, stream->message, CATALOG_STREAM__PLACEMENT)) {
-        if (pb_find_varint(stream->message, CATALOG_STREAM__SETTLED) == 0) {
+        if (!catalog_stream_view(stream->message).settled) {
             pb_append_varint(out, STREAM_INFO__COPYING, 1);
         }
     } else if (!nodes_append(out, frontd, stream->message, CATALOG_STREAM__FOUNDERS)) {
@@ -165,13 +165,10 @@ static void replicas_append(struct buf *out, const struct frontd *frontd,
 
 static void stream_head(struct buf *out, const struct catalog_stream *stream)
 {
-    pb_append_bytes(out, STREAM_INFO__NAME, stream->name);
-    pb_append_bytes(out, STREAM_INFO__STREAM_ID, uuid_span(&stream->id));
-    pb_append_varint(out, STREAM_INFO__VERSION, stream->version);
-    pb_append_bytes(out, STREAM_INFO__SPEC, stream->spec);
-    pb_append_fixed64(out, STREAM_INFO__CREATED_US, stream->created_us);
-    pb_append_varint(out, STREAM_INFO__GROUPS, stream->group_count);
-    pb_append_varint(out, STREAM_INFO__LOG_GROUP, stream->log_group);
+    VIEW_WRITE(out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
+               WITH(version, stream->version), WITH(spec, stream->spec),
+               WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
+               WITH(log_group, stream->log_group));
     locked_append(out, STREAM_INFO__LOCKED, stream->message, CATALOG_STREAM__LOCKED);
 }
 
@@ -182,10 +179,8 @@ static void group_head(struct buf *out, const struct catalog_stream *stream,
         pb_append_bytes(out, GROUP_INFO__STREAM, stream->name);
         return;
     }
-    pb_append_bytes(out, GROUP_INFO__STREAM, group->stream);
-    pb_append_bytes(out, GROUP_INFO__NAME, group->name);
-    pb_append_varint(out, GROUP_INFO__VERSION, group->version);
-    pb_append_bytes(out, GROUP_INFO__SPEC, group->spec);
+    VIEW_WRITE(out, group_info, WITH(stream, group->stream), WITH(name, group->name),
+               WITH(version, group->version), WITH(spec, group->spec));
     locked_append(out, GROUP_INFO__LOCKED, group->message, CATALOG_GROUP__LOCKED);
 }
 
@@ -203,8 +198,8 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
         bool is_idle = true;
         for (struct span topic, topics = member;
              pb_next_bytes(&topics, ROSTER_MEMBER__TOPICS, &topic);) {
-            struct span name = pb_find_bytes(topic, ROSTER_TOPIC__NAME);
-            struct span its = pb_find_bytes(topic, ROSTER_TOPIC__PARTITIONS);
+            struct span name = roster_topic_view(topic).name;
+            struct span its = roster_topic_view(topic).partitions;
             is_idle &= its.size == 0;
             if (span_begins_with(stream, name) &&
                 (name.size == stream.size ||
@@ -216,13 +211,11 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
         bool is_shown = is_idle || partitions.size != 0;
         count += is_shown;
         if (is_shown && out != NULL) {
-            size_t info = pb_begin(out, GROUP_INFO__MEMBERS);
-            pb_append_varint(out, MEMBER_INFO__MEMBER, number);
-            pb_append_bytes(out, MEMBER_INFO__CONSUMER,
-                            pb_find_bytes(member, ROSTER_MEMBER__CLIENT));
-            pb_append_bytes(out, MEMBER_INFO__ADDRESS, pb_find_bytes(member, ROSTER_MEMBER__HOST));
-            pb_append_bytes(out, MEMBER_INFO__PARTITIONS, partitions);
-            pb_end(out, info);
+            VIEW_WRITE(out, group_info,
+                       WITH_MESSAGE(members, member_info, WITH(member, number),
+                                    WITH(consumer, roster_member_view(member).client),
+                                    WITH(address, roster_member_view(member).host),
+                                    WITH(partitions, partitions)));
         }
     }
     return count;
@@ -274,7 +267,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    struct buf ref = {0};
+    LOCAL_BUF(ref);
     if (is_group) {
         request->number = DESCRIBE_OK__GROUP;
         group_ref(&ref, group, name);
@@ -288,20 +281,19 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         request->number = DESCRIBE_OK__STREAM;
         stream_head(&request->keep, stream);
         replicas_append(&request->keep, frontd, stream);
-        pb_append_varint(&ref, LOG_STREAM_INFO__SHIP, describe->ship != 0);
-        pb_append_varint(&ref, LOG_STREAM_INFO__CHECK, describe->check);
+        VIEW_WRITE(&ref, log_stream_info, WITH(ship, describe->ship != 0),
+                   WITH(check, describe->check));
     }
     to_logd_ask(frontd->logd, request,
                 is_group ? RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO
                          : RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO,
                 stream, buf_span(&ref), 0);
-    buf_release(&ref);
     return 0;
 }
 
 int handle_describe(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Describe *describe = NULL;
+    LOCAL_MESSAGE(Railgun__Describe, describe);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__describe, &describe);
     if (result != 0) {
@@ -328,7 +320,6 @@ int handle_describe(struct session *self, const struct frame_view *view, struct 
         result = session_refuse(self, view, ERR_BAD_REQUEST,
                                 "kind: stream, group, node or exchange is needed");
     }
-    SCAN_FREE(&describe);
     return result;
 }
 
@@ -356,12 +347,11 @@ static int pending_ask(struct session *self, const struct frame_view *view,
 
 int handle_pending(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Pending *pending = NULL;
+    LOCAL_MESSAGE(Railgun__Pending, pending);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__pending, &pending);
     if (result == 0) {
         result = pending_ask(self, view, pending);
     }
-    SCAN_FREE(&pending);
     return result;
 }

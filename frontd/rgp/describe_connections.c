@@ -10,8 +10,10 @@
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
@@ -69,20 +71,19 @@ static void search_visit(void *ud, struct conn *conn)
         }
     }
     pb_append_bytes(out, CONNECTION_INFO__ID, span_of(id));
-    pb_append_varint(out, CONNECTION_INFO__ENCRYPTED, conn_is_encrypted(conn));
-    pb_append_varint(out, CONNECTION_INFO__AGE_MS,
-                     loop_now_ms(session->frontd->loop) - session->greeted_ms);
-    pb_append_varint(out, CONNECTION_INFO__CONSUMERS, session->channel_count);
-    pb_append_varint(out, CONNECTION_INFO__SUBSCRIPTIONS, session->subscription_count);
-    pb_append_varint(out, CONNECTION_INFO__OUTBOUND_BYTES, conn_outbound_bytes(conn));
+    VIEW_WRITE(out, connection_info, WITH(encrypted, conn_is_encrypted(conn)),
+               WITH(age_ms, loop_now_ms(session->frontd->loop) - session->greeted_ms),
+               WITH(consumers, session->channel_count),
+               WITH(subscriptions, session->subscription_count),
+               WITH(outbound_bytes, conn_outbound_bytes(conn)));
     pb_end(out, info);
 }
 
 static void append_own(struct buf *out, struct frontd *frontd, struct span ask)
 {
-    struct search search = {.wanted = pb_find_bytes(ask, CONNECTIONS_ASK__TEXT),
-                            .closes = pb_find_varint(ask, CONNECTIONS_ASK__CLOSE) != 0,
-                            .limit = pb_find_varint(ask, CONNECTIONS_ASK__LIMIT),
+    struct search search = {.wanted = connections_ask_view(ask).text,
+                            .closes = connections_ask_view(ask).close,
+                            .limit = connections_ask_view(ask).limit,
                             .out = out};
     conn_set_each(frontd->conns, search_visit, &search);
     pb_append_varint(out, FRONTD_CONNECTIONS__COUNT, search.count);
@@ -90,11 +91,10 @@ static void append_own(struct buf *out, struct frontd *frontd, struct span ask)
 
 void describe_connections_on_ask(struct frontd *frontd, const struct bus_message *message)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     append_own(&meta, frontd, message->meta);
     struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
     (void) bus_reply(frontd->bus, message->ticket, &out); /* the other frontd may be gone */
-    buf_release(&meta);
 }
 
 /* `number` is the name of the frontd (common/bus/numbers.h). */
@@ -127,14 +127,13 @@ static void ask_all(struct gathering *gathering, struct span text, bool closes)
     struct frontd *frontd = gathering->asker->frontd;
     int number = 0;
     unsigned frontds = neighbours_count(frontd->neighbours) + 1;
-    struct buf ask = {0};
-    pb_append_bytes(&ask, CONNECTIONS_ASK__TEXT, text);
-    pb_append_varint(&ask, CONNECTIONS_ASK__CLOSE, closes);
+    LOCAL_BUF(ask);
+    VIEW_WRITE(&ask, connections_ask, WITH(text, text), WITH(close, closes));
     pb_append_varint(&ask, CONNECTIONS_ASK__LIMIT, min_u64(LISTED_MAX, ALL_LISTED_MAX / frontds));
     struct buf *out = &gathering->parts;
     size_t whole = pb_begin(out, DESCRIBE_OK__FRONTDS);
-    pb_append_varint(out, FRONTD_CONNECTIONS__NODE, frontd->node);
-    pb_append_bytes(out, FRONTD_CONNECTIONS__DAEMON, span_of(frontd->name));
+    VIEW_WRITE(out, frontd_connections, WITH(node, (uint32_t) frontd->node),
+               WITH(daemon, span_of(frontd->name)));
     append_own(out, frontd, buf_span(&ask));
     pb_end(out, whole);
     for (unsigned cursor = 0; (number = neighbours_next(frontd->neighbours, &cursor)) >= 0;) {
@@ -143,7 +142,6 @@ static void ask_all(struct gathering *gathering, struct span text, bool closes)
         neighbours_ask(frontd->neighbours, (unsigned) number, part,
                        RAILGUN__BUS_TYPE__BUS_CONNECTIONS, buf_span(&ask), NULL, ASK_TIMEOUT_MS);
     }
-    buf_release(&ask);
     gathering_part_over(gathering);
 }
 
@@ -152,7 +150,7 @@ int describe_connections(struct session *self, const struct frame_view *view)
     struct gathering *gathering = NULL;
     int result = gathering_begin(self, view, connections_answer, &gathering);
     if (result == 0) {
-        ask_all(gathering, pb_find_bytes(view->body, DESCRIBE__NAME), false);
+        ask_all(gathering, describe_view(view->body).name, false);
     }
     return result == ERR_AGAIN ? ERR_AGAIN : 0;
 }
@@ -180,14 +178,13 @@ static void close_answer(struct request *asker, struct span parts)
 int describe_connections_close(struct session *self, const struct frame_view *view)
 {
     struct gathering *gathering = NULL;
-    struct span id = pb_find_bytes(view->body, CLUSTER__CONNECTION);
+    struct span id = cluster_view(view->body).connection;
     int result = gathering_begin(self, view, close_answer, &gathering);
     if (result == 0) {
-        struct buf detail = {0};
+        LOCAL_BUF(detail);
         buf_append_text(&detail, "CLOSE_CONNECTION ");
         buf_append(&detail, span_make(id.data, min_u64(id.size, ID_SIZE)));
         audit_change(self, gathering->asker, "change of the cluster", NULL, buf_text(&detail));
-        buf_release(&detail);
         ask_all(gathering, span_make(id.data, min_u64(id.size, ID_SIZE)), true);
     }
     return result == ERR_AGAIN ? ERR_AGAIN : 0;

@@ -7,8 +7,10 @@
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/routes/exchange.h"
 #include "frontd/rgp/gathering.h"
@@ -30,15 +32,11 @@ enum {
 static void info_append(struct buf *out, const struct exchange *exchange)
 {
     const struct exchange_counts *counts = &exchange->counts;
-    pb_append_varint(out, EXCHANGE_INFO__LIVE_TOPICS, routes_live_topics(exchange));
-    pb_append_varint(out, EXCHANGE_INFO__PUBLISHED, counts->published);
-    pb_append_varint(out, EXCHANGE_INFO__UNMATCHED, counts->unmatched);
-    pb_append_varint(out, EXCHANGE_INFO__MATCHED, counts->matched);
-    pb_append_varint(out, EXCHANGE_INFO__DELIVERED, counts->delivered);
-    pb_append_varint(out, EXCHANGE_INFO__DROPPED, counts->dropped);
-    pb_append_varint(out, EXCHANGE_INFO__QUEUED, exchange->queued);
-    pb_append_varint(out, EXCHANGE_INFO__REQUESTS, counts->requests);
-    pb_append_varint(out, EXCHANGE_INFO__REFUSED, counts->refused);
+    VIEW_WRITE(out, exchange_info, WITH(live_topics, routes_live_topics(exchange)),
+               WITH(published, counts->published), WITH(unmatched, counts->unmatched),
+               WITH(matched, counts->matched), WITH(delivered, counts->delivered),
+               WITH(dropped, counts->dropped), WITH(queued, exchange->queued),
+               WITH(requests, counts->requests), WITH(refused, counts->refused));
 }
 
 /* Returns 0 or an error of exchanges_ref. */
@@ -74,7 +72,7 @@ void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *
 {
     struct span namespace_ = {0};
     struct span name = {0};
-    struct buf info = {0};
+    LOCAL_BUF(info);
     int result = PB_READ(message->meta, PB_TO(ROUTE_EXCHANGE__NAMESPACE, &namespace_),
                          PB_TO(ROUTE_EXCHANGE__NAME, &name));
     if (message->meta.size == 0) {
@@ -95,7 +93,6 @@ void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *
         };
         (void) bus_reply(frontd->bus, message->ticket, &out);
     }
-    buf_release(&info);
 }
 
 /* --- the answer --- */
@@ -136,7 +133,7 @@ static void exchange_answer(struct request *asker, struct span parts)
     uint64_t sums[INFO_FIELDS] = {0};
     uint64_t frontds = 0;
     struct pb_field part;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     size_t info = pb_begin(&body, DESCRIBE_OK__EXCHANGE);
     buf_append(&body, buf_span(&asker->keep));
     while (pb_next(&parts, &part) == 1) {
@@ -152,12 +149,11 @@ static void exchange_answer(struct request *asker, struct span parts)
             pb_append_varint(&body, field, sums[field]);
         }
     }
-    pb_append_varint(&body, EXCHANGE_INFO__FRONTDS, frontds);
-    pb_append_varint(&body, EXCHANGE_INFO__ROUTERDS, routers_ready_count(asker->frontd->routers));
+    VIEW_WRITE(&body, exchange_info, WITH(frontds, (uint32_t) frontds),
+               WITH(routerds, routers_ready_count(asker->frontd->routers)));
     pb_end(&body, info);
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
                  buf_span(&body));
-    buf_release(&body);
 }
 
 /* --- the question --- */
@@ -211,15 +207,14 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
 {
     struct frontd *frontd = self->frontd;
     struct gathering *gathering = NULL;
-    struct buf info = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(info);
+    LOCAL_BUF(meta);
     int result = info_of(frontd, self->namespace_, name, &info);
     if (result != 0) {
         return describe_refuse(self, view, name, result);
     }
     result = gathering_begin(self, view, exchange_answer, &gathering);
     if (result != 0) {
-        buf_release(&info);
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
     struct buf *known = &gathering->asker->keep;
@@ -227,16 +222,12 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
         name.size != 0 ? catalog_find_exchange(frontd->catalog, self->namespace_, name) : NULL;
     pb_append_bytes(known, EXCHANGE_INFO__NAME, name);
     if (stored != NULL) {
-        pb_append_varint(known, EXCHANGE_INFO__VERSION, stored->version);
-        pb_append_bytes(known, EXCHANGE_INFO__SPEC, stored->spec);
-        pb_append_fixed64(known, EXCHANGE_INFO__CREATED_US, stored->created_us);
+        VIEW_WRITE(known, exchange_info, WITH(version, stored->version), WITH(spec, stored->spec),
+                   WITH(created_us, stored->created_us));
     }
     pb_append_bytes(&gathering->parts, PART_FRONTD, buf_span(&info));
-    pb_append_bytes(&meta, ROUTE_EXCHANGE__NAMESPACE, self->namespace_);
-    pb_append_bytes(&meta, ROUTE_EXCHANGE__NAME, name);
+    VIEW_WRITE(&meta, route_exchange, WITH(namespace_, self->namespace_), WITH(name, name));
     ask_all(gathering, buf_span(&meta));
     gathering_part_over(gathering);
-    buf_release(&meta);
-    buf_release(&info);
     return 0;
 }

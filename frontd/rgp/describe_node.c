@@ -13,7 +13,9 @@
 #include "common/daemon/status.h"
 #include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -51,7 +53,7 @@ static void append_nodes(struct buf *out, uint32_t to, struct span stream, uint3
 {
     struct span replica;
     while (pb_next_bytes(&stream, from, &replica)) {
-        pb_append_varint(out, to, pb_find_varint(replica, CATALOG_REPLICA__NODE));
+        pb_append_varint(out, to, catalog_replica_view(replica).node);
     }
 }
 
@@ -62,13 +64,13 @@ static void append_moves(struct buf *out, const struct catalog *catalog)
     for (size_t cursor = 0; (stream = catalog_walk_streams(catalog, &cursor)) != NULL;) {
         struct span message = stream->message;
         if (pb_find_bytes(message, CATALOG_STREAM__PLACEMENT).size == 0 ||
-            pb_find_varint(message, CATALOG_STREAM__SETTLED) != 0 || count++ >= MOVES_MAX) {
+            catalog_stream_view(message).settled || count++ >= MOVES_MAX) {
             continue;
         }
         bool has_members = pb_find_bytes(message, CATALOG_STREAM__MEMBERS).size != 0;
         size_t move = pb_begin(out, NODE_INFO__MOVES);
-        pb_append_bytes(out, STREAM_MOVE__NAMESPACE, stream->namespace_);
-        pb_append_bytes(out, STREAM_MOVE__STREAM, stream->name);
+        VIEW_WRITE(out, stream_move, WITH(namespace_, stream->namespace_),
+                   WITH(stream, stream->name));
         append_nodes(out, STREAM_MOVE__MEMBERS, message,
                      has_members ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS);
         append_nodes(out, STREAM_MOVE__NODES, message, CATALOG_STREAM__PLACEMENT);
@@ -80,25 +82,24 @@ static void append_moves(struct buf *out, const struct catalog *catalog)
 static void node_answer(struct request *asker, struct span parts)
 {
     struct frontd *frontd = asker->frontd;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     size_t node = pb_begin(&body, DESCRIBE_OK__NODE);
     if (!uuid_is_nil(&frontd->cluster)) {
-        pb_append_bytes(&body, NODE_INFO__CLUSTER, uuid_span(&frontd->cluster));
-        pb_append_varint(&body, NODE_INFO__NODE, frontd->node);
+        VIEW_WRITE(&body, node_info, WITH(cluster, uuid_span(&frontd->cluster)),
+                   WITH(node, frontd->node));
     }
     describe_node_own_status(&body, frontd);
     buf_append(&body, parts);
-    pb_append_varint(&body, NODE_INFO__REVISION, catalog_revision(frontd->catalog));
-    pb_append_varint(&body, NODE_INFO__STREAMS, catalog_stream_count(frontd->catalog));
-    pb_append_varint(&body, NODE_INFO__GROUPS, catalog_group_count(frontd->catalog));
-    pb_append_varint(&body, NODE_INFO__CONNECTIONS, conn_set_count(frontd->conns));
+    VIEW_WRITE(&body, node_info, WITH(revision, catalog_revision(frontd->catalog)),
+               WITH(streams, catalog_stream_count(frontd->catalog)),
+               WITH(groups, catalog_group_count(frontd->catalog)),
+               WITH(connections, conn_set_count(frontd->conns)));
     if (asker->number == RAILGUN__KIND__KIND_CLUSTER) {
         append_moves(&body, frontd->catalog);
     }
     pb_end(&body, node);
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
                  buf_span(&body));
-    buf_release(&body);
 }
 
 /* --- the parts --- */
@@ -119,12 +120,12 @@ static void add_down(struct gathering *gathering, const char *name)
 {
     const char *run_dir = gathering->asker->frontd->settings->daemon.run_dir;
     struct buf *parts = &gathering->parts;
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     bool waits = waiting_read(run_dir, name, &reason);
     uint32_t pid = pid_of(run_dir, name);
     size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
-    pb_append_bytes(parts, DAEMON_INFO__DAEMON, span_of(name));
-    pb_append_bytes(parts, DAEMON_INFO__STATE, span_of(waits ? "waiting" : "down"));
+    VIEW_WRITE(parts, daemon_info, WITH(daemon, span_of(name)),
+               WITH(state, span_of(waits ? "waiting" : "down")));
     if (pid != 0) {
         pb_append_varint(parts, DAEMON_INFO__PID, pid);
     }
@@ -133,7 +134,6 @@ static void add_down(struct gathering *gathering, const char *name)
                         waits ? buf_span(&reason) : span_of("runs, but does not answer"));
     }
     pb_end(parts, info);
-    buf_release(&reason);
 }
 
 static void status_done(struct request *part, enum bus_outcome outcome,
@@ -243,8 +243,7 @@ static void ask_neighbours(struct gathering *gathering, struct frontd *frontd)
 static void append_remote(struct buf *parts, uint64_t node, const char *name, struct span status)
 {
     size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
-    pb_append_bytes(parts, DAEMON_INFO__DAEMON, span_of(name));
-    pb_append_varint(parts, DAEMON_INFO__NODE, node);
+    VIEW_WRITE(parts, daemon_info, WITH(daemon, span_of(name)), WITH(node, (uint32_t) node));
     buf_append(parts, status);
     if (status.size == 0) { /* it may be down, or only cut off from this node */
         pb_append_bytes(parts, DAEMON_INFO__STATE, span_of("unknown"));

@@ -10,8 +10,10 @@
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
@@ -74,7 +76,7 @@ void effect_guard(struct request *request, const struct catalog_stream *stream)
                         ? CATALOG_STREAM__MEMBERS
                         : CATALOG_STREAM__FOUNDERS;
     while (pb_next_bytes(&rest, list, &item)) {
-        pb_append_varint(&request->keep, KEPT_REPLICA, pb_find_varint(item, CATALOG_REPLICA__NODE));
+        pb_append_varint(&request->keep, KEPT_REPLICA, catalog_replica_view(item).node);
     }
     if (request->keep.size == 0) {
         pb_append_varint(&request->keep, KEPT_REPLICA, CLUSTER_FOUNDER);
@@ -113,7 +115,7 @@ static bool may_take_publishes(const struct effect *self)
 static void refuse(const struct effect *self)
 {
     struct request *request = self->request;
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     buf_append_text(&detail, "the change is stored, but the stream may still accept publishes as "
                              "before, because there is no answer from");
     for (size_t i = 0, named = 0; i < self->count; i++) {
@@ -124,13 +126,12 @@ static void refuse(const struct effect *self)
     request->error = ERR_TIMEOUT;
     session_send_error(request->session, request->channel, request->corr, ERR_TIMEOUT,
                        buf_text(&detail));
-    buf_release(&detail);
 }
 
 static void accept_change(const struct effect *self)
 {
     const struct request *request = self->request;
-    struct buf answer = {0};
+    LOCAL_BUF(answer);
     buf_append(&answer, pb_find_bytes(buf_span(&request->keep), KEPT_ANSWER));
     for (size_t i = 0; i < self->count; i++) {
         const struct node *node = &self->nodes[i];
@@ -143,7 +144,6 @@ static void accept_change(const struct effect *self)
     }
     session_send(request->session, request->channel, request->corr, request->type,
                  buf_span(&answer));
-    buf_release(&answer);
 }
 
 /* Answer the client, and free the effect. The caller ends the request. */
@@ -171,9 +171,9 @@ static void on_answer(struct request *question, enum bus_outcome outcome,
     struct effect *self = node->effect;
     node->question = NULL;
     if (!self->is_relaying && outcome == BUS_OK && reply->status == 0) {
-        node->state = pb_find_varint(reply->meta, LOG_SEEN_OK__IS_OUTDATED) != 0  ? OUTDATED
-                      : pb_find_varint(reply->meta, LOG_SEEN_OK__OTHERS_LAG) != 0 ? LOGD_ONLY
-                                                                                  : CONFIRMED;
+        node->state = log_seen_ok_view(reply->meta).is_outdated  ? OUTDATED
+                      : log_seen_ok_view(reply->meta).others_lag ? LOGD_ONLY
+                                                                 : CONFIRMED;
     }
     if (--self->open == 0) {
         go_on(self);
@@ -200,7 +200,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 static void ask(struct effect *self)
 {
     struct frontd *frontd = self->request->frontd;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     freshness_put_question(frontd->freshness, self->request->number, &meta);
     for (size_t i = 0; self->is_relaying && i < self->count; i++) {
         if (self->nodes[i].state == UNREACHED) {
@@ -222,7 +222,6 @@ static void ask(struct effect *self)
         self->open++;
         upstream_ask(node->logd, node->question, &out, EFFECT_WAIT_MS);
     }
-    buf_release(&meta);
     loop_timer_start(frontd->loop, &self->timer, EFFECT_WAIT_MS);
 }
 
@@ -299,7 +298,7 @@ static bool ask_leader(struct effect *self)
 {
     struct frontd *frontd = self->request->frontd;
     struct upstream *raftd = to_raftd_upstream(frontd->raftd);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (!reach_is_partial(to_logd_reach(frontd->logd)) || upstream_link(raftd) == NULL) {
         return false;
     }
@@ -312,7 +311,6 @@ static bool ask_leader(struct effect *self)
     question->ud = self;
     question->is_session_bound = true;
     upstream_ask(raftd, question, &out, EFFECT_LEADER_MS);
-    buf_release(&meta);
     return true;
 }
 

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -94,12 +95,10 @@ static int change_ask(struct session *self, const struct frame_view *view, reque
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     effect_guard(request, guarded);
-    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, self->namespace_);
-    pb_append_bytes(&meta, CATALOG_ENSURE__ENSURE, view->body);
+    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, self->namespace_), WITH(ensure, view->body));
     to_raftd_ask(self->frontd->raftd, request, type, buf_span(&meta));
-    buf_release(&meta);
     return 0;
 }
 
@@ -130,15 +129,13 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
     if (may_manage || !ensure->allow_data_loss) {
         return change_ask(self, view, ensure_done, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
     }
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct frame_view harmless = *view;
     buf_append(&body, view->body);
     pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 0); /* the last value of a field counts */
     harmless.body = buf_span(&body);
-    int result = change_ask(self, &harmless, ensure_without_loss_done,
-                            RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
-    buf_release(&body);
-    return result;
+    return change_ask(self, &harmless, ensure_without_loss_done,
+                      RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
 }
 
 /* Pass the request on with the client's user as the maker of the push. */
@@ -158,7 +155,7 @@ static int ensure_push(struct session *self, const struct frame_view *view, Rail
 
 int handle_ensure(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Ensure *ensure = NULL;
+    LOCAL_MESSAGE(Railgun__Ensure, ensure);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__ensure, &ensure);
     if (result == 0 && spec_rights_allow_keys(self, view, ensure->group_spec) &&
@@ -166,13 +163,12 @@ int handle_ensure(struct session *self, const struct frame_view *view, struct pa
         bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
         result = is_push ? ensure_push(self, view, ensure) : ensure_ask(self, view, ensure);
     }
-    SCAN_FREE(&ensure);
     return result;
 }
 
 int handle_delete(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Delete *delete = NULL;
+    LOCAL_MESSAGE(Railgun__Delete, delete);
     char text[128];
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__delete, &delete);
@@ -184,7 +180,6 @@ int handle_delete(struct session *self, const struct frame_view *view, struct pa
     bool is_guarded =
         problem == NULL && delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
     const struct catalog_stream *guarded = is_guarded ? stream_named(self, delete->name) : NULL;
-    SCAN_FREE(&delete);
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }

@@ -249,7 +249,7 @@ static int publish_refuse_bad(const struct publish *self)
 /* Answer how many subscriptions and groups matched each message. */
 static void publish_answer(const struct publish *self, struct buf *matched)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     bool is_reply = self->view->field == RAILGUN__FRAME__BODY_REPLY; /* see reply.c */
     if (self->count != 0 && !is_reply) {
         pb_append_bytes(&body, ES_PUBLISH_OK__MATCHED, buf_span(matched));
@@ -257,7 +257,6 @@ static void publish_answer(const struct publish *self, struct buf *matched)
     session_send(self->session, self->view->channel, self->view->corr,
                  is_reply ? RAILGUN__FRAME__BODY_REPLY_OK : RAILGUN__FRAME__BODY_ES_PUBLISH_OK,
                  buf_span(&body));
-    buf_release(&body);
 }
 
 static void matched_add(struct buf *matched, uint32_t entities, uint32_t count)
@@ -359,7 +358,7 @@ static uint64_t publish_pass(const struct publish *self, struct buf *matched)
 
 static void publish_now(const struct publish *self)
 {
-    struct buf matched = {0};
+    LOCAL_BUF(matched);
     bool is_asking = self->view->corr != 0;
     self->exchange->counts.published += self->count;
     self->exchange->counts.refused += self->bad_count;
@@ -368,7 +367,6 @@ static void publish_now(const struct publish *self)
     if (is_asking) {
         publish_answer(self, &matched);
     }
-    buf_release(&matched);
 }
 
 static bool publish_topic_is_waiting(const struct publish *self, uint64_t mark)

@@ -248,12 +248,11 @@ out:
 
 int handle_es_subscribe(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__EsSubscribe *subscribe = NULL;
+    LOCAL_MESSAGE(Railgun__EsSubscribe, subscribe);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__es_subscribe, &subscribe);
     if (result == 0) {
         result = subscribe_open(self, view, subscribe);
     }
-    SCAN_FREE(&subscribe);
     return result;
 }

@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -39,10 +40,9 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
         return 1;
     case ABOUT_TOPICS: /* one of them */
         wish.kind = RULES_TOPIC;
-        wish.name =
-            view->field == BODY(ES_SUBSCRIBE)
-                ? pb_find_bytes(view->body, ES_SUBSCRIBE__MATCHERS)
-                : pb_find_bytes(pb_find_bytes(view->body, ES_PUBLISH__MESSAGES), ES_MESSAGE__TOPIC);
+        wish.name = view->field == BODY(ES_SUBSCRIBE)
+                        ? pb_find_bytes(view->body, ES_SUBSCRIBE__MATCHERS)
+                        : es_message_view(pb_find_bytes(view->body, ES_PUBLISH__MESSAGES)).topic;
         break;
     case ABOUT_STREAM:
         result = PB_READ(view->body, PB_TO(1, &wish.name));
@@ -94,16 +94,14 @@ static bool frame_is_logged(const struct frame_view *view)
 {
     switch (view->field) {
     case BODY(DEAD_LETTERS):
-        return pb_find_varint(view->body, DEAD_LETTERS__OP) != RAILGUN__DEAD_LETTERS__OP__LIST;
+        return dead_letters_view(view->body).op != RAILGUN__DEAD_LETTERS__OP__LIST;
     case BODY(DEDUP):
-        return pb_find_varint(view->body, DEDUP__FORGET) != 0;
+        return dedup_view(view->body).forget;
     case BODY(ENSURE):
-        return pb_find_varint(view->body, ENSURE__MODE) != RAILGUN__ENSURE__MODE__MODE_CHECK;
+        return ensure_view(view->body).mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
     case BODY(GROUP_CONTROL):
-        return pb_find_varint(view->body, GROUP_CONTROL__OP) !=
-                   RAILGUN__GROUP_CONTROL__OP__REPORT ||
-               pb_find_varint(pb_find_bytes(view->body, GROUP_CONTROL__REPORT),
-                              PUSH_REPORT__PAUSE) != 0;
+        return group_control_view(view->body).op != RAILGUN__GROUP_CONTROL__OP__REPORT ||
+               push_report_view(group_control_view(view->body).report).pause;
     case BODY(LOCK):
         return pb_find_bytes(view->body, LOCK__PATHS).data != NULL;
     default:

@@ -135,15 +135,14 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
     ok.takes_numbers = to_logd_has_replicas(frontd->logd);
     ok.has_reached = reached != 0;
     ok.reached = reached;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     scan_pack(&body, &ok.base);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
-    buf_release(&body);
 }
 
 int handle_hello(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Hello *hello = NULL;
+    LOCAL_MESSAGE(Railgun__Hello, hello);
     (void) owner;
     if (conn_state(self->conn) != CONN_CONNECTED) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "Hello was sent before");
@@ -159,7 +158,6 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
     uint32_t reached =
         result == 0 ? cut_off_count_reached(self, hello->streams, hello->n_streams) : 0;
-    SCAN_FREE(&hello);
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0; /* other errors were answered */
     }
@@ -173,20 +171,18 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
 
 int handle_auth(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Auth *credential = NULL;
-    struct buf body = {0};
+    LOCAL_MESSAGE(Railgun__Auth, credential);
+    LOCAL_BUF(body);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__auth, &credential);
     if (result != 0) {
         return result;
     }
     result = auth_renew(self, credential);
-    SCAN_FREE(&credential);
     if (result != 0) {
         return session_refuse(self, view, result, NULL);
     }
     pb_append_varint(&body, AUTH_OK__EXPIRES_US, self->who.expires_us);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_AUTH_OK, buf_span(&body));
-    buf_release(&body);
     return 0;
 }

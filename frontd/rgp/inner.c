@@ -3,8 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/rgp/frames.h"
 
@@ -71,10 +70,8 @@ void inner_clear(struct inner_queue *self)
 void inner_put_token(struct buf *hello, struct span token)
 {
     if (token.size != 0) {
-        size_t begin = pb_begin(hello, HELLO__AUTH);
-        pb_append_bytes(hello, AUTH__MECHANISM, span_of("token"));
-        pb_append_bytes(hello, AUTH__DATA, token);
-        pb_end(hello, begin);
+        VIEW_WRITE(hello, hello,
+                   WITH_MESSAGE(auth, auth, WITH(mechanism, span_of("token")), WITH(data, token)));
     }
 }
 

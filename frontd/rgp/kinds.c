@@ -5,8 +5,8 @@
 #include <stddef.h>
 
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/rgp/handle.h"
 
@@ -110,8 +110,7 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
 {
     static const struct frame_kind set_floor = {handle_set_floor, ACCESS_CONSUME,
                                                 ABOUT_STREAM_GROUP};
-    bool sets_floor =
-        view->field == RAILGUN__FRAME__BODY_GROUP_CONTROL &&
-        pb_find_varint(view->body, GROUP_CONTROL__OP) == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;
+    bool sets_floor = view->field == RAILGUN__FRAME__BODY_GROUP_CONTROL &&
+                      group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;
     return sets_floor ? &set_floor : frame_kind(view->field);
 }

@@ -5,8 +5,10 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -32,10 +34,9 @@ static struct span namespace_of(const struct session *self, const Railgun__List 
 /* Append an item to the question for logd. */
 static void count_append(struct buf *counts, uint64_t log_group, uint64_t group_id)
 {
-    size_t item = pb_begin(counts, LOG_COUNTS__ITEMS);
-    pb_append_varint(counts, LOG_COUNT__LOG_GROUP, log_group);
-    pb_append_varint(counts, LOG_COUNT__GROUP_ID, group_id);
-    pb_end(counts, item);
+    VIEW_WRITE(
+        counts, log_counts,
+        WITH_MESSAGE(items, log_count, WITH(log_group, log_group), WITH(group_id, group_id)));
 }
 
 static void item_append_description(struct buf *item, struct span spec, uint32_t number)
@@ -48,14 +49,12 @@ static void item_append_description(struct buf *item, struct span spec, uint32_t
 
 static void item_fill_stream(struct buf *item, const struct catalog_stream *stream)
 {
-    pb_append_bytes(item, LIST_ITEM__NAME, stream->name);
-    pb_append_varint(item, LIST_ITEM__VERSION, stream->version);
-    pb_append_bytes(item, LIST_ITEM__STREAM_ID, uuid_span(&stream->id));
-    pb_append_fixed64(item, LIST_ITEM__CREATED_US, stream->created_us);
+    VIEW_WRITE(item, list_item, WITH(name, stream->name), WITH(version, stream->version),
+               WITH(stream_id, uuid_span(&stream->id)), WITH(created_us, stream->created_us));
     item_append_description(item, stream->spec, STREAM_SPEC__DESCRIPTION);
     if (stream->deleted_us != 0) {
-        pb_append_fixed64(item, LIST_ITEM__DELETED_US, stream->deleted_us);
-        pb_append_fixed64(item, LIST_ITEM__UNDELETE_UNTIL_US, catalog_undelete_until_us(stream));
+        VIEW_WRITE(item, list_item, WITH(deleted_us, stream->deleted_us),
+                   WITH(undelete_until_us, catalog_undelete_until_us(stream)));
     }
 }
 
@@ -150,10 +149,8 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
             break;
         }
         size_t item = pb_begin(out, LIST_OK__ITEMS);
-        pb_append_bytes(out, LIST_ITEM__NAME, group->stream);
-        pb_append_bytes(out, LIST_ITEM__GROUP, group->name);
-        pb_append_varint(out, LIST_ITEM__VERSION, group->version);
-        pb_append_fixed64(out, LIST_ITEM__CREATED_US, group->created_us);
+        VIEW_WRITE(out, list_item, WITH(name, group->stream), WITH(group, group->name),
+                   WITH(version, group->version), WITH(created_us, group->created_us));
         item_append_description(out, group->spec, GROUP_SPEC__DESCRIPTION);
         pushes_append_item(self->frontd, namespace_of(self, list), group, out);
         uint64_t members = list->counts
@@ -180,16 +177,13 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
     struct span after = span_of(list->after != NULL ? list->after : "");
     const struct catalog_exchange *exchange = NULL;
     if (after.size == 0 && prefix.size == 0) {
-        size_t item = pb_begin(out, LIST_OK__ITEMS);
-        pb_append_bytes(out, LIST_ITEM__NAME, (struct span){0});
-        pb_end(out, item);
+        VIEW_WRITE(out, list_ok, WITH_MESSAGE(items, list_item, WITH(name, (struct span){0})));
     }
     while ((exchange = catalog_next_exchange(catalog, namespace_, after, prefix)) != NULL &&
            !page_is_full(out, &limit)) {
         size_t item = pb_begin(out, LIST_OK__ITEMS);
-        pb_append_bytes(out, LIST_ITEM__NAME, exchange->name);
-        pb_append_varint(out, LIST_ITEM__VERSION, exchange->version);
-        pb_append_fixed64(out, LIST_ITEM__CREATED_US, exchange->created_us);
+        VIEW_WRITE(out, list_item, WITH(name, exchange->name), WITH(version, exchange->version),
+                   WITH(created_us, exchange->created_us));
         item_append_description(out, exchange->spec, EXCHANGE_SPEC__DESCRIPTION);
         pb_end(out, item);
         after = exchange->name;
@@ -213,13 +207,11 @@ static void list_namespaces(const struct session *self, const Railgun__List *lis
             break;
         }
         size_t item = pb_begin(out, LIST_OK__ITEMS);
-        pb_append_bytes(out, LIST_ITEM__NAME, span_of(use->name));
-        pb_append_varint(out, LIST_ITEM__STREAMS, use->streams);
-        pb_append_varint(out, LIST_ITEM__GROUPS, use->groups);
-        pb_append_varint(out, LIST_ITEM__EXCHANGES, use->exchanges);
+        VIEW_WRITE(out, list_item, WITH(name, span_of(use->name)), WITH(streams, use->streams),
+                   WITH(groups, use->groups), WITH(exchanges, use->exchanges));
         if (is_operator) {
-            pb_append_varint(out, LIST_ITEM__USERS, use->users);
-            pb_append_varint(out, LIST_ITEM__HIDES_STREAMS, use->hides_streams);
+            VIEW_WRITE(out, list_item, WITH(users, use->users),
+                       WITH(hides_streams, use->hides_streams));
         }
         pb_end(out, item);
     }
@@ -236,7 +228,7 @@ static void counts_answer(struct request *asker, struct span parts)
     struct span answers[CLUSTER_NODES_MAX + 1];
     size_t count = 0;
     struct span items = buf_span(&asker->keep);
-    struct buf body = {0};
+    LOCAL_BUF(body);
     struct pb_field field;
     while (count < sizeof(answers) / sizeof(answers[0]) && pb_next(&parts, &field) == 1) {
         answers[count++] = field.bytes;
@@ -248,7 +240,7 @@ static void counts_answer(struct request *asker, struct span parts)
         }
         size_t item = pb_begin(&body, LIST_OK__ITEMS);
         size_t start = body.size;
-        uint64_t kafka_members = pb_find_varint(field.bytes, LIST_ITEM__MEMBERS);
+        uint64_t kafka_members = list_item_view(field.bytes).members;
         uint64_t members = kafka_members;
         buf_append(&body, field.bytes);
         for (size_t i = 0; i < count; i++) {
@@ -256,7 +248,7 @@ static void counts_answer(struct request *asker, struct span parts)
             if (pb_next(&answers[i], &more) == 1 && more.number == LIST_OK__ITEMS &&
                 more.type == PB_BYTES) {
                 buf_append(&body, more.bytes);
-                members += pb_find_varint(more.bytes, LIST_ITEM__MEMBERS);
+                members += list_item_view(more.bytes).members;
             }
         }
         pushes_finish_item(field.bytes, start, &body);
@@ -267,7 +259,6 @@ static void counts_answer(struct request *asker, struct span parts)
     }
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_LIST_OK,
                  buf_span(&body));
-    buf_release(&body);
 }
 
 static void counts_done(struct request *part, enum bus_outcome outcome,
@@ -339,8 +330,8 @@ static int list_answer(struct session *self, const struct frame_view *view,
         return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
                               is_deleted ? NULL : "no such stream");
     }
-    struct buf body = {0};
-    struct buf counts = {0};
+    LOCAL_BUF(body);
+    LOCAL_BUF(counts);
     if (list->kind == RAILGUN__KIND__KIND_STREAM && list->has_deleted && list->deleted) {
         list_deleted(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
@@ -359,19 +350,16 @@ static int list_answer(struct session *self, const struct frame_view *view,
         session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK,
                      buf_span(&body));
     }
-    buf_release(&counts);
-    buf_release(&body);
     return result;
 }
 
 int handle_list(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__List *list = NULL;
+    LOCAL_MESSAGE(Railgun__List, list);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__list, &list);
     if (result == 0) {
         result = list_answer(self, view, list);
     }
-    SCAN_FREE(&list);
     return result;
 }

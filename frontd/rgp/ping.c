@@ -18,12 +18,11 @@ int handle_ping(struct session *self, const struct frame_view *view, struct payl
     if (result != 0 || data.size > PING_BYTES_MAX) {
         return ERR_PROTOCOL;
     }
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (data.size != 0) {
         pb_append_bytes(&body, PONG__DATA, data);
     }
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));
-    buf_release(&body);
     return 0;
 }
 

@@ -43,12 +43,11 @@ static int purge_ask(struct session *self, const struct frame_view *view,
 
 int handle_purge(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Purge *purge = NULL;
+    LOCAL_MESSAGE(Railgun__Purge, purge);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__purge, &purge);
     if (result == 0) {
         result = purge_ask(self, view, purge);
     }
-    SCAN_FREE(&purge);
     return result;
 }

@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -30,13 +31,13 @@ static void read_send(struct request *request, const struct catalog_stream *stre
     request->done = read_done;
     buf_reset(&request->meta);
     to_logd_ask(request->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, read,
-                pb_find_varint(read, READ__WAIT_MS));
+                read_view(read).wait_ms);
 }
 
 static void read_resume(struct request *request)
 {
     const struct catalog_stream *stream = catalog_find_stream_id(
-        request->frontd->catalog, pb_find_bytes(buf_span(&request->keep), READ__STREAM_ID));
+        request->frontd->catalog, read_view(buf_span(&request->keep)).stream_id);
     if (request->session != NULL && stream != NULL) {
         read_send(request, stream);
         return;
@@ -58,9 +59,8 @@ static bool read_waits(struct request *request, uint64_t bytes)
         !crowd_must_wait(request->session, bytes)) {
         return false;
     }
-    if (pb_find_varint(read, READ__WAIT_MS) != 0 &&
-        pb_find_varint(pb_find_bytes(read, READ__START), START__AT) !=
-            RAILGUN__START__AT__AT_OFFSET) {
+    if (read_view(read).wait_ms != 0 &&
+        start_view(read_view(read).start).at != RAILGUN__START__AT__AT_OFFSET) {
         return false; /* read again, "latest" would be behind the records that it has waited for */
     }
     shares_release(request); /* it is not the stream that makes it wait */
@@ -168,12 +168,11 @@ static int read_ask(struct session *self, const struct frame_view *view, Railgun
 
 int handle_read(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Read *read = NULL;
+    LOCAL_MESSAGE(Railgun__Read, read);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__read, &read);
     if (result == 0) {
         result = read_ask(self, view, read);
     }
-    SCAN_FREE(&read);
     return result;
 }

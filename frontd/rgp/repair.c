@@ -5,9 +5,9 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "common/wire/repair.pb-c.h"
+#include "common/wire/repair.view.h"
 
 #include "frontd/stream/to_logd.h"
 
@@ -19,25 +19,24 @@ static void repair_done(struct request *request, enum bus_outcome outcome,
 
 bool repair_is_for_logd(struct span cluster)
 {
-    return pb_find_varint(cluster, CLUSTER__OP) == RAILGUN__CLUSTER__OP__REPAIR_STREAM &&
-           pb_find_varint(pb_find_bytes(cluster, CLUSTER__REPAIR), REPAIR__NODE) != 0;
+    return cluster_view(cluster).op == RAILGUN__CLUSTER__OP__REPAIR_STREAM &&
+           repair_view(cluster_view(cluster).repair).node != 0;
 }
 
 bool repair_only_asks(struct span cluster)
 {
     /* raftd reads only the low 32 bits of the step */
-    return pb_find_varint(cluster, CLUSTER__OP) == RAILGUN__CLUSTER__OP__REPAIR_STREAM &&
-           (uint32_t) pb_find_varint(pb_find_bytes(cluster, CLUSTER__REPAIR), REPAIR__STEP) !=
-               RAILGUN__REPAIR__STEP__CHOOSE;
+    return cluster_view(cluster).op == RAILGUN__CLUSTER__OP__REPAIR_STREAM &&
+           repair_view(cluster_view(cluster).repair).step != RAILGUN__REPAIR__STEP__CHOOSE;
 }
 
 int repair_ask_logd(struct session *self, const struct frame_view *view)
 {
     struct frontd *frontd = self->frontd;
-    struct span repair = pb_find_bytes(view->body, CLUSTER__REPAIR);
-    struct upstream *logd = verify_find_logd(frontd, pb_find_varint(repair, REPAIR__NODE));
+    struct span repair = cluster_view(view->body).repair;
+    struct upstream *logd = verify_find_logd(frontd, repair_view(repair).node);
     struct request *request = NULL;
-    if (!reach_node(to_logd_reach(frontd->logd), pb_find_varint(repair, REPAIR__NODE))) {
+    if (!reach_node(to_logd_reach(frontd->logd), repair_view(repair).node)) {
         return ERR_AGAIN;
     }
     if (logd == NULL) {

@@ -3,8 +3,8 @@
 
 #include "common/base/err.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
-#include "common/wire/fields.h"
 
 #include "frontd/responses/reply_to.h"
 #include "frontd/responses/responses.h"
@@ -42,17 +42,17 @@ static int reply_publish(struct session *self, const struct frame_view *view,
     struct span rest = reply->message;
     struct span name;
     struct span value;
-    struct buf headers = {0};
-    struct buf body = {0};
+    LOCAL_BUF(headers);
+    LOCAL_BUF(body);
     if (topic_check_reply(reply->reply_to) != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
     }
     while (es_header_next(&rest, &name, &value) == 1) {
         es_header_append(&headers, name, value);
     }
-    es_append(&body, topic, pb_find_bytes(reply->message, ES_MESSAGE__PAYLOAD),
-              topic_is_inbox(topic) ? key : pb_find_bytes(reply->message, ES_MESSAGE__KEY),
-              buf_span(&headers), (struct span){0});
+    es_append(&body, topic, es_message_view(reply->message).payload,
+              topic_is_inbox(topic) ? key : es_message_view(reply->message).key, buf_span(&headers),
+              (struct span){0});
     struct payload *owner = payload_copy(buf_span(&body));
     int result = ERR_OVERLOADED;
     if (owner != NULL) {
@@ -61,8 +61,6 @@ static int reply_publish(struct session *self, const struct frame_view *view,
         result = handle_es_publish(self, &publish, owner);
     }
     payload_unref(&owner);
-    buf_release(&headers);
-    buf_release(&body);
     return result;
 }
 

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -30,8 +31,7 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
         return ERR_PROTOCOL;
     }
     /* the objects in the store may belong to any namespace */
-    if (pb_find_bytes(view->body, RESTORE__STORED).data != NULL &&
-        !auth_allows(self, view, ACCESS_OPERATE)) {
+    if (restore_view(view->body).stored.data != NULL && !auth_allows(self, view, ACCESS_OPERATE)) {
         return 0;
     }
     int result = session_find_stream(self, view, name, pin, ERR_NOT_FOUND, &stream);

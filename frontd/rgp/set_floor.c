@@ -4,9 +4,10 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
+#include "common/wire/log.view.h"
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
@@ -38,30 +39,27 @@ static void floor_ask(struct request *request)
         floor_refuse(request, ERR_NO_QUORUM, NULL);
         return;
     }
-    const struct catalog_stream *stream =
-        catalog_find_stream(frontd->catalog, request->session->namespace_,
-                            pb_find_bytes(control, GROUP_CONTROL__STREAM));
+    const struct catalog_stream *stream = catalog_find_stream(
+        frontd->catalog, request->session->namespace_, group_control_view(control).stream);
     if (stream == NULL || stream->log_group != request->consumer) {
         floor_refuse(request, ERR_STREAM_DELETED, NULL);
         return;
     }
     const struct catalog_group *group =
-        catalog_find_group(frontd->catalog, stream, pb_find_bytes(control, GROUP_CONTROL__GROUP));
+        catalog_find_group(frontd->catalog, stream, group_control_view(control).group);
     if (group == NULL) {
         floor_refuse(request, ERR_NO_QUORUM, "raftd has not created the group");
         return;
     }
-    if (pb_find_bytes(group->spec, GROUP_SPEC__PUSH).size != 0) {
+    if (group_spec_view(group->spec).push.size != 0) {
         floor_refuse(request, ERR_DENIED, "this group is a push: only a seek sets its position");
         return;
     }
-    struct buf meta = {0};
-    pb_append_varint(&meta, LOG_GROUP_CONTROL__GROUP_ID, group->group_id);
-    pb_append_bytes(&meta, LOG_GROUP_CONTROL__CONTROL, control);
-    pb_append_bytes(&meta, LOG_GROUP_CONTROL__SPEC, group->spec);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_group_control, WITH(group_id, group->group_id), WITH(control, control),
+               WITH(spec, group->spec));
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream,
                 buf_span(&meta), 0);
-    buf_release(&meta);
 }
 
 /* The client's request, which waits for this Ensure. */
@@ -88,7 +86,7 @@ static void group_ensured(struct request *ensure, enum bus_outcome outcome,
     }
     audit_ensured(ensure, reply->meta);
     ensure->resume = group_known;
-    to_raftd_when(ensure->frontd->raftd, ensure, pb_find_varint(reply->meta, ENSURE_OK__REVISION));
+    to_raftd_when(ensure->frontd->raftd, ensure, ensure_ok_view(reply->meta).revision);
 }
 
 static void group_ensure(struct session *self, struct request *waiting, struct span stream,
@@ -96,23 +94,18 @@ static void group_ensure(struct session *self, struct request *waiting, struct s
 {
     struct request *request = request_take(self->frontd->requests);
     struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM, stream, group};
-    struct buf meta = {0};
-    pb_append_bytes(&meta, CATALOG_ENSURE__NAMESPACE, self->namespace_);
-    size_t ensure = pb_begin(&meta, CATALOG_ENSURE__ENSURE);
-    pb_append_varint(&meta, ENSURE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&meta, ENSURE__NAME, stream);
-    pb_append_bytes(&meta, ENSURE__GROUP, group);
-    pb_append_varint(&meta, ENSURE__VERSION, 1);
-    pb_append_varint(&meta, ENSURE__MODE, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY);
-    pb_append_bytes(&meta, ENSURE__GROUP_SPEC, span_of(""));
-    pb_end(&meta, ensure);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, self->namespace_),
+               WITH_MESSAGE(ensure, ensure, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                            WITH(name, stream), WITH(group, group), .version = 1,
+                            WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+                            WITH(group_spec, span_of(""))));
     request->frontd = self->frontd;
     request->consumer = (uintptr_t) waiting;
     request->done = group_ensured;
     audit_change(self, request, "change", &about, "a consumer's new group");
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
                  buf_span(&meta));
-    buf_release(&meta);
 }
 
 static int floor_set(struct session *self, const struct frame_view *view,
@@ -156,12 +149,11 @@ static int floor_set(struct session *self, const struct frame_view *view,
 
 int handle_set_floor(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__GroupControl *control = NULL;
+    LOCAL_MESSAGE(Railgun__GroupControl, control);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__group_control, &control);
     if (result == 0) {
         result = floor_set(self, view, control);
     }
-    SCAN_FREE(&control);
     return result;
 }

@@ -5,8 +5,8 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
+#include "common/wire/log.view.h"
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
@@ -24,7 +24,7 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
 {
     const struct catalog_stream *stream = NULL;
     const struct catalog_group *group = NULL;
-    struct span name = pb_find_bytes(view->body, SETTLE__GROUP);
+    struct span name = settle_view(view->body).group;
     struct buf meta = {0};
     (void) owner;
     if (view->body.size > SETTLE_BYTES_MAX) {
@@ -35,8 +35,8 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
         return result;
     }
     uint64_t mark = self->catalog_mark;
-    result = session_find_stream(self, view, pb_find_bytes(view->body, SETTLE__STREAM),
-                                 (struct span){0}, ERR_NOT_FOUND, &stream);
+    result = session_find_stream(self, view, settle_view(view->body).stream, (struct span){0},
+                                 ERR_NOT_FOUND, &stream);
     if (result == 0 && catalog_find_group(self->frontd->catalog, stream, name) == NULL) {
         /* A fetch at another frontd may have created the group a moment ago. */
         self->catalog_mark = mark;
@@ -48,8 +48,7 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
         result = session_find_group(self, view, stream, name, &group);
     }
     if (result == 0) {
-        pb_append_varint(&meta, LOG_SETTLE__GROUP_ID, group->group_id);
-        pb_append_bytes(&meta, LOG_SETTLE__SETTLE, view->body);
+        VIEW_WRITE(&meta, log_settle, WITH(group_id, group->group_id), WITH(settle, view->body));
     }
     return to_logd_query(self, view, result, stream, RAILGUN__BUS_TYPE__BUS_LOG_SETTLE, &meta,
                          settle_done);

@@ -4,8 +4,11 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/txn.h"
 
@@ -63,22 +66,18 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result;
     }
-    if (pb_find_bytes(stream->spec, STREAM_SPEC__FENCE).size != 0) {
+    if (stream_spec_view(stream->spec).fence.size != 0) {
         return refuse(self, view, ERR_FENCED, "a stream with a fence takes no outputs");
     }
-    if (pb_find_varint(stream->spec, STREAM_SPEC__RESTORING) != 0) {
+    if (stream_spec_view(stream->spec).restoring) {
         return refuse(self, view, ERR_READ_ONLY, "the stream is being restored");
     }
-    size_t target = pb_begin(meta, LOG_TXN__TARGETS);
-    pb_append_varint(meta, LOG_TARGET__LOG_GROUP, stream->log_group);
-    pb_append_bytes(meta, LOG_TARGET__STREAM_ID,
-                    pb_find_bytes(stream->message, CATALOG_STREAM__STREAM_ID));
-    pb_append_varint(meta, LOG_TARGET__RECORD_MAX_BYTES,
-                     pb_find_varint(stream->spec, STREAM_SPEC__RECORD_MAX_BYTES));
-    pb_append_varint(
-        meta, LOG_TARGET__DEDUP,
-        pb_find_varint(pb_find_bytes(stream->spec, STREAM_SPEC__DEDUP), DEDUP_SPEC__MODE));
-    pb_end(meta, target);
+    VIEW_WRITE(
+        meta, log_txn,
+        WITH_MESSAGE(targets, log_target, WITH(log_group, stream->log_group),
+                     WITH(stream_id, catalog_stream_view(stream->message).stream_id),
+                     WITH(record_max_bytes, stream_spec_view(stream->spec).record_max_bytes),
+                     WITH(dedup, dedup_spec_view(stream_spec_view(stream->spec).dedup).mode)));
     return 0;
 }
 
@@ -172,7 +171,7 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
 {
     const struct settings *settings = self->frontd->settings;
     const char *problem = NULL;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct txn txn;
     int result = txn_read(view->body, &txn, &problem);
     if (result == ERR_PROTOCOL) {
@@ -189,6 +188,5 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
         return session_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
     }
     result = txn_pass(self, view, owner, &txn, &meta);
-    buf_release(&meta);
     return result == ERR_AGAIN ? ERR_AGAIN : 0;
 }

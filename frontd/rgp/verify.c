@@ -53,7 +53,7 @@ static int verify_ask(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     scan_pack(&meta, &verify->base);
     /* this replaces the client's value: if a field appears twice, the last one counts */
     pb_append_bytes(&meta, VERIFY__STREAM_ID, uuid_span(&stream->id));
@@ -61,18 +61,16 @@ static int verify_ask(struct session *self, const struct frame_view *view,
                                .subject = stream->log_group,
                                .meta = buf_span(&meta)};
     upstream_ask(logd, request, &out, frontd->settings->request_timeout_ms);
-    buf_release(&meta);
     return 0;
 }
 
 int handle_verify(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Verify *verify = NULL;
+    LOCAL_MESSAGE(Railgun__Verify, verify);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__verify, &verify);
     if (result == 0) {
         result = verify_ask(self, view, verify);
     }
-    SCAN_FREE(&verify);
     return result;
 }

@@ -36,12 +36,11 @@ static int watch_open(struct session *self, const struct frame_view *view,
 
 int handle_watch(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    Railgun__Watch *watch = NULL;
+    LOCAL_MESSAGE(Railgun__Watch, watch);
     (void) owner;
     int result = SCAN_UNPACK(view->body, railgun__watch, &watch);
     if (result == 0) {
         result = watch_open(self, view, watch);
     }
-    SCAN_FREE(&watch);
     return result;
 }

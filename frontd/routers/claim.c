@@ -5,8 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"
 
@@ -190,9 +189,8 @@ struct claim *routers_claim(struct routers *self, struct span namespace_, struct
     claim->ud = ud;
     claim->deadline_ms =
         loop_now_ms(self->frontd->loop) + self->frontd->settings->request_timeout_ms;
-    pb_append_bytes(&claim->meta, ROUTE_CLAIM__NAMESPACE, namespace_);
-    pb_append_bytes(&claim->meta, ROUTE_CLAIM__NAME, name);
-    pb_append_fixed64(&claim->meta, ROUTE_CLAIM__REQUEST, request);
+    VIEW_WRITE(&claim->meta, route_claim, WITH(namespace_, namespace_), WITH(name, name),
+               WITH(request, request));
     list_push_back(&self->claims_open, &claim->of_claims);
     (void) hash64_put(self->claims_by_id, claim->id, claim);
     routers_defer(self);

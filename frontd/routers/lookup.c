@@ -6,6 +6,7 @@
 #include "common/run/loop.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"
 
@@ -14,13 +15,11 @@
 uint64_t routers_lookup(struct routers *self, const struct exchange *exchange, uint64_t number,
                         struct span topics)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     uint64_t source = 0;
-    pb_append_varint(&meta, ROUTE_LOOKUP__NUMBER, number);
-    size_t name = pb_begin(&meta, ROUTE_LOOKUP__EXCHANGE);
-    pb_append_bytes(&meta, ROUTE_EXCHANGE__NAMESPACE, exchange->namespace_);
-    pb_append_bytes(&meta, ROUTE_EXCHANGE__NAME, exchange->name);
-    pb_end(&meta, name);
+    VIEW_WRITE(&meta, route_lookup, WITH(number, number),
+               WITH_MESSAGE(exchange, route_exchange, WITH(namespace_, exchange->namespace_),
+                            WITH(name, exchange->name)));
     buf_append(&meta, topics);
     for (unsigned i = 0; i < self->known_count && source == 0; i++) {
         struct router *router = routers_pick(self);
@@ -29,7 +28,6 @@ uint64_t routers_lookup(struct routers *self, const struct exchange *exchange, u
             source = router->source;
         }
     }
-    buf_release(&meta);
     return source;
 }
 
@@ -106,8 +104,7 @@ void routers_resolve(struct routers *self, struct span namespace_, struct span n
     resolve->token = token;
     resolve->deadline_ms =
         loop_now_ms(self->frontd->loop) + self->frontd->settings->request_timeout_ms;
-    pb_append_bytes(&resolve->meta, ROUTE_RESOLVE__NAMESPACE, namespace_);
-    pb_append_bytes(&resolve->meta, ROUTE_RESOLVE__NAME, name);
+    VIEW_WRITE(&resolve->meta, route_resolve, WITH(namespace_, namespace_), WITH(name, name));
     list_push_back(&self->resolves, &resolve->of_resolves);
     (void) hash64_put(self->resolves_by_id, resolve->id, resolve);
     routers_defer(self);

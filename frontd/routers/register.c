@@ -10,6 +10,7 @@
 #include "common/run/loop.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/routers/private.h"
@@ -121,10 +122,9 @@ static uint32_t exchanges_index(struct message_exchanges *self, struct exchange 
         index++;
     }
     if (index == self->count) {
-        size_t name = pb_begin(&self->encoded, ROUTE_SUBSCRIBE__EXCHANGES);
-        pb_append_bytes(&self->encoded, ROUTE_EXCHANGE__NAMESPACE, exchange->namespace_);
-        pb_append_bytes(&self->encoded, ROUTE_EXCHANGE__NAME, exchange->name);
-        pb_end(&self->encoded, name);
+        VIEW_WRITE(&self->encoded, route_subscribe,
+                   WITH_MESSAGE(exchanges, route_exchange, WITH(namespace_, exchange->namespace_),
+                                WITH(name, exchange->name)));
         self->known[self->count++] = exchange;
     }
     self->last = index;
@@ -133,16 +133,10 @@ static uint32_t exchanges_index(struct message_exchanges *self, struct exchange 
 
 static void registration_encode(const struct registration *self, uint32_t exchange, struct buf *out)
 {
-    pb_append_fixed64(out, ROUTE_SUBSCRIPTION__ID, self->id);
-    pb_append_varint(out, ROUTE_SUBSCRIPTION__SERIAL, self->serial);
-    pb_append_varint(out, ROUTE_SUBSCRIPTION__EXCHANGE, exchange);
+    VIEW_WRITE(out, route_subscription, WITH(id, self->id), WITH(serial, self->serial),
+               WITH(exchange, exchange));
     buf_append(out, self->matchers);
-    if (self->group.size != 0) {
-        pb_append_bytes(out, ROUTE_SUBSCRIPTION__GROUP, self->group);
-    }
-    if (self->sticky_by_key) {
-        pb_append_varint(out, ROUTE_SUBSCRIPTION__STICKY_BY_KEY, 1);
-    }
+    VIEW_WRITE(out, route_subscription, .group = self->group, .sticky_by_key = self->sticky_by_key);
     /* Send the limit only for new subscriptions: a lowered limit does not end existing ones. */
     if (!self->is_confirmed && self->exchange->subscriptions_max != 0) {
         pb_append_varint(out, ROUTE_SUBSCRIPTION__EXCHANGE_MAX, self->exchange->subscriptions_max);
@@ -154,7 +148,7 @@ static int router_tell_some(struct router *self)
 {
     struct routers *routers = self->routers;
     struct message_exchanges exchanges = {0};
-    struct buf subscriptions = {0};
+    LOCAL_BUF(subscriptions);
     struct list *node = self->cursor;
     uint64_t serial = self->told;
     unsigned count = 0;
@@ -178,7 +172,6 @@ static int router_tell_some(struct router *self)
         self->told = serial;
     }
     buf_release(&exchanges.encoded);
-    buf_release(&subscriptions);
     return result;
 }
 
@@ -186,7 +179,7 @@ static int router_tell_some(struct router *self)
  * it again with other settings. */
 static int router_tell_removals(struct router *self)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     size_t size =
         self->removals.size < REMOVALS_BYTES_MAX ? self->removals.size : REMOVALS_BYTES_MAX;
     pb_append_bytes(&meta, ROUTE_UNSUBSCRIBE__IDS, span_make(self->removals.data, size));
@@ -197,17 +190,15 @@ static int router_tell_removals(struct router *self)
             buf_release(&self->removals);
         }
     }
-    buf_release(&meta);
     return result;
 }
 
 static int router_tell_applied(struct router *self)
 {
     uint64_t seq = self->seq;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, ROUTE_APPLIED__SEQ, seq);
     int result = router_send(self, RAILGUN__BUS_TYPE__BUS_ROUTE_APPLIED, buf_span(&meta));
-    buf_release(&meta);
     self->applied = result == 0 ? seq : self->applied;
     return result;
 }
@@ -215,13 +206,12 @@ static int router_tell_applied(struct router *self)
 static int router_tell_synced(struct router *self)
 {
     uint64_t round = self->round_wanted;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, ROUTE_SYNCED__ROUND, round);
     if (self->node != 0) {
         pb_append_varint(&meta, ROUTE_SYNCED__FRONTDS, self->routers->frontd->frontds_live);
     }
     int result = router_send(self, RAILGUN__BUS_TYPE__BUS_ROUTE_SYNCED, buf_span(&meta));
-    buf_release(&meta);
     if (result != 0) {
         return result;
     }
@@ -241,13 +231,12 @@ static bool router_wants_nodes(const struct router *self)
 static int router_tell_nodes(struct router *self)
 {
     const struct frontd *frontd = self->routers->frontd;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     buf_append(&meta, buf_span(&frontd->nodes));
     size_t mode = pb_begin(&meta, CATALOG_CHANGES__MODE);
     cluster_mode_write(catalog_mode(frontd->catalog), &meta);
     pb_end(&meta, mode);
     int result = router_send(self, RAILGUN__BUS_TYPE__BUS_ROUTE_NODES, buf_span(&meta));
-    buf_release(&meta);
     self->knows_nodes = result == 0;
     return result;
 }

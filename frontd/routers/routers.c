@@ -15,6 +15,7 @@
 #include "common/run/loop.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"
 #include "frontd/routes/routes.h"
@@ -414,7 +415,7 @@ static int router_on_routes(struct router *self, struct span meta)
 /* A routerd of another node says which routerds run there. */
 static void router_on_routerds(struct router *self, struct span meta)
 {
-    uint64_t mask = pb_find_varint(meta, ROUTE_ROUTERDS__INSTANCES);
+    uint64_t mask = route_routerds_view(meta).instances;
     for (unsigned i = 0; i < NUMBERS_OWN_MAX && self->node != 0; i++) {
         routers_set_live(self->routers, self->node, i, (mask >> i & 1) != 0);
     }

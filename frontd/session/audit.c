@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -170,8 +171,8 @@ static void audit_drop(struct request *request)
 
 void audit_ensured(struct request *request, struct span answer)
 {
-    uint64_t result = pb_find_varint(answer, ENSURE_OK__RESULT);
-    struct buf changes = {0};
+    uint64_t result = ensure_ok_view(answer).result;
+    LOCAL_BUF(changes);
     struct pb_field field;
     if (request->audit == NULL) {
         return;
@@ -182,11 +183,10 @@ void audit_ensured(struct request *request, struct span answer)
         return;
     }
     while (pb_next(&answer, &field) == 1) {
-        if (field.number == ENSURE_OK__DIFF &&
-            !span_is(pb_find_bytes(field.bytes, DIFF__EFFECT), "locked")) {
-            struct span wanted = pb_find_bytes(field.bytes, DIFF__WANTED);
+        if (field.number == ENSURE_OK__DIFF && !span_is(diff_view(field.bytes).effect, "locked")) {
+            struct span wanted = diff_view(field.bytes).wanted;
             buf_append_text(&changes, changes.size != 0 ? ", " : "");
-            buf_append(&changes, pb_find_bytes(field.bytes, DIFF__PATH));
+            buf_append(&changes, diff_view(field.bytes).path);
             buf_append_text(&changes, ": ");
             /* a long description must not push other changes out of the line */
             buf_append(&changes, span_make(wanted.data, wanted.size < 24 ? wanted.size : 24));
@@ -197,7 +197,6 @@ void audit_ensured(struct request *request, struct span answer)
     if (changes.size != 0) {
         put_text(&request->audit->text, "changes", buf_span(&changes), DETAIL_TEXT_SIZE);
     }
-    buf_release(&changes);
 }
 
 void audit_outcome(struct audit_log *self, struct request *request)

@@ -10,6 +10,8 @@
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"
 #include "common/run/address.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
@@ -29,18 +31,18 @@ static struct span text_of(const char *text)
 
 static struct span push_of(const struct catalog_group *group)
 {
-    return group != NULL ? pb_find_bytes(group->spec, GROUP_SPEC__PUSH) : (struct span){0};
+    return group != NULL ? group_spec_view(group->spec).push : (struct span){0};
 }
 
 bool pushes_is_in_spec(struct span group_spec)
 {
-    return pb_find_bytes(group_spec, GROUP_SPEC__PUSH).size != 0;
+    return group_spec_view(group_spec).push.size != 0;
 }
 
 bool pushes_posts_batches(const struct catalog_group *group)
 {
-    return push_of(group).size != 0 && pb_find_varint(push_of(group), PUSH_SPEC__FORMAT) ==
-                                           RAILGUN__PUSH_SPEC__FORMAT__FORMAT_BATCH;
+    return push_of(group).size != 0 &&
+           push_spec_view(push_of(group)).format == RAILGUN__PUSH_SPEC__FORMAT__FORMAT_BATCH;
 }
 
 /* --- rights --- */
@@ -56,13 +58,12 @@ static bool may_read(const struct rules *rules, uint32_t verbs, struct span stre
 static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
                            const struct catalog_group *group)
 {
-    struct span name = pb_find_bytes(push_of(group), PUSH_SPEC__MAKER);
+    struct span name = push_spec_view(push_of(group)).maker;
     if (name.size == 0) {
         return true; /* a program on a node's machine has no user that could change */
     }
     const Railgun__User *user = users_find(catalog_users(frontd->catalog), name);
-    if (user == NULL ||
-        user->created_us != pb_find_varint(push_of(group), PUSH_SPEC__MAKER_CREATED_US)) {
+    if (user == NULL || user->created_us != push_spec_view(push_of(group)).maker_created_us) {
         return false; /* deleted; somebody else may have the name now */
     }
     uint32_t verbs = user_verbs(user);
@@ -77,7 +78,7 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
 static const char *obstacle(const struct frontd *frontd, struct span namespace_,
                             const struct catalog_group *group)
 {
-    if (pb_find_bytes(group->message, CATALOG_GROUP__PUSH_SECRET).size == 0) {
+    if (catalog_group_view(group->message).push_secret.size == 0) {
         return "no_secret";
     }
     return maker_may_read(frontd, namespace_, group) ? NULL : "denied";
@@ -90,9 +91,8 @@ static bool is_redirection(const struct catalog_group *group, const Railgun__Ens
     return group != NULL && ensure->version > group->version &&
            ensure->mode != RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY &&
            (push->secret != NULL || push->old_secret != NULL || push->headers != NULL ||
-            !span_equal(text_of(push->url), pb_find_bytes(push_of(group), PUSH_SPEC__URL)) ||
-            (push->has_format &&
-             (uint64_t) push->format != pb_find_varint(push_of(group), PUSH_SPEC__FORMAT)));
+            !span_equal(text_of(push->url), push_spec_view(push_of(group)).url) ||
+            (push->has_format && (uint64_t) push->format != push_spec_view(push_of(group)).format));
 }
 
 bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
@@ -176,10 +176,10 @@ void pushes_append_info(const struct frontd *frontd, const struct catalog_stream
     if (state != NULL) {
         pb_append_bytes(out, GROUP_INFO__PUSH_STATE, span_of(state));
     }
-    uint64_t secrets = pb_find_bytes(group->message, CATALOG_GROUP__PUSH_SECRET).size != 0;
-    secrets += pb_find_bytes(group->message, CATALOG_GROUP__PUSH_OLD_SECRET).size != 0;
+    uint64_t secrets = catalog_group_view(group->message).push_secret.size != 0;
+    secrets += catalog_group_view(group->message).push_old_secret.size != 0;
     pb_append_varint(out, GROUP_INFO__PUSH_SECRETS, secrets);
-    struct span headers = pb_find_bytes(group->message, CATALOG_GROUP__PUSH_HEADERS);
+    struct span headers = catalog_group_view(group->message).push_headers;
     const char *comma = "";
     size_t names = pb_begin(out, GROUP_INFO__PUSH_HEADERS);
     for (struct span name, value; push_headers_next(&headers, &name, &value); comma = ", ") {
@@ -193,14 +193,13 @@ void pushes_finish_info(const struct session *session, struct span numbers, size
                         struct buf *out)
 {
     struct span whole = span_make(out->data + start, out->size - start);
-    struct span answer = pb_find_bytes(numbers, GROUP_INFO__PUSH_ANSWER);
-    bool is_unserved = pushes_is_in_spec(pb_find_bytes(whole, GROUP_INFO__SPEC)) &&
-                       pb_find_bytes(whole, GROUP_INFO__PUSH_STATE).size == 0;
-    if (answer.size != 0 &&
-        may_read(session->who.rules, session->who.verbs, pb_find_bytes(whole, GROUP_INFO__STREAM),
-                 pb_find_bytes(whole, GROUP_INFO__NAME))) {
+    struct span answer = group_info_view(numbers).push_answer;
+    bool is_unserved = pushes_is_in_spec(group_info_view(whole).spec) &&
+                       group_info_view(whole).push_state.size == 0;
+    if (answer.size != 0 && may_read(session->who.rules, session->who.verbs,
+                                     group_info_view(whole).stream, group_info_view(whole).name)) {
         size_t error = pb_begin(out, GROUP_INFO__PUSH_ERROR); /* the last value of a field counts */
-        buf_append(out, pb_find_bytes(numbers, GROUP_INFO__PUSH_ERROR));
+        buf_append(out, group_info_view(numbers).push_error);
         buf_append_text(out, "; it said: ");
         buf_append(out, answer);
         pb_end(out, error);
@@ -217,7 +216,7 @@ void pushes_append_item(const struct frontd *frontd, struct span namespace_,
         return;
     }
     const char *state = obstacle(frontd, namespace_, group);
-    pb_append_bytes(out, LIST_ITEM__PUSH_URL, pb_find_bytes(push_of(group), PUSH_SPEC__URL));
+    pb_append_bytes(out, LIST_ITEM__PUSH_URL, push_spec_view(push_of(group)).url);
     if (state != NULL) {
         pb_append_bytes(out, LIST_ITEM__PUSH_STATE, span_of(state));
     }
@@ -226,12 +225,12 @@ void pushes_append_item(const struct frontd *frontd, struct span namespace_,
 void pushes_finish_item(struct span own, size_t start, struct buf *out)
 {
     struct span whole = span_make(out->data + start, out->size - start);
-    struct span state = pb_find_bytes(own, LIST_ITEM__PUSH_STATE);
+    struct span state = list_item_view(own).push_state;
     bool has_numbers = whole.size > own.size;
     if (state.size != 0) {
         pb_append_bytes(out, LIST_ITEM__PUSH_STATE, state); /* the last value of a field counts */
-    } else if (has_numbers && pb_find_bytes(own, LIST_ITEM__PUSH_URL).size != 0 &&
-               pb_find_bytes(whole, LIST_ITEM__PUSH_STATE).size == 0) {
+    } else if (has_numbers && list_item_view(own).push_url.size != 0 &&
+               list_item_view(whole).push_state.size == 0) {
         pb_append_bytes(out, LIST_ITEM__PUSH_STATE, span_of(PUSHES_UNSERVED));
     }
 }
@@ -253,23 +252,19 @@ static int found_compare(const void *a, const void *b)
 static void entry_append(struct buf *out, struct found push)
 {
     struct span message = push.group->message;
-    struct span repair = pb_find_bytes(push.stream->message, CATALOG_STREAM__REPAIR);
-    size_t entry = pb_begin(out, PUSH_PAGE__ENTRIES);
-    pb_append_varint(out, PUSH_ENTRY__GROUP_ID, push.group->group_id);
-    pb_append_bytes(out, PUSH_ENTRY__NAMESPACE, push.stream->namespace_);
-    pb_append_bytes(out, PUSH_ENTRY__STREAM, push.stream->name);
-    pb_append_bytes(out, PUSH_ENTRY__STREAM_ID, uuid_span(&push.stream->id));
-    pb_append_bytes(out, PUSH_ENTRY__NAME, push.group->name);
-    pb_append_bytes(out, PUSH_ENTRY__SPEC, push.group->spec);
-    pb_append_bytes(out, PUSH_ENTRY__SECRET, pb_find_bytes(message, CATALOG_GROUP__PUSH_SECRET));
-    pb_append_bytes(out, PUSH_ENTRY__OLD_SECRET,
-                    pb_find_bytes(message, CATALOG_GROUP__PUSH_OLD_SECRET));
-    pb_append_bytes(out, PUSH_ENTRY__HEADERS, pb_find_bytes(message, CATALOG_GROUP__PUSH_HEADERS));
-    pb_append_varint(out, PUSH_ENTRY__REPAIRS, pb_find_varint(repair, CATALOG_REPAIR__COUNT));
-    pb_append_varint(out, PUSH_ENTRY__LOST_FROM, pb_find_varint(repair, CATALOG_REPAIR__LOST_FROM));
-    pb_append_varint(out, PUSH_ENTRY__RESTORED_END,
-                     pb_find_varint(push.stream->spec, STREAM_SPEC__RESTORED_END));
-    pb_end(out, entry);
+    struct span repair = catalog_stream_view(push.stream->message).repair;
+    VIEW_WRITE(out, push_page,
+               WITH_MESSAGE(entries, push_entry, WITH(group_id, push.group->group_id),
+                            WITH(namespace_, push.stream->namespace_),
+                            WITH(stream, push.stream->name),
+                            WITH(stream_id, uuid_span(&push.stream->id)),
+                            WITH(name, push.group->name), WITH(spec, push.group->spec),
+                            WITH(secret, catalog_group_view(message).push_secret),
+                            WITH(old_secret, catalog_group_view(message).push_old_secret),
+                            WITH(headers, catalog_group_view(message).push_headers),
+                            WITH(repairs, catalog_repair_view(repair).count),
+                            WITH(lost_from, catalog_repair_view(repair).lost_from),
+                            WITH(restored_end, stream_spec_view(push.stream->spec).restored_end)));
 }
 
 static void entries_append(const struct frontd *frontd, uint64_t after, struct buf *out)
@@ -316,10 +311,10 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
     bool is_outdated = freshness_is_stuck(frontd->freshness);
     uint64_t revision = is_outdated ? 0 : catalog_revision(frontd->catalog);
     size_t page = pb_begin(&body, LIST_OK__TO_SERVE);
-    pb_append_varint(&body, PUSH_PAGE__REVISION, revision);
-    pb_append_varint(&body, PUSH_PAGE__ONLY_LOOPBACK,
-                     address_parse(frontd->settings->listen_address, 0, &listens, &size) == 0 &&
-                         address_is_loopback(&listens));
+    VIEW_WRITE(&body, push_page, WITH(revision, revision),
+               WITH(only_loopback,
+                    address_parse(frontd->settings->listen_address, 0, &listens, &size) == 0 &&
+                        address_is_loopback(&listens)));
     if (!is_outdated && query->revision != revision) {
         entries_append(frontd, query->after, &body);
     }

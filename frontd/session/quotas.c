@@ -8,8 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 enum { RETRY_MS = 10 };
 static const uint64_t SECOND_NS = 1000000000;
@@ -174,8 +173,8 @@ static void quotas_tell(void *ud, struct conn *conn)
     if (before == 0 || session->publish_limit < before) {
         session->unlimited_bytes = window;
     }
-    pb_append_varint(&credit, CREDIT__BYTES, session->publish_window);
-    pb_append_varint(&credit, CREDIT__PUBLISH_RATE, quotas_publish_rate(session));
+    VIEW_WRITE(&credit, credit, WITH(bytes, session->publish_window),
+               WITH(publish_rate, quotas_publish_rate(session)));
     session_send(session, 0, 0, RAILGUN__FRAME__BODY_CREDIT, buf_span(&credit));
     buf_release(&credit);
 }
@@ -192,8 +191,7 @@ void quotas_catalog_changed(struct quotas *self)
 /* Is this a Publish that was sent before, on another connection? */
 static bool may_be_done(const struct frame_view *view)
 {
-    return view->field == RAILGUN__FRAME__BODY_PUBLISH &&
-           pb_find_varint(view->body, PUBLISH__AGAIN);
+    return view->field == RAILGUN__FRAME__BODY_PUBLISH && publish_view(view->body).again;
 }
 
 int quotas_check_publish(struct session *session, const struct frame_view *view)

@@ -60,8 +60,8 @@ static void file_put_prefix(const struct removal *self, struct buf *out)
 /* A file of another cluster or node is ignored: this folder was used before. */
 static void file_read(struct removal *self)
 {
-    struct buf prefix = {0};
-    struct buf text = {0};
+    LOCAL_BUF(prefix);
+    LOCAL_BUF(text);
     uint64_t node = 0;
     file_put_prefix(self, &prefix);
     if (fs_load(self->frontd->settings->daemon.data_dir, file_name, FILE_SIZE_MAX, &text) == 0 &&
@@ -70,14 +70,12 @@ static void file_read(struct removal *self)
         node <= UINT32_MAX) {
         self->witness = (uint32_t) node;
     }
-    buf_release(&prefix);
-    buf_release(&text);
 }
 
 static void witness_set(struct removal *self, uint32_t node)
 {
     const char *dir = self->frontd->settings->daemon.data_dir;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     self->witness = node;
     file_put_prefix(self, &text);
     buf_printf(&text, "%" PRIu32 "\n", node);
@@ -92,7 +90,6 @@ static void witness_set(struct removal *self, uint32_t node)
                  err_name(result));
     }
     fs_close(dir_fd);
-    buf_release(&text);
 }
 
 /* --- what the other nodes say --- */

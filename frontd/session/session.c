@@ -10,6 +10,7 @@
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -36,11 +37,10 @@ void session_go_away(struct session *self, uint64_t deadline_ms, const char *rea
     if (conn_state(self->conn) != CONN_READY) {
         return; /* before Hello: GoAway is sent after the answer to Hello */
     }
-    struct buf body = {0};
-    pb_append_varint(&body, GO_AWAY__DEADLINE_MS, deadline_ms);
-    pb_append_bytes(&body, GO_AWAY__REASON, span_of(reason));
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, go_away, WITH(deadline_ms, (uint32_t) deadline_ms),
+               WITH(reason, span_of(reason)));
     session_send(self, 0, 0, BODY(GO_AWAY), buf_span(&body));
-    buf_release(&body);
     conn_set_draining(self->conn);
 }
 
@@ -55,13 +55,12 @@ void session_tell_peers(struct session *self, struct span more)
         return; /* before Hello: the answer to Hello has them */
     }
     const struct peers *peers = self->frontd->peers;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     for (size_t i = 0; i < peers->count; i++) {
         pb_append_bytes(&body, PEERS__PEERS, span_of(peers->address[i]));
     }
     buf_append(&body, more);
     session_send(self, 0, 0, BODY(PEERS), buf_span(&body));
-    buf_release(&body);
 }
 
 bool session_is_idle(const struct session *self)
@@ -74,7 +73,7 @@ bool session_is_idle(const struct session *self)
 void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
                   struct span body)
 {
-    struct buf error = {0};
+    LOCAL_BUF(error);
     if (field == BODY(ERROR)) {
         answer_complete_error(&error, body);
         if (self->output_at_fault != 0) {
@@ -83,7 +82,6 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
         body = buf_span(&error);
     }
     self->outlet->send(self, channel, corr, field, body);
-    buf_release(&error);
 }
 
 void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
@@ -110,10 +108,9 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
     if (corr == 0) {
         return;
     }
-    struct buf body = {0};
+    LOCAL_BUF(body);
     answer_error_body(&body, error, detail);
     session_send(self, channel, corr, BODY(ERROR), buf_span(&body));
-    buf_release(&body);
 }
 
 int session_refuse(struct session *self, const struct frame_view *view, int error,
@@ -258,14 +255,13 @@ const char *session_name_problem(const char *what, struct span name, char *out, 
 static void session_refuse_changed(struct session *self, const struct frame_view *view,
                                    const struct catalog_stream *stream)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
     pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
     ++*self->frontd->counters.errors;
     if (view->corr != 0) {
         session_send(self, view->channel, view->corr, BODY(ERROR), buf_span(&body));
     }
-    buf_release(&body);
 }
 
 int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
@@ -336,11 +332,10 @@ int session_need_level(struct session *self, const struct frame_view *view, cons
     if (error == ERR_AGAIN) {
         return error;
     }
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     buf_printf(&detail,
                "%s needs level 3. When all nodes have this version, run `adminctl cluster upgrade`",
                feature);
     (void) session_refuse(self, view, error, buf_text(&detail)); /* returns 0 */
-    buf_release(&detail);
     return 1;
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/topic.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -42,15 +43,14 @@ static const struct catalog_group *group_named(const struct session *session, st
 /* Do new records push older ones out of this stream? */
 static bool has_size_limit(const struct catalog_stream *stream)
 {
-    return stream != NULL && (pb_find_varint(stream->spec, STREAM_SPEC__MAX_BYTES) != 0 ||
-                              pb_find_varint(stream->spec, STREAM_SPEC__MAX_RECORDS) != 0);
+    return stream != NULL && (stream_spec_view(stream->spec).max_bytes != 0 ||
+                              stream_spec_view(stream->spec).max_records != 0);
 }
 
 static bool is_dlq_of(const struct catalog_group *group, struct span name)
 {
     return group != NULL &&
-           span_equal(pb_find_bytes(pb_find_bytes(group->spec, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM),
-                      name);
+           span_equal(dlq_spec_view(group_spec_view(group->spec).dlq).stream, name);
 }
 
 bool spec_names_dead_of(struct span name, struct span queue)
@@ -62,7 +62,7 @@ bool spec_names_dead_of(struct span name, struct span queue)
 bool spec_is_dead_of_queue(const struct catalog_stream *stream)
 {
     return stream != NULL &&
-           span_begins_with(pb_find_bytes(stream->spec, STREAM_SPEC__LABELS), span_of(DEAD_LABEL));
+           span_begins_with(stream_spec_view(stream->spec).labels, span_of(DEAD_LABEL));
 }
 
 /* A consumer may keep the jobs that it gives up in the stream that belongs to its queue. */
@@ -119,13 +119,11 @@ static const char *stream_problem(const struct catalog_stream *stream,
     if (stream == NULL || spec == NULL || version < stream->version) {
         return NULL;
     }
-    if (spec->has_restoring && !spec->restoring &&
-        pb_find_varint(stream->spec, STREAM_SPEC__RESTORING) != 0) {
+    if (spec->has_restoring && !spec->restoring && stream_spec_view(stream->spec).restoring) {
         return "ending a restore needs manage";
     }
     return version > stream->version && spec->has_delete_grace_ms &&
-                   spec->delete_grace_ms <
-                       pb_find_varint(stream->spec, STREAM_SPEC__DELETE_GRACE_MS)
+                   spec->delete_grace_ms < stream_spec_view(stream->spec).delete_grace_ms
                ? "a shorter delete_grace_ms needs manage"
                : NULL;
 }
@@ -143,7 +141,7 @@ static const char *group_problem(const struct session *session, const struct cat
     if (group == NULL || spec == NULL || version <= group->version) {
         return NULL;
     }
-    struct span dlq = pb_find_bytes(group->spec, GROUP_SPEC__DLQ);
+    struct span dlq = group_spec_view(group->spec).dlq;
     struct span target = text_of(spec->dlq != NULL ? spec->dlq->stream : NULL);
     if (target.size != 0 && !is_dlq_of(group, target) &&
         !is_queues_own(session, group->stream, group->name, spec->dlq)) {
@@ -156,7 +154,7 @@ static const char *group_problem(const struct session *session, const struct cat
                "group: this needs manage";
     }
     struct span filter = text_of(spec->filter);
-    if (filter.size != 0 && !span_equal(filter, pb_find_bytes(group->spec, GROUP_SPEC__FILTER))) {
+    if (filter.size != 0 && !span_equal(filter, group_spec_view(group->spec).filter)) {
         return "a new filter takes messages from the group: this needs manage";
     }
     return is_lowered(group->spec, GROUP_SPEC__INACTIVE_TTL_MS, spec->inactive_ttl_ms)

@@ -5,7 +5,9 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -23,15 +25,13 @@ static const char PUSH_REFUSAL[] =
 
 unsigned attach_differs(struct buf *out, uint32_t number, struct span wanted, struct span stored)
 {
-    Railgun__GroupSpec *one = NULL;
-    Railgun__GroupSpec *other = NULL;
+    LOCAL_MESSAGE(Railgun__GroupSpec, one);
+    LOCAL_MESSAGE(Railgun__GroupSpec, other);
     unsigned count = 0;
     if (wanted.size != 0 && SCAN_UNPACK(wanted, railgun__group_spec, &one) == 0 &&
         SCAN_UNPACK(stored, railgun__group_spec, &other) == 0) {
         count = spec_diff_group(out, number, one, other);
     }
-    SCAN_FREE(&one);
-    SCAN_FREE(&other);
     return count;
 }
 
@@ -43,14 +43,13 @@ void attach_refuse(struct channel *channel, int error, const char *detail)
     if (channel->corr != 0) {
         session_send_error(session, channel->number, channel->corr, error, detail);
     } else {
-        struct buf body = {0};
+        LOCAL_BUF(body);
         const struct err_info *info = err_find(error);
         bool is_local = info == NULL || info->class_ == ERR_CLASS_LOCAL;
-        pb_append_varint(&body, CANCEL__CODE,
-                         (uint64_t) - (int64_t) (is_local ? ERR_INTERNAL : error));
-        pb_append_bytes(&body, CANCEL__DETAIL, span_of(detail != NULL ? detail : err_text(error)));
+        VIEW_WRITE(&body, cancel,
+                   WITH(code, (uint32_t) - (int64_t) (is_local ? ERR_INTERNAL : error)),
+                   WITH(detail, span_of(detail != NULL ? detail : err_text(error))));
         session_send(session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL, buf_span(&body));
-        buf_release(&body);
     }
     channel_remove(channel);
 }
@@ -61,20 +60,18 @@ static void consume_ok_send(struct channel *channel, const struct catalog_stream
                             const struct catalog_group *group, struct span meta)
 {
     struct session *session = channel->session;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     answer_append_without(&body, meta,
                           UINT64_C(1) << CONSUME_OK__CREATED | UINT64_C(1) << CONSUME_OK__SPEC |
                               UINT64_C(1) << CONSUME_OK__DIFFERS |
                               UINT64_C(1) << CONSUME_OK__STREAM_ID);
-    pb_append_varint(&body, CONSUME_OK__CREATED, channel->created);
-    pb_append_bytes(&body, CONSUME_OK__SPEC, group->spec);
+    VIEW_WRITE(&body, consume_ok, WITH(created, channel->created), WITH(spec, group->spec));
     (void) attach_differs(&body, CONSUME_OK__DIFFERS,
-                          pb_find_bytes(buf_span(&channel->consume), CONSUME__SPEC),
+                          consume_view(buf_span(&channel->consume)).spec,
                           group->spec); /* differences are only reported */
     pb_append_bytes(&body, CONSUME_OK__STREAM_ID, uuid_span(&stream->id));
     session_send(session, channel->number, channel->corr, RAILGUN__FRAME__BODY_CONSUME_OK,
                  buf_span(&body));
-    buf_release(&body);
 }
 
 /* Send ConsumeOk for an in-memory group. Returns false if the group differs and the client insists;
@@ -83,7 +80,7 @@ static bool memory_ok_send(struct channel *channel, const struct catalog_stream 
                            struct span meta)
 {
     struct session *session = channel->session;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     bool is_opened = memory_group_opened(&body, channel, meta);
     if (is_opened) {
         pb_append_bytes(&body, CONSUME_OK__STREAM_ID, uuid_span(&stream->id));
@@ -91,7 +88,6 @@ static bool memory_ok_send(struct channel *channel, const struct catalog_stream 
     session_send(session, channel->number, channel->corr,
                  is_opened ? RAILGUN__FRAME__BODY_CONSUME_OK : RAILGUN__FRAME__BODY_ERROR,
                  buf_span(&body));
-    buf_release(&body);
     if (!is_opened) {
         ++*session->frontd->counters.errors;
         channel_detach(session->frontd, channel->logd, channel->consumer, false);
@@ -157,8 +153,7 @@ static void attach_opened(struct channel *channel, struct span meta)
         channel->corr = 0;
     }
     channel->comeback.is_keyed =
-        pb_find_varint(pb_find_bytes(meta, CONSUME_OK__SPEC), GROUP_SPEC__MODE) ==
-        RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+        group_spec_view(consume_ok_view(meta).spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     sm_move(&channel->sm, CHANNEL_OPEN);
     channel_touch(channel);
 }
@@ -248,15 +243,13 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     comeback_append(&channel->comeback, out);
     pb_append_varint(out, LOG_ATTACH__CONSUMER, channel->consumer);
     if (group != NULL) {
-        pb_append_varint(out, LOG_ATTACH__GROUP_ID, group->group_id);
-        pb_append_bytes(out, LOG_ATTACH__GROUP, group->name);
-        pb_append_bytes(out, LOG_ATTACH__SPEC, group->spec);
+        VIEW_WRITE(out, log_attach, WITH(group_id, group->group_id), WITH(group, group->name),
+                   WITH(spec, group->spec));
     } else {
         memory_group_attach(out, channel, consume);
     }
     if (consume->start != NULL) {
-        pb_append_bytes(out, LOG_ATTACH__START,
-                        pb_find_bytes(buf_span(&channel->consume), CONSUME__START));
+        pb_append_bytes(out, LOG_ATTACH__START, consume_view(buf_span(&channel->consume)).start);
     }
     if (consume->has_on_gap) {
         pb_append_varint(out, LOG_ATTACH__ON_GAP, (uint64_t) consume->on_gap);
@@ -264,31 +257,21 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
     if (consume->consumer != NULL) {
         pb_append_bytes(out, LOG_ATTACH__NAME, span_of(consume->consumer));
     }
-    pb_append_bytes(out, LOG_ATTACH__ADDRESS, span_of(channel->session->address_text));
-    pb_append_varint(out, LOG_ATTACH__CREDIT_MESSAGES, messages);
-    pb_append_varint(out, LOG_ATTACH__CREDIT_BYTES, bytes);
-    pb_append_varint(out, LOG_ATTACH__REVISION, catalog_revision(frontd->catalog));
-    if (consume->transactional) {
-        pb_append_varint(out, LOG_ATTACH__TRANSACTIONAL, 1);
-    }
+    VIEW_WRITE(out, log_attach, WITH(address, span_of(channel->session->address_text)),
+               WITH(credit_messages, messages), WITH(credit_bytes, bytes),
+               WITH(revision, catalog_revision(frontd->catalog)),
+               .transactional = consume->transactional);
     if (consume->has_priority) {
         pb_append_varint(out, LOG_ATTACH__PRIORITY, consume->priority);
     }
-    if (consume->takes_skips) {
-        pb_append_varint(out, LOG_ATTACH__TAKES_SKIPS, 1);
-    }
-    if (consume->counts_remaining) {
-        pb_append_varint(out, LOG_ATTACH__COUNTS_REMAINING, 1);
-    }
-    if (consume->tells_busy) {
-        pb_append_varint(out, LOG_ATTACH__TELLS_BUSY, 1);
-    }
+    VIEW_WRITE(out, log_attach, .takes_skips = consume->takes_skips,
+               .counts_remaining = consume->counts_remaining, .tells_busy = consume->tells_busy);
 }
 
 void channel_attach(struct channel *self)
 {
     struct frontd *frontd = self->session->frontd;
-    Railgun__Consume *consume = NULL;
+    LOCAL_MESSAGE(Railgun__Consume, consume);
     const struct catalog_stream *stream = NULL;
     const struct catalog_group *group = NULL;
     int result = SCAN_UNPACK(buf_span(&self->consume), railgun__consume, &consume);
@@ -308,7 +291,7 @@ void channel_attach(struct channel *self)
     }
     self->log_group = stream->log_group;
     self->is_replicated = stream->is_replicated;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     attach_encode(&meta, self, consume, group);
     struct request *request = request_take(frontd->requests);
     request->frontd = frontd;
@@ -318,8 +301,6 @@ void channel_attach(struct channel *self)
     request->is_session_bound = !is_first;
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, stream, buf_span(&meta),
                 0);
-    buf_release(&meta);
-    SCAN_FREE(&consume);
 }
 
 void attach_check_pushes(struct frontd *frontd)
@@ -329,7 +310,7 @@ void attach_check_pushes(struct frontd *frontd)
         return;
     }
     for (size_t cursor = 0; (channel = channels_next(frontd->channels, &cursor)) != NULL;) {
-        Railgun__Consume *consume = NULL;
+        LOCAL_MESSAGE(Railgun__Consume, consume);
         const struct catalog_stream *stream = NULL;
         const struct catalog_group *group = NULL;
         /* the others are checked when they are attached */
@@ -339,6 +320,5 @@ void attach_check_pushes(struct frontd *frontd)
             channel_detach(frontd, channel->logd, channel->consumer, false);
             attach_refuse(channel, ERR_DENIED, PUSH_REFUSAL);
         }
-        SCAN_FREE(&consume);
     }
 }

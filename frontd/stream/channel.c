@@ -257,7 +257,7 @@ static int consumer_compare(const void *a, const void *b)
  * consumers first came, so that those of an exclusive group keep their place. */
 static void channels_attach_lost(struct channels *self)
 {
-    struct buf lost = {0};
+    LOCAL_BUF(lost);
     size_t cursor = 0;
     struct channel *channel = NULL;
     while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
@@ -278,7 +278,6 @@ static void channels_attach_lost(struct channels *self)
         }
     }
     mem_free(consumers);
-    buf_release(&lost);
 }
 
 void channels_logd_up(struct channels *self)

@@ -4,7 +4,9 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/attach.h"
@@ -18,17 +20,17 @@ enum { PONG_MS = 2000 }; /* a client that answers no Ping must not wait for ever
 
 void comeback_init(struct comeback *self, struct span consume)
 {
-    struct span claim = pb_find_bytes(consume, CONSUME__COMEBACK);
+    struct span claim = consume_view(consume).comeback;
     *self = (struct comeback){.is_back = claim.size != 0,
-                              .epoch = pb_find_varint(claim, COMEBACK__EPOCH),
-                              .is_planned = pb_find_varint(claim, COMEBACK__PLANNED) != 0};
+                              .epoch = comeback_view(claim).epoch,
+                              .is_planned = comeback_view(claim).planned};
 }
 
 void comeback_on_event(struct comeback *self, struct span event)
 {
-    uint64_t type = pb_find_varint(event, GROUP_EVENT__TYPE);
+    uint64_t type = group_event_view(event).type;
     if (type == EVENT(ACTIVE) || type == EVENT(STANDBY)) {
-        self->epoch = type == EVENT(ACTIVE) ? pb_find_varint(event, GROUP_EVENT__EPOCH) : 0;
+        self->epoch = type == EVENT(ACTIVE) ? group_event_view(event).epoch : 0;
         self->is_planned = false;
     }
 }
@@ -36,10 +38,9 @@ void comeback_on_event(struct comeback *self, struct span event)
 void comeback_append(const struct comeback *self, struct buf *attach)
 {
     if (self->is_back) {
-        size_t claim = pb_begin(attach, LOG_ATTACH__COMEBACK);
-        pb_append_varint(attach, COMEBACK__EPOCH, self->epoch);
-        pb_append_varint(attach, COMEBACK__PLANNED, self->is_planned);
-        pb_end(attach, claim);
+        VIEW_WRITE(attach, log_attach,
+                   WITH_MESSAGE(comeback, comeback, WITH(epoch, self->epoch),
+                                WITH(planned, self->is_planned)));
     }
 }
 
@@ -76,12 +77,9 @@ void comeback_begin(struct channel *channel)
     if (cancel_if_unsure(channel) || self->delivered_last == 0) {
         return;
     }
-    struct buf body = {0};
-    pb_append_varint(&body, GROUP_EVENT__TYPE, EVENT(REWOUND));
-    size_t range = pb_begin(&body, GROUP_EVENT__RANGE);
-    pb_append_varint(&body, OFFSET_RANGE__FIRST, 1);
-    pb_append_varint(&body, OFFSET_RANGE__LAST, self->delivered_last);
-    pb_end(&body, range);
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, group_event, WITH(type, EVENT(REWOUND)),
+               WITH_MESSAGE(range, offset_range, .first = 1, WITH(last, self->delivered_last)));
     session_send(session, channel->number, 0, RAILGUN__FRAME__BODY_GROUP_EVENT, buf_span(&body));
 
     uint8_t consumer[sizeof(uint64_t)];
@@ -89,7 +87,6 @@ void comeback_begin(struct channel *channel)
     buf_reset(&body);
     pb_append_bytes(&body, PING__DATA, span_make(consumer, sizeof(consumer)));
     session_send(session, 0, 0, RAILGUN__FRAME__BODY_PING, buf_span(&body));
-    buf_release(&body);
     self->delivered_last = 0;
     self->pong_by_ms = loop_now_ms(session->frontd->loop) + PONG_MS;
 }
@@ -107,7 +104,7 @@ bool comeback_waits(struct channel *channel)
 
 void comeback_on_pong(struct session *session, struct span pong)
 {
-    struct span data = pb_find_bytes(pong, PONG__DATA);
+    struct span data = pong_view(pong).data;
     struct channel *channel =
         data.size == sizeof(uint64_t)
             ? channels_find(session->frontd->channels, bytes_get_u64(data.data))

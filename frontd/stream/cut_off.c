@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -72,8 +73,7 @@ static void look_at_consumers(struct missed *missed, struct session *session, ui
     LIST_FOREACH (&session->channels, node) {
         struct channel *channel = LIST_ENTRY(node, struct channel, of_session);
         if (channel->logd != NULL || now_ms < channel->since_ms + TELL_MS ||
-            !missed_add(missed, session,
-                        pb_find_bytes(buf_span(&channel->consume), CONSUME__STREAM))) {
+            !missed_add(missed, session, consume_view(buf_span(&channel->consume)).stream)) {
             continue;
         }
         bool is_lost =
@@ -120,13 +120,12 @@ static void look_at_client(void *ud, struct conn *conn)
     if (missed.count == 0 || session->is_owner) {
         return; /* whoever uses the operator's socket means this node */
     }
-    struct buf names = {0};
+    LOCAL_BUF(names);
     for (size_t i = 0; i < missed.count; i++) {
         pb_append_bytes(&names, PEERS__CUT_OFF, missed.streams[i]->name);
     }
     session->cut_off_told_ms = now_ms;
     session_tell_peers(session, buf_span(&names));
-    buf_release(&names);
 }
 
 static void cut_off_on_timer(struct wheel_timer *timer, void *ud)

@@ -7,9 +7,8 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
 
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
@@ -23,8 +22,8 @@
 static void cancel_too_large(struct frontd *frontd, struct channel *channel, const char *problem)
 {
     struct buf cancel = {0};
-    pb_append_varint(&cancel, CANCEL__CODE, (uint64_t) -ERR_TOO_LARGE);
-    pb_append_bytes(&cancel, CANCEL__DETAIL, span_of(problem));
+    VIEW_WRITE(&cancel, cancel, WITH(code, (uint32_t) -ERR_TOO_LARGE),
+               WITH(detail, span_of(problem)));
     channel_detach(frontd, channel->logd, channel->consumer, false);
     session_send(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL,
                  buf_span(&cancel));
@@ -89,7 +88,7 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
 static void deliver_cancel(struct channel *channel, struct span cancel)
 {
     struct session *session = channel->session;
-    uint64_t code = pb_find_varint(cancel, CANCEL__CODE);
+    uint64_t code = cancel_view(cancel).code;
     if (channel->corr == 0 && code == (uint64_t) -ERR_NOT_LEADER && !channel->is_ephemeral) {
         channel_follow_leader(channel);
         return;

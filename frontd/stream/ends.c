@@ -4,8 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/stream/to_logd.h"
 
@@ -63,15 +62,13 @@ void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint
     ends_forget(frontd, stream->log_group, true);
     const struct upstream *logd = to_logd_find(frontd->logd, stream);
     struct bus_link *link = logd != NULL ? upstream_link(logd) : NULL;
-    struct buf meta = {0};
-    pb_append_varint(&meta, READ_OK__FIRST_OFFSET, first);
-    pb_append_varint(&meta, READ_OK__END_OFFSET, end);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, read_ok, WITH(first_offset, first), WITH(end_offset, end));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END,
                                .subject = stream->log_group,
                                .meta = buf_span(&meta)};
     bool is_sent =
         link != NULL && bus_link_level(link) >= LEVEL_WITH_ENDS && bus_event(link, &out) == 0;
-    buf_release(&meta);
     if (is_sent) {
         self = MEM_NEW(struct end);
         *self = (struct end){frontd, stream->log_group, .first = first, .end = end};

@@ -14,6 +14,7 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/channel.h"
@@ -265,9 +266,8 @@ static uint64_t leader_oldest(const struct leader *leader)
 
 void leaders_put_origin(struct buf *meta, uint64_t producer, uint64_t number, uint64_t oldest)
 {
-    pb_append_fixed64(meta, LOG_PUBLISH__PRODUCER, producer);
-    pb_append_varint(meta, LOG_PUBLISH__NUMBER, number);
-    pb_append_varint(meta, LOG_PUBLISH__OLDEST, oldest);
+    VIEW_WRITE(meta, log_publish, WITH(producer, producer), WITH(number, number),
+               WITH(oldest, oldest));
 }
 
 void leaders_publish(struct leaders *self, struct request *request, const struct bus_outgoing *out,

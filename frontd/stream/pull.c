@@ -4,8 +4,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/stream/channel.h"
 
@@ -28,14 +27,14 @@ void pull_finish(struct channel *channel)
     struct session *session = channel->session;
     struct pull *pull = channel->pull;
     struct credit *credit = &channel->credit;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (pull == NULL) {
         return;
     }
     uint64_t corr = pull->corr;
-    pb_append_varint(&body, PULL_OK__MESSAGES,
-                     credit->delivered_messages - pull->before.delivered_messages);
-    pb_append_varint(&body, PULL_OK__BYTES, credit->delivered_bytes - pull->before.delivered_bytes);
+    VIEW_WRITE(&body, pull_ok,
+               WITH(messages, credit->delivered_messages - pull->before.delivered_messages),
+               WITH(bytes, credit->delivered_bytes - pull->before.delivered_bytes));
     *credit = (struct credit){0};
     wheel_cancel(loop_wheel(session->frontd->loop), &pull->timer);
     MEM_FREE(channel->pull);
@@ -43,7 +42,6 @@ void pull_finish(struct channel *channel)
     if (!session->is_dead) {
         session_send(session, channel->number, corr, RAILGUN__FRAME__BODY_PULL_OK, buf_span(&body));
     }
-    buf_release(&body);
 }
 
 static void credit_ended(struct request *request, enum bus_outcome outcome,

@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/near.h"
 #include "common/wire/pb.h"
@@ -91,7 +92,7 @@ static void keep_stream(struct reach *self, const struct catalog_stream *stream,
         if (field.number == CATALOG_STREAM__PLACEMENT ||
             field.number == (has_moved ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS)) {
             /* requests wait for the leader by themselves */
-            (void) keep(self, pb_find_varint(field.bytes, CATALOG_REPLICA__NODE), until_ms);
+            (void) keep(self, catalog_replica_view(field.bytes).node, until_ms);
         }
     }
     if (!stream->is_replicated) {

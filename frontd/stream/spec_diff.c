@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 /* Names as raftd writes them: MODE_EXCLUSIVE is "exclusive", PARK "park". */
@@ -91,10 +91,8 @@ static void diff_append(struct buf *out, uint32_t number, const char *prefix, co
     struct buf path = {0};
     buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", name);
     size_t diff = pb_begin(out, number);
-    pb_append_bytes(out, DIFF__PATH, buf_span(&path));
-    pb_append_bytes(out, DIFF__CURRENT, current);
-    pb_append_bytes(out, DIFF__WANTED, wanted);
-    pb_append_bytes(out, DIFF__EFFECT, span_of(immutable ? "immutable" : "dynamic"));
+    VIEW_WRITE(out, diff, WITH(path, buf_span(&path)), WITH(current, current), WITH(wanted, wanted),
+               WITH(effect, span_of(immutable ? "immutable" : "dynamic")));
     pb_end(out, diff);
     buf_release(&path);
 }
@@ -104,8 +102,8 @@ static unsigned field_diff(struct buf *out, uint32_t number, const char *prefix,
                            const ProtobufCFieldDescriptor *field, const ProtobufCMessage *wanted,
                            const ProtobufCMessage *stored)
 {
-    struct buf one = {0};
-    struct buf other = {0};
+    LOCAL_BUF(one);
+    LOCAL_BUF(other);
     value_append(wanted, field, &one);
     if (stored != NULL) {
         value_append(stored, field, &other);
@@ -114,8 +112,6 @@ static unsigned field_diff(struct buf *out, uint32_t number, const char *prefix,
     if (differs) {
         diff_append(out, number, prefix, field->name, buf_span(&other), buf_span(&one));
     }
-    buf_release(&one);
-    buf_release(&other);
     return differs;
 }
 

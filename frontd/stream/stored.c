@@ -7,7 +7,8 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
@@ -126,8 +127,8 @@ static void size_remove(struct stored *self, struct size *size)
 static void size_learn(const struct stored *self, struct size *size, struct span item)
 {
     struct total *total = size->total;
-    uint64_t bytes = pb_find_varint(item, LIST_ITEM__BYTES);
-    bool is_leader = pb_find_varint(item, LIST_ITEM__NEXT_OFFSET) != 0;
+    uint64_t bytes = list_item_view(item).bytes;
+    bool is_leader = list_item_view(item).next_offset != 0;
     bool is_silent = size->told_ms == 0 || now_ms(self) > size->told_ms + LOOK_MS + TIMEOUT_MS;
     if (is_leader || (is_silent && bytes > size->bytes)) {
         total->bytes += bytes - size->bytes;
@@ -154,8 +155,7 @@ static void on_answer(struct request *request, enum bus_outcome outcome,
     struct pb_field answer;
     (void) hash64_remove(self->asked, request->consumer); /* only the key matters */
     while (pb_next(&questions, &question) == 1 && pb_next(&answers, &answer) == 1) {
-        struct size *size =
-            hash64_get(self->sizes, pb_find_varint(question.bytes, LOG_COUNT__LOG_GROUP));
+        struct size *size = hash64_get(self->sizes, log_count_view(question.bytes).log_group);
         if (size != NULL && answer.type == PB_BYTES) {
             size_learn(self, size, answer.bytes);
         }
@@ -192,17 +192,16 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
     struct size *size = size_of(self, stream);
     size->look = self->look;
     size->total->groups += stream->group_count;
-    size_t item = pb_begin(question, LOG_COUNTS__ITEMS);
-    pb_append_varint(question, LOG_COUNT__LOG_GROUP, stream->log_group);
-    pb_append_varint(question, LOG_COUNT__ANY_REPLICA, 1);
-    pb_end(question, item);
+    VIEW_WRITE(
+        question, log_counts,
+        WITH_MESSAGE(items, log_count, WITH(log_group, stream->log_group), .any_replica = true));
 }
 
 static void look(struct stored *self)
 {
     const struct catalog *catalog = self->frontd->catalog;
     const struct catalog_stream *stream;
-    struct buf question = {0};
+    LOCAL_BUF(question);
     struct total *total;
     struct size *size;
     bool is_counted = true;
@@ -229,7 +228,6 @@ static void look(struct stored *self)
     if (question.size != 0) {
         ask_all(self, buf_span(&question));
     }
-    buf_release(&question);
     if (users_quota_count(users_of(self)) != 0) {
         look_within(self, is_counted ? LOOK_MS : UNKNOWN_MS);
     }

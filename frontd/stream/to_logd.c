@@ -11,6 +11,7 @@
 #include "common/wire/changes.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
@@ -265,8 +266,8 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }
-    pb_append_varint(meta, LOG_PUBLISH__REVISION, catalog_revision(self->frontd->catalog));
-    pb_append_bytes(meta, LOG_PUBLISH__STREAM_ID, uuid_span(&stream->id));
+    VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
+               WITH(stream_id, uuid_span(&stream->id)));
     bool is_led = has_leader(self, stream);
     if (!is_led && publish->number != 0) {
         /* A stream with one replica has no use for this yet. But it may have more replicas when the

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -196,13 +197,9 @@ void watchers_session_closed(struct watchers *self, struct session *session)
 static void watcher_tell_lost(struct watcher *self, const char *detail)
 {
     struct buf events = {0};
-    size_t event = pb_begin(&events, EVENTS__EVENTS);
-    pb_append_varint(&events, EVENT__TYPE, RAILGUN__EVENT__TYPE__LOST);
-    if (self->lost != 0) {
-        pb_append_varint(&events, EVENT__COUNT, self->lost);
-    }
-    pb_append_bytes(&events, EVENT__DETAIL, span_of(detail));
-    pb_end(&events, event);
+    VIEW_WRITE(&events, events,
+               WITH_MESSAGE(events, event, WITH(type, RAILGUN__EVENT__TYPE__LOST),
+                            .count = self->lost, WITH(detail, span_of(detail))));
     session_send(self->session, self->channel, 0, RAILGUN__FRAME__BODY_EVENTS, buf_span(&events));
     self->lost = 0;
     buf_release(&events);

@@ -163,7 +163,7 @@ void switch_on_load(struct frontd *frontd, unsigned from, const struct bus_messa
 
 static void telling_send(struct telling *self)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (self->count == 0) {
         return;
     }
@@ -181,7 +181,6 @@ static void telling_send(struct telling *self)
                                RAILGUN__BUS_TYPE__BUS_ES_LOAD, buf_span(&meta));
         neighbour = self->neighbour < 0 ? neighbours_next(self->frontd->neighbours, &cursor) : -1;
     }
-    buf_release(&meta);
     buf_reset(&self->ids);
     buf_reset(&self->queued);
     buf_reset(&self->has_credit);

@@ -11,8 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/messages.h"
@@ -460,10 +459,10 @@ void subscription_pass_on_queue(struct subscription *self)
 static void subscription_tell_gap(struct subscription *self, const struct subscription_gap *gap)
 {
     struct buf *body = &self->session->frontd->scratch;
-    pb_append_varint(body, GROUP_EVENT__TYPE, RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED);
-    pb_append_varint(body, GROUP_EVENT__COUNT, gap->count);
-    pb_append_bytes(body, GROUP_EVENT__FIRST_TOPIC, span_make(gap->first_topic, gap->first_size));
-    pb_append_bytes(body, GROUP_EVENT__LAST_TOPIC, span_make(gap->last_topic, gap->last_size));
+    VIEW_WRITE(body, group_event, WITH(type, RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED),
+               WITH(count, gap->count),
+               WITH(first_topic, span_make(gap->first_topic, gap->first_size)),
+               WITH(last_topic, span_make(gap->last_topic, gap->last_size)));
     session_send(self->session, self->number, 0, RAILGUN__FRAME__BODY_GROUP_EVENT, buf_span(body));
     buf_reset(body);
     subscription_queue_gap_told(self->queue);

@@ -15,8 +15,7 @@
 #include "common/base/rand.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routes/exchange.h"
@@ -463,11 +462,10 @@ static void subscription_end(struct subscription *self, int error, const char *d
         return;
     }
     const struct err_info *info = err_find(error);
-    struct buf body = {0};
-    pb_append_varint(&body, CANCEL__CODE, info != NULL ? (uint64_t) info->number : 0);
-    pb_append_bytes(&body, CANCEL__DETAIL, span_of(detail));
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, cancel, WITH(code, (uint32_t) (info != NULL ? info->number : 0)),
+               WITH(detail, span_of(detail)));
     session_send(self->session, self->number, 0, BODY(CANCEL), buf_span(&body));
-    buf_release(&body);
     subscription_remove(self);
 }
 
@@ -492,12 +490,10 @@ void subscriptions_on_confirmed(void *subscriptions, struct registration *regist
     }
     uint64_t corr = pending_end(self);
     self->state = SUBSCRIPTION_OPEN;
-    struct buf body = {0};
-    pb_append_varint(&body, ES_SUBSCRIBE_OK__SUBSCRIPTION, registration->id);
-    pb_append_varint(&body, ES_SUBSCRIBE_OK__MAX_MESSAGES, self->messages_max);
-    pb_append_varint(&body, ES_SUBSCRIBE_OK__MAX_BYTES, self->bytes_max);
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, es_subscribe_ok, WITH(subscription, registration->id),
+               WITH(max_messages, self->messages_max), WITH(max_bytes, self->bytes_max));
     session_send(self->session, self->number, corr, BODY(ES_SUBSCRIBE_OK), buf_span(&body));
-    buf_release(&body);
     if (self->queue != NULL) {
         /* Messages that were dropped before the confirmation are not reported. */
         subscription_queue_gap_told(self->queue);
@@ -510,29 +506,27 @@ void subscriptions_on_rejected(void *subscriptions, struct registration *registr
                                struct span detail)
 {
     struct subscription *self = LIST_ENTRY(registration, struct subscription, registration);
-    struct buf text = {0};
+    LOCAL_BUF(text);
     (void) subscriptions;
     buf_append(&text, detail);
     subscription_end(self, error, buf_text(&text));
-    buf_release(&text);
 }
 
 void subscriptions_on_cut(void *subscriptions, uint32_t node, bool is_cut)
 {
     struct subscriptions *self = subscriptions;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     char detail[64];
     (void) snprintf(detail, sizeof(detail), "node %" PRIu32 " %s", node,
                     is_cut ? "is cut off" : "was cut off and is back");
-    pb_append_varint(&body, GROUP_EVENT__TYPE, RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED);
-    pb_append_bytes(&body, GROUP_EVENT__DETAIL, span_of(detail));
+    VIEW_WRITE(&body, group_event, WITH(type, RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED),
+               WITH(detail, span_of(detail)));
     for (uint32_t i = 0; i < self->slot_count; i++) {
         struct subscription *to = self->slots[i].subscription;
         if (to != NULL && to->state == SUBSCRIPTION_OPEN) {
             session_send(to->session, to->number, 0, BODY(GROUP_EVENT), buf_span(&body));
         }
     }
-    buf_release(&body);
 }
 
 /* --- questions from others --- */

@@ -135,7 +135,7 @@ static void switch_tagged(struct frontd *frontd, struct exchange *exchange,
  * same QUEUE are one group for their members. `served` has those that have the message already. */
 static bool is_repeat(const struct route_group *group, struct span key, struct buf *served)
 {
-    struct buf name = {0};
+    LOCAL_BUF(name);
     bool is_found = false;
     foreign_name_decode(&name, group->name);
     struct span matcher = buf_span(&name);
@@ -150,7 +150,6 @@ static bool is_repeat(const struct route_group *group, struct span key, struct b
             buf_append_byte(served, ' ');
         }
     }
-    buf_release(&name);
     return is_found;
 }
 
@@ -158,7 +157,7 @@ static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange
                                 const struct route *route, const struct run *run,
                                 struct switch_result *result)
 {
-    struct buf served = {0};
+    LOCAL_BUF(served);
     for (struct span rest = run->messages; rest.size != 0;) {
         struct run one = run_take_one(run, &rest);
         uint64_t first = prng_below(&frontd->switching->prng, route->group_count);
@@ -171,7 +170,6 @@ static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange
         }
         run_release(&one);
     }
-    buf_release(&served);
 }
 
 void switch_run(struct frontd *frontd, struct exchange *exchange, const struct route *route,

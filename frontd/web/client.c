@@ -7,8 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/base/answer.h"
 
@@ -96,7 +95,7 @@ static void client_error(struct web_client *self, const struct web_answer *answe
 
 static void refuse_login(struct web_client *self, struct span error)
 {
-    int code = -(int) pb_find_varint(error, ERROR__CODE);
+    int code = -(int) error_view(error).code;
     self->is_last = true;
     if (code == ERR_QUOTA) { /* unlike other quotas, this one passes by itself */
         web_refuse(self, HTTP_STATUS_TOO_MANY_REQUESTS, code,
@@ -314,7 +313,7 @@ static void client_end(void *ud)
 static void client_last(void *ud, int error, const char *detail)
 {
     struct web_client *self = ud;
-    struct buf message = {0};
+    LOCAL_BUF(message);
     self->is_last = true;
     if (self->now.reading == READING_NOTHING || self->now.writing == WRITING_DONE) {
         return;
@@ -334,7 +333,6 @@ static void client_last(void *ud, int error, const char *detail)
                       detail);
     client_error(self, &(struct web_answer){.type = BODY(ERROR), .body = buf_span(&message)});
     web_fail_with(&self->call, buf_span(&message)); /* unless the route has done so */
-    buf_release(&message);
 }
 
 static void client_room(void *ud)

@@ -139,14 +139,13 @@ void web_allow_origin(struct web_client *self)
 static void refuse_page(struct web_call *call, struct span origin, const char *host)
 {
     char texts[2][ADVERTISE_HOST_SIZE];
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     buf_printf(&detail,
                "pages of %s may not call %s: add their origin to http.origins, or let the proxy "
                "pass on the header Host with its port",
                str_escape(origin, texts[0], sizeof(texts[0])),
                str_escape(span_of(host), texts[1], sizeof(texts[1])));
     web_fail(call, ERR_DENIED, buf_text(&detail));
-    buf_release(&detail);
 }
 
 bool web_check_origin(struct web_client *self, bool has_token)

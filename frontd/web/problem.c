@@ -83,11 +83,10 @@ static void problem_send(struct web_client *self, unsigned status, bool is_fixed
         web_begin(call, WEB_EVENTS); /* after any other status than 200, a browser gives up */
     }
     if (self->now.writing == WRITING_EVENTS) {
-        struct buf event = {0};
+        LOCAL_BUF(event);
         web_event(&event, "problem", NULL, buf_span(problem));
         web_write(call, buf_span(&event));
         web_end(call);
-        buf_release(&event);
         return;
     }
     buf_append_byte(problem, '\n');
@@ -104,8 +103,8 @@ static void problem_send(struct web_client *self, unsigned status, bool is_fixed
 static void problem_make(struct web_client *self, unsigned status, struct span message)
 {
     struct web_call *call = &self->call;
-    Railgun__Error *error = NULL;
-    struct buf out = {0};
+    LOCAL_MESSAGE(Railgun__Error, error);
+    LOCAL_BUF(out);
     if (self->now.writing == WRITING_DONE) {
         return;
     }
@@ -142,9 +141,7 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
         uint64_t seconds = (error->retry_after_ms + UINT64_C(999)) / 1000;
         buf_printf(&self->headers, "Retry-After: %" PRIu64 "\r\n", seconds != 0 ? seconds : 1);
     }
-    SCAN_FREE(&error);
     problem_send(self, status, is_fixed, &out);
-    buf_release(&out);
 }
 
 void web_fail_with(struct web_call *call, struct span error)
@@ -154,10 +151,9 @@ void web_fail_with(struct web_call *call, struct span error)
 
 void web_refuse(struct web_client *self, unsigned status, int error, const char *detail)
 {
-    struct buf message = {0};
+    LOCAL_BUF(message);
     answer_error_body(&message, error, detail);
     problem_make(self, status, buf_span(&message));
-    buf_release(&message);
 }
 
 void web_fail_as(struct web_call *call, unsigned status, int error, const char *detail)

@@ -26,7 +26,7 @@ static int stop(http_parser *parser, enum parsed parsed)
 /* Convert the bytes from `at` on from Latin-1 to UTF-8. */
 static void convert_latin1(struct buf *head, size_t at)
 {
-    struct buf old = {0};
+    LOCAL_BUF(old);
     buf_append(&old, span_make(head->data + at, head->size - at));
     head->size = at;
     for (size_t i = 0; i < old.size; i++) {
@@ -35,7 +35,6 @@ static void convert_latin1(struct buf *head, size_t at)
         }
         buf_append_byte(head, old.data[i] >= 0x80 ? old.data[i] & 0xbf : old.data[i]);
     }
-    buf_release(&old);
 }
 
 /* End the target or a value. Browsers, Python and Java send values in Latin-1, others in UTF-8. */

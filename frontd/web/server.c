@@ -112,7 +112,7 @@ bool web_find_route(struct web_client *self)
     const char *host = target[0] != '/' ? strstr(target, "://") : NULL;
     struct span query = span_of(host != NULL ? host + 3 + strcspn(host + 3, "/") : target);
     struct span path = str_take(&query, '?');
-    struct buf methods = {0};
+    LOCAL_BUF(methods);
     for (size_t i = 0; i < web->part_count; i++) {
         for (const struct web_route *route = web->parts[i]->routes; route->method != NULL;
              route++) {
@@ -133,7 +133,6 @@ bool web_find_route(struct web_client *self)
         }
     }
     answer_other(self, buf_span(&methods));
-    buf_release(&methods);
     return false;
 }
 
@@ -142,7 +141,7 @@ bool web_find_route(struct web_client *self)
 /* Append the members of the object `name` in a part's description. */
 static void add_members(struct buf *out, const char *json, const char *name)
 {
-    struct buf copy = {0}; /* the parser overwrites it */
+    LOCAL_BUF(copy); /* the parser overwrites it */
     struct text field;
     buf_append_text(&copy, json);
     struct parser parser = {copy.data, copy.data + copy.size, NULL};
@@ -159,7 +158,6 @@ static void add_members(struct buf *out, const char *json, const char *name)
         }
     }
     INVARIANT(parser.problem == NULL);
-    buf_release(&copy);
 }
 
 static void add_object(struct web *self, const char *before, const char *name)

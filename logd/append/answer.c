@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
@@ -21,11 +22,11 @@ static const struct publish_exception *publish_exceptions(const struct publish *
 static void exception_encode(struct buf *meta, const struct publish_exception *exception)
 {
     size_t result = pb_begin(meta, PUBLISH_OK__EXCEPTIONS);
-    pb_append_varint(meta, RECORD_RESULT__RECORD, exception->record);
-    pb_append_varint(meta, RECORD_RESULT__CODE, (uint64_t) -exception->error);
+    VIEW_WRITE(meta, record_result, WITH(record, exception->record),
+               WITH(code, (uint32_t) -exception->error));
     if (exception->offset != 0) {
-        pb_append_varint(meta, RECORD_RESULT__OFFSET, exception->offset);
-        pb_append_fixed64(meta, RECORD_RESULT__TS_US, exception->ts_us);
+        VIEW_WRITE(meta, record_result, WITH(offset, exception->offset),
+                   WITH(ts_us, exception->ts_us));
     }
     if (exception->detail != NULL) {
         pb_append_bytes(meta, RECORD_RESULT__DETAIL, span_of(exception->detail));
@@ -68,9 +69,8 @@ void publish_answer(struct append *self, struct publish *publish)
     if (publish->ticket != 0) {
         struct buf *meta = &logd->scratch;
         buf_reset(meta);
-        pb_append_varint(meta, PUBLISH_OK__BASE_OFFSET, publish->base);
-        pb_append_varint(meta, PUBLISH_OK__COUNT, publish->count);
-        pb_append_fixed64(meta, PUBLISH_OK__TS_US, publish->ts_us);
+        VIEW_WRITE(meta, publish_ok, WITH(base_offset, publish->base), WITH(count, publish->count),
+                   WITH(ts_us, publish->ts_us));
         size_t count;
         const struct publish_exception *exceptions = publish_exceptions(publish, &count);
         for (size_t i = 0; i < count; i++) {

@@ -119,22 +119,19 @@ static void publish_read_last_id(struct stream *stream, struct buf *ret_id)
 void publish_refuse_offset(struct append *self, struct publish *publish)
 {
     struct stream *stream = publish->stream;
-    struct buf last_id = {0};
+    LOCAL_BUF(last_id);
     publish_read_last_id(stream, &last_id);
     publish_refuse(self, publish,
                    &(struct answer_error){.error = ERR_WRONG_OFFSET,
                                           .next_offset = stream->next_proposed,
                                           .last_id = buf_span(&last_id)});
-    buf_release(&last_id);
 }
 
 static bool publish_last_id_is(const struct publish *publish)
 {
-    struct buf last_id = {0};
+    LOCAL_BUF(last_id);
     publish_read_last_id(publish->stream, &last_id);
-    bool is_same = span_equal(buf_span(&publish->last_id), buf_span(&last_id));
-    buf_release(&last_id);
-    return is_same;
+    return span_equal(buf_span(&publish->last_id), buf_span(&last_id));
 }
 
 bool publish_check_expect(const struct publish *publish)

@@ -13,8 +13,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/ids/ids.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
@@ -74,11 +73,9 @@ static void screen_refresh(struct screen *self, const struct ids_entry *known)
     uint8_t key[16];
     bytes_put_u64(key, known->key.low);
     bytes_put_u64(key + 8, known->key.high);
-    size_t one = pb_begin(&self->refreshed, ENTRY_IDS__REFRESHED);
-    pb_append_bytes(&self->refreshed, REFRESHED_ID__KEY, span_make(key, sizeof(key)));
-    pb_append_fixed64(&self->refreshed, REFRESHED_ID__PAYLOAD, known->payload);
-    pb_append_varint(&self->refreshed, REFRESHED_ID__OFFSET, known->offset);
-    pb_end(&self->refreshed, one);
+    VIEW_WRITE(&self->refreshed, entry_ids,
+               WITH_MESSAGE(refreshed, refreshed_id, WITH(key, span_make(key, sizeof(key))),
+                            WITH(payload, known->payload), WITH(offset, known->offset)));
 }
 
 static bool screen_known(struct screen *self, uint32_t at, const struct ids_mark *mark,

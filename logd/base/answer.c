@@ -3,6 +3,7 @@
 #include "logd/base/answer.h"
 
 #include "common/base/err.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
@@ -37,15 +38,9 @@ static int answer_public(int error)
 /* Append the fields that only answers to publishes have. */
 static void answer_put_publish(struct buf *meta, const struct answer_error *error)
 {
-    if (error->retry_after_ms != 0) {
-        pb_append_varint(meta, ERROR__RETRY_AFTER_MS, error->retry_after_ms);
-    }
-    if (error->last_id.size != 0) {
-        pb_append_bytes(meta, ERROR__LAST_ID, error->last_id);
-    }
+    VIEW_WRITE(meta, error, .retry_after_ms = error->retry_after_ms, .last_id = error->last_id);
     if (error->offset != 0) {
-        pb_append_varint(meta, ERROR__OFFSET, error->offset);
-        pb_append_fixed64(meta, ERROR__TS_US, error->ts_us);
+        VIEW_WRITE(meta, error, WITH(offset, error->offset), WITH(ts_us, error->ts_us));
     }
     if (error->has_record) {
         pb_append_varint(meta, ERROR__RECORD, error->record);
@@ -63,17 +58,11 @@ int answer_pack_error(const struct answer_error *error, struct buf *meta)
         detail = err_text(error->error);
     }
     buf_reset(meta);
-    pb_append_varint(meta, ERROR__CODE, (uint64_t) -status);
-    pb_append_bytes(meta, ERROR__TEXT, span_of(err_text(status)));
+    VIEW_WRITE(meta, error, WITH(code, (uint32_t) -status), WITH(text, span_of(err_text(status))));
     if (detail != NULL) {
         pb_append_bytes(meta, ERROR__DETAIL, span_of(detail));
     }
-    if (error->next_offset != 0) {
-        pb_append_varint(meta, ERROR__NEXT_OFFSET, error->next_offset);
-    }
-    if (error->first_offset != 0) {
-        pb_append_varint(meta, ERROR__FIRST_OFFSET, error->first_offset);
-    }
+    VIEW_WRITE(meta, error, .next_offset = error->next_offset, .first_offset = error->first_offset);
     if (error->range_first != 0) {
         range_append(meta, ERROR__RANGE, error->range_first, error->range_last);
     }

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -97,8 +98,7 @@ static void event_encode(struct buf *out, uint64_t now_us, struct span stream,
                          const struct event *event)
 {
     buf_reset(out);
-    pb_append_varint(out, EVENT__TYPE, (uint64_t) event->type);
-    pb_append_fixed64(out, EVENT__TS_US, now_us);
+    VIEW_WRITE(out, event, WITH(type, (uint32_t) event->type), WITH(ts_us, now_us));
     put_text(out, EVENT__STREAM, stream);
     put_text(out, EVENT__GROUP, event->group);
     if (event->first != 0) {
@@ -192,7 +192,7 @@ static char *text_of(const char *text)
 
 void events_handle_watch(struct events *self, struct bus_link *link, struct bus_message *message)
 {
-    Railgun__Watch *watch = NULL;
+    LOCAL_MESSAGE(Railgun__Watch, watch);
     int error = SCAN_UNPACK(message->meta, railgun__watch, &watch);
     if (error == 0 && watcher_find(self, link, message->subject) != NULL) {
         error = ERR_BAD_REQUEST; /* a frontd must give each watcher its own number */
@@ -201,7 +201,6 @@ void events_handle_watch(struct events *self, struct bus_link *link, struct bus_
     }
     if (error != 0) {
         answer_error(self->logd, message->ticket, &(struct answer_error){.error = error});
-        SCAN_FREE(&watch);
         return;
     }
     struct watcher *watcher = MEM_NEW(struct watcher);
@@ -215,7 +214,6 @@ void events_handle_watch(struct events *self, struct bus_link *link, struct bus_
     list_push_back(&self->watchers, &watcher->node);
     self->count++;
     answer_ok(self->logd, message->ticket, message->type, (struct span){0}, NULL);
-    SCAN_FREE(&watch);
 }
 
 void events_handle_unwatch(struct events *self, struct bus_link *link,

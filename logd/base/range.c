@@ -1,13 +1,12 @@
 /* range: see the header. */
 #include "logd/base/range.h"
 
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 void range_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last)
 {
     size_t range = pb_begin(out, number);
-    pb_append_varint(out, OFFSET_RANGE__FIRST, first);
-    pb_append_varint(out, OFFSET_RANGE__LAST, last);
+    VIEW_WRITE(out, offset_range, WITH(first, first), WITH(last, last));
     pb_end(out, range);
 }

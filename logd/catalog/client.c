@@ -14,9 +14,12 @@
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
@@ -179,7 +182,7 @@ static int catalog_take_watch_ok(struct catalog_client *self, struct span meta)
         } else if (field.number == CATALOG_WATCH_OK__REVISION && field.type == PB_VARINT) {
             self->progress->revision_watched = field.value;
         } else if (field.number == CATALOG_WATCH_OK__LOST && field.type == PB_BYTES) {
-            self->lost_log_group = pb_find_varint(field.bytes, CATALOG_NUMBERS__LOG_GROUP);
+            self->lost_log_group = catalog_numbers_view(field.bytes).log_group;
         }
     }
     if (uuid_is_nil(&cluster)) {
@@ -236,18 +239,16 @@ static void catalog_on_watch_done(void *ud, enum bus_outcome outcome,
 /* Append the numbers of the newest stream and group that logd knows. */
 static void catalog_put_known(const struct logd *logd, struct buf *meta)
 {
-    struct buf groups = {0};
+    LOCAL_BUF(groups);
     uint64_t newest = 0;
     group_index_list(logd->groups, &groups);
     for (size_t at = 0; at + 8 <= groups.size; at += 8) {
         uint64_t group_id = bytes_get_u64(groups.data + at);
         newest = group_id > newest ? group_id : newest;
     }
-    size_t known = pb_begin(meta, CATALOG_WATCH__KNOWN);
-    pb_append_varint(meta, CATALOG_NUMBERS__LOG_GROUP, logd->log_group_max);
-    pb_append_varint(meta, CATALOG_NUMBERS__GROUP_ID, newest);
-    pb_end(meta, known);
-    buf_release(&groups);
+    VIEW_WRITE(meta, catalog_watch,
+               WITH_MESSAGE(known, catalog_numbers, WITH(log_group, logd->log_group_max),
+                            WITH(group_id, newest)));
 }
 
 static void catalog_watch(struct catalog_client *self)
@@ -347,15 +348,12 @@ static int catalog_read_stream(struct span bytes, uint8_t room[NAME_PATH_SIZE_MA
 static void config_pack(struct buf *out, const struct catalog_stream *stream)
 {
     buf_reset(out);
-    pb_append_bytes(out, ENTRY_CONFIG__STREAM_ID, stream->id);
-    pb_append_bytes(out, ENTRY_CONFIG__NAME, stream->path);
-    pb_append_varint(out, ENTRY_CONFIG__VERSION, stream->version);
-    pb_append_bytes(out, ENTRY_CONFIG__SPEC, stream->spec);
+    VIEW_WRITE(out, entry_config, WITH(stream_id, stream->id), WITH(name, stream->path),
+               WITH(version, stream->version), WITH(spec, stream->spec));
     if (stream->repair.size != 0) {
-        pb_append_bytes(out, ENTRY_CONFIG__SENDER_ID,
-                        pb_find_bytes(stream->repair, CATALOG_REPAIR__SENDER_ID));
-        pb_append_varint(out, ENTRY_CONFIG__REPAIRS,
-                         pb_find_varint(stream->repair, CATALOG_REPAIR__COUNT));
+        VIEW_WRITE(out, entry_config,
+                   WITH(sender_id, catalog_repair_view(stream->repair).sender_id),
+                   WITH(repairs, catalog_repair_view(stream->repair).count));
     }
 }
 
@@ -418,7 +416,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     }
     place_begin(stream, bytes, self->node);
     survivors_take(logd->survivors, stream, bytes, self->node);
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     config_pack(&packed, &told);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
     if (told.version < stream->version) {
@@ -430,7 +428,6 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     } else if (!span_equal(buf_span(current), buf_span(&packed))) {
         stream_want_config(stream, buf_span(&packed));
     }
-    buf_release(&packed);
     if (stream->closed != (told.deleted_us != 0)) {
         log_info(told.deleted_us != 0 ? "stream deleted, its grace period begins"
                                       : "stream undeleted",
@@ -573,7 +570,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
                 catalog_delete_stream(self, stream->log_group);
             }
         }
-        struct buf gone = {0}; /* a copy, because deleting a group changes the table */
+        LOCAL_BUF(gone); /* a copy, because deleting a group changes the table */
         group_index_list(logd->groups, &gone);
         for (size_t at = 0; at + 8 <= gone.size; at += 8) {
             uint64_t group_id = bytes_get_u64(gone.data + at);
@@ -584,7 +581,6 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
                 catalog_delete_group(self, group_id);
             }
         }
-        buf_release(&gone);
         hash64_destroy(&self->progress->log_groups);
         self->progress->log_groups = self->named_streams;
         self->named_streams = NULL;
@@ -601,10 +597,10 @@ static void catalog_take_own_node(struct catalog_client *self, struct span clust
 {
     struct span item;
     while (pb_next_bytes(&cluster, CLUSTER_TABLE__NODES, &item)) {
-        if (pb_find_varint(item, CLUSTER_NODE__NODE) == self->node) {
+        if (cluster_node_view(item).node == self->node) {
             self->is_hidden =
-                !span_equal(pb_find_bytes(item, CLUSTER_NODE__DISK), uuid_span(&self->logd->disk));
-            self->logd->is_removing = pb_find_varint(item, CLUSTER_NODE__REMOVING) != 0;
+                !span_equal(cluster_node_view(item).disk, uuid_span(&self->logd->disk));
+            self->logd->is_removing = cluster_node_view(item).removing;
         }
     }
     if (self->has_skipped && !self->is_hidden) {
@@ -696,8 +692,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     place_end(logd);
     if (!head.more) {
         if (self->progress->in_snapshot) {
-            catalog_end_snapshot(self, head.revision,
-                                 pb_find_varint(changes, CATALOG_CHANGES__NEXT_GROUP_ID));
+            catalog_end_snapshot(self, head.revision, catalog_changes_view(changes).next_group_id);
         }
         if (head.revision > self->progress->revision) {
             self->progress->revision = head.revision;
@@ -739,7 +734,7 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
                                  const char *name)
 {
     struct catalog_client *self = logd->catalog;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     uint64_t request;
     if (stream_is_gone(stream)) {
         return false; /* keep the group: it must still exist if the stream is undeleted */
@@ -748,13 +743,10 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
         stream_name(stream).size == 0) {
         return false;
     }
-    pb_append_bytes(&meta, CATALOG_DELETE__NAMESPACE, name_path_namespace(stream_path(stream)));
-    size_t what = pb_begin(&meta, CATALOG_DELETE__DELETE);
-    pb_append_varint(&meta, DELETE__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_bytes(&meta, DELETE__NAME, stream_name(stream));
-    pb_append_bytes(&meta, DELETE__GROUP, span_of(name));
-    pb_end(&meta, what);
-    pb_append_varint(&meta, CATALOG_DELETE__GROUP_ID, group_id);
+    VIEW_WRITE(&meta, catalog_delete, WITH(namespace_, name_path_namespace(stream_path(stream))),
+               WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                            WITH(name, stream_name(stream)), WITH(group, span_of(name))),
+               WITH(group_id, group_id));
     struct expiry *expiry = MEM_NEW(struct expiry);
     *expiry = (struct expiry){self->logd, group_id};
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,
@@ -764,6 +756,5 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
     if (error != 0) {
         mem_free(expiry);
     }
-    buf_release(&meta);
     return error == 0;
 }

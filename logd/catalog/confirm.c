@@ -10,6 +10,7 @@
 #include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/core.h"
@@ -26,14 +27,13 @@ struct confirmation {
 
 static void part_over(struct confirmation *self)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (--self->open != 0) {
         return;
     }
-    pb_append_varint(&meta, LOG_SEEN_OK__IS_OUTDATED, self->is_outdated);
-    pb_append_varint(&meta, LOG_SEEN_OK__OTHERS_LAG, self->others_lag);
+    VIEW_WRITE(&meta, log_seen_ok, WITH(is_outdated, self->is_outdated),
+               WITH(others_lag, self->others_lag));
     answer_ok(self->logd, self->ticket, RAILGUN__BUS_TYPE__BUS_LOG_SEEN, buf_span(&meta), NULL);
-    buf_release(&meta);
     mem_free(self);
 }
 
@@ -49,9 +49,8 @@ static void on_other(void *ud, enum bus_outcome outcome, const struct bus_messag
 {
     struct confirmation *self = ud;
     bool has_revision =
-        outcome == BUS_OK &&
-        (reply->status == ERR_UNSUPPORTED ||
-         (reply->status == 0 && pb_find_varint(reply->meta, LOG_SEEN_OK__IS_OUTDATED) == 0));
+        outcome == BUS_OK && (reply->status == ERR_UNSUPPORTED ||
+                              (reply->status == 0 && !log_seen_ok_view(reply->meta).is_outdated));
     self->others_lag = self->others_lag || !has_revision;
     part_over(self);
 }
@@ -75,7 +74,7 @@ static bool is_meant(struct span seen, const struct bus_link *link)
 
 static void ask_others(struct confirmation *self, const struct bus_link *from, struct span seen)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_link *link;
     struct pb_field field;
     for (struct span rest = seen, from_here = seen; pb_next(&rest, &field) == 1; from_here = rest) {
@@ -94,7 +93,6 @@ static void ask_others(struct confirmation *self, const struct bus_link *from, s
             self->others_lag = true;
         }
     }
-    buf_release(&meta);
 }
 
 void confirm_answer(struct logd *logd, const struct bus_link *from,

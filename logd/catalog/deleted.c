@@ -54,11 +54,10 @@ static void put_deletion(const struct stream *stream, struct buf *out)
 static bool step(struct stream *stream)
 {
     if (!stream->deleted) {
-        struct buf packed = {0};
+        LOCAL_BUF(packed);
         put_deletion(stream, &packed);
         int error = stream_take_config(stream, buf_span(&packed));
         INVARIANT(error == 0); /* cannot fail: the configuration was read before */
-        buf_release(&packed);
         stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
     } else if (is_over(stream)) {
         origins_destroy(&stream->origins);
@@ -91,12 +90,11 @@ void deleted_add(struct deleted *self, struct stream *stream)
         return;
     }
     if (!stream->deleted && !stream->deleting) {
-        struct buf packed = {0};
+        LOCAL_BUF(packed);
         put_deletion(stream, &packed);
         log_info("stream deleted for good", "log_group=%" PRIu64 " next_offset=%" PRIu64,
                  stream->log_group, stream->next_offset);
         stream_want_config(stream, buf_span(&packed));
-        buf_release(&packed);
     }
     if (ends_by_itself(stream)) {
         return;

@@ -11,9 +11,9 @@
 #include "common/base/name.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/events.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
@@ -57,24 +57,20 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 
 static void ask(const struct stream *stream, struct bus_link *link)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct asked *asked = MEM_NEW(struct asked);
     uint64_t request;
     *asked = (struct asked){stream->logd, stream->log_group};
-    pb_append_bytes(&meta, CATALOG_DELETE__NAMESPACE, name_path_namespace(stream_path(stream)));
-    size_t what = pb_begin(&meta, CATALOG_DELETE__DELETE);
-    pb_append_varint(&meta, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(&meta, DELETE__NAME, stream_name(stream));
-    pb_append_varint(&meta, DELETE__NOW, 1);
-    pb_append_bytes(&meta, DELETE__STREAM_ID, uuid_span(stream_id(stream)));
-    pb_end(&meta, what);
-    pb_append_fixed64(&meta, CATALOG_DELETE__DELETED_US, stream->closed_us);
+    VIEW_WRITE(&meta, catalog_delete, WITH(namespace_, name_path_namespace(stream_path(stream))),
+               WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                            WITH(name, stream_name(stream)), .now = true,
+                            WITH(stream_id, uuid_span(stream_id(stream)))),
+               WITH(deleted_us, stream->closed_us));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,
                                .meta = buf_span(&meta)};
     if (bus_request(link, &out, ASK_MS, on_answer, asked, &request) != 0) {
         mem_free(asked); /* a later look asks again */
     }
-    buf_release(&meta);
 }
 
 static uint64_t bytes_of(const struct stream *stream)

@@ -68,7 +68,7 @@ static void load_chunk(struct chunks *self, const struct chunk *chunk, struct ch
 
 int chunks_take(struct chunks *self, const char *name)
 {
-    struct buf heads = {0};
+    LOCAL_BUF(heads);
     struct chunk_file *file = MEM_NEW(struct chunk_file);
     (void) snprintf(file->name, sizeof(file->name), "%s", name);
     file->places = 1; /* so that load_chunk cannot delete the file */
@@ -90,7 +90,6 @@ int chunks_take(struct chunks *self, const char *name)
         file->is_evicted = true;
         file->bytes = file->heads_bytes;
     }
-    buf_release(&heads);
     if (error != 0) {
         log_error(
             "a chunk file cannot be read",
@@ -254,10 +253,9 @@ int chunks_read(const struct chunks *self, const struct chunk_place *place, uint
 static int open_chunk(const struct chunks *self, const struct chunk_place *place,
                       struct chunk *ret_chunk)
 {
-    struct buf head = {0};
+    LOCAL_BUF(head);
     int error = chunks_read(self, place, 0, place->head_bytes, &head);
     error = error == 0 ? chunk_open(ret_chunk, buf_span(&head), NULL) : error;
-    buf_release(&head);
     return error;
 }
 
@@ -266,7 +264,7 @@ int chunks_read_block(const struct chunks *self, const struct chunk_place *place
                       struct chunk_records *ret_records)
 {
     struct chunk chunk = {0};
-    struct buf stored = {0};
+    LOCAL_BUF(stored);
     int error = place->file->is_evicted ? ERR_AGAIN : open_chunk(self, place, &chunk);
     if (error == 0 &&
         (!chunk_find_offset(&chunk, offset, ret_block) || ret_block->first > offset)) {
@@ -278,7 +276,6 @@ int chunks_read_block(const struct chunks *self, const struct chunk_place *place
     if (error == 0) {
         error = chunk_read(&chunk, ret_block, buf_span(&stored), content, ret_records);
     }
-    buf_release(&stored);
     chunk_close(&chunk);
     return error;
 }

@@ -155,7 +155,7 @@ static int make_file(void *ud)
 {
     const struct job *job = ud;
     struct press press = {0};
-    struct buf file = {0};
+    LOCAL_BUF(file);
     int error = press_all(job, &press);
     error = error == 0 ? chunk_join(press.chunks, press.count, &file) : error;
     chunk_writer_destroy(&press.writer);
@@ -165,7 +165,6 @@ static int make_file(void *ud)
     mem_free(press.chunks);
     error =
         error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
-    buf_release(&file);
     return error;
 }
 

@@ -120,12 +120,11 @@ static int read_blocks(struct pack *self, const struct source *source, const str
 static int open_source(struct pack *self, const struct source *source, struct chunk *ret_chunk,
                        struct buf *blocks)
 {
-    struct buf head = {0};
+    LOCAL_BUF(head);
     self->damaged = self->from;
     int error =
         chunks_read_file(self->chunks, source->name, source->position, source->head_bytes, &head);
     error = error == 0 ? chunk_open(ret_chunk, buf_span(&head), NULL) : error;
-    buf_release(&head);
     if (error == 0 && !uuid_equal(&ret_chunk->stream, &self->stream)) {
         error = ERR_CORRUPT;
     }
@@ -147,7 +146,7 @@ static int join(void *ud)
     self->damaged = self->from;
     for (size_t i = 0; error == 0 && i < self->count && !chunk_writer_is_full(self->writer); i++) {
         struct chunk chunk = {0};
-        struct buf blocks = {0};
+        LOCAL_BUF(blocks);
         error = open_source(self, &self->sources[i], &chunk, &blocks);
         if (error == 0) {
             error = chunk_writer_join(self->writer, &chunk, buf_span(&blocks), self->from,
@@ -165,7 +164,6 @@ static int join(void *ud)
             self->from = end;
         }
         chunk_close(&chunk);
-        buf_release(&blocks);
         if (error == ERR_TOO_LARGE && i != 0) { /* it goes into the next object */
             error = 0;
             break;

@@ -28,7 +28,7 @@ static const char STATE_FILE[] = "reread";
 
 void reread_load(struct reread *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (fs_read_file(self->dir_fd, STATE_FILE, STATE_BYTES_MAX, &text) == 0) {
         char *rest = NULL; /* if the file is damaged, some files are read too early or too late */
         self->read_us = strtoull(buf_text(&text), &rest, 10);
@@ -37,17 +37,15 @@ void reread_load(struct reread *self)
         rest += strspn(rest, " ");
         (void) snprintf(self->file, sizeof(self->file), "%.*s", (int) strcspn(rest, "\n"), rest);
     }
-    buf_release(&text);
 }
 
 static void save(const struct reread *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", self->read_us, self->ended_us,
                self->files, self->file);
     /* after an error, the next process reads some files again */
     (void) fs_write_file(NULL, self->dir_fd, STATE_FILE, buf_span(&text));
-    buf_release(&text);
 }
 
 /* --- the next file --- */

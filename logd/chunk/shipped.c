@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 void shipped_release(struct shipped *self)
@@ -26,8 +27,8 @@ static void add_mark(struct shipped *self, const struct shipped_mark *mark)
 static void put_key(struct buf *out, uint32_t field, const struct uuid *id, const uint8_t *key)
 {
     size_t begin = pb_begin(out, field);
-    pb_append_bytes(out, STREAM_KEY__ID, uuid_span(id));
-    pb_append_bytes(out, STREAM_KEY__WRAPPED, span_make(key, CHUNK_WRAPPED_BYTES));
+    VIEW_WRITE(out, stream_key, WITH(id, uuid_span(id)),
+               WITH(wrapped, span_make(key, CHUNK_WRAPPED_BYTES)));
     pb_end(out, begin);
 }
 
@@ -47,15 +48,14 @@ static int read_key(struct span message, struct uuid *ret_id, uint8_t *ret_key)
 
 void shipped_put_entry(const struct shipped_upload *upload, struct buf *out)
 {
-    pb_append_varint(out, ENTRY_SHIPPED__FROM, upload->from);
-    pb_append_varint(out, ENTRY_SHIPPED__END, upload->end);
-    pb_append_fixed64(out, ENTRY_SHIPPED__MARK, upload->mark);
+    VIEW_WRITE(out, entry_shipped, WITH(from, upload->from), WITH(end, upload->end),
+               WITH(mark, upload->mark));
     if (upload->key_id != NULL) {
         put_key(out, ENTRY_SHIPPED__KEY, upload->key_id, upload->key);
     }
     if (upload->stream != NULL) {
-        pb_append_bytes(out, ENTRY_SHIPPED__STREAM_ID, uuid_span(upload->stream));
-        pb_append_bytes(out, ENTRY_SHIPPED__HEAD, upload->head);
+        VIEW_WRITE(out, entry_shipped, WITH(stream_id, uuid_span(upload->stream)),
+                   WITH(head, upload->head));
     }
 }
 
@@ -141,11 +141,10 @@ void shipped_write(const struct shipped *self, struct buf *out)
     size_t begin = pb_begin(out, STREAM_STATE__SHIPPED);
     pb_append_varint(out, SHIPPED__END, self->end);
     for (size_t i = 0; i < self->count; i++) {
-        size_t mark = pb_begin(out, SHIPPED__MARKS);
-        pb_append_varint(out, SHIPPED_MARK__FROM, self->marks[i].from);
-        pb_append_fixed64(out, SHIPPED_MARK__MARK, self->marks[i].mark);
-        pb_append_bytes(out, SHIPPED_MARK__STREAM_ID, uuid_span(&self->marks[i].stream));
-        pb_end(out, mark);
+        VIEW_WRITE(out, shipped,
+                   WITH_MESSAGE(marks, shipped_mark, WITH(from, self->marks[i].from),
+                                WITH(mark, self->marks[i].mark),
+                                WITH(stream_id, uuid_span(&self->marks[i].stream))));
     }
     if (!uuid_is_nil(&self->key_id)) {
         put_key(out, SHIPPED__KEY, &self->key_id, self->key);

@@ -9,6 +9,7 @@
 #include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -151,12 +152,12 @@ static void on_piece(void *ud, enum bus_outcome outcome, const struct bus_messag
         return;
     }
     if (self->other == 0) {
-        self->may_wait = pb_find_varint(reply->meta, LOG_FETCH_OK__MAY_WAIT) != 0;
+        self->may_wait = log_fetch_ok_view(reply->meta).may_wait;
     }
     count_bytes(self, reply);
     self->piece = slice_ref(&reply->body);
     /* only the leader knows how far the log goes */
-    self->is_last = self->other == 0 && pb_find_varint(reply->meta, LOG_FETCH_OK__LAST) != 0;
+    self->is_last = self->other == 0 && log_fetch_ok_view(reply->meta).last;
     self->skips_lost = self->skips_lost && reply->body.bytes.size == 0;
     if (self->other == 0) {
         fill_take_stream(&self->fill, reply->meta);
@@ -175,7 +176,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     if (self->stream->replica == NULL) {
         return; /* it was removed */
     }
-    uint64_t damaged = error == 0 ? pb_find_varint(reply->meta, LOG_FETCH_OK__DAMAGED) : 0;
+    uint64_t damaged = error == 0 ? log_fetch_ok_view(reply->meta).damaged : 0;
     if (damaged != 0) {
         self->lost_upto =
             self->lost_upto != 0 && self->lost_upto < damaged ? self->lost_upto : damaged;
@@ -195,7 +196,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     self->other = 0;
     self->is_unsure = false;
     self->lost_upto = 0;
-    if (pb_find_varint(reply->meta, LOG_FETCH_OK__HEADS) != 0) {
+    if (log_fetch_ok_view(reply->meta).heads) {
         self->error = fill_take_heads(&self->fill, self->stream, self->records, reply->body.bytes);
         return;
     }
@@ -205,9 +206,9 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
 static int take_ids(struct fetch *self, const struct bus_message *reply)
 {
     struct ids_pool *pool = self->fetcher->logd->ids;
-    struct span place = pb_find_bytes(reply->meta, LOG_FETCH_OK__IDS);
+    struct span place = log_fetch_ok_view(reply->meta).ids;
     bool is_old = place.data == NULL; /* an older version sends entries instead of IDs */
-    bool is_last = is_old || pb_find_varint(reply->meta, LOG_FETCH_OK__LAST) != 0;
+    bool is_last = is_old || log_fetch_ok_view(reply->meta).last;
     int error = 0;
     if (!is_old) {
         count_bytes(self, reply);
@@ -266,9 +267,8 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     self->asked = node;
     self->asked_us = now_us;
     struct buf meta = {0};
-    pb_append_varint(&meta, LOG_FETCH__AFTER, self->last);
-    pb_append_varint(&meta, LOG_FETCH__LACKS, self->lacks);
-    pb_append_varint(&meta, LOG_FETCH__SKIP_LOST, self->skips_lost && self->other == 0);
+    VIEW_WRITE(&meta, log_fetch, WITH(after, self->last), WITH(lacks, self->lacks),
+               WITH(skip_lost, self->skips_lost && self->other == 0));
     if (wants_ids) {
         ids_place_append(&self->ids, LOG_FETCH__IDS, &meta);
     } else if (self->records != 0) {
@@ -522,7 +522,7 @@ static void on_asked(void *ud, enum bus_outcome outcome, const struct bus_messag
 void fetch_ask_snapshot(const struct stream *stream)
 {
     uint32_t leader = replica_leader(stream->replica).node;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, LOG_FETCH__AFTER, INT64_MAX); /* no entries */
     pb_append_varint(&meta, LOG_FETCH__LACKS, stream->state_index + 1);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
@@ -532,7 +532,6 @@ void fetch_ask_snapshot(const struct stream *stream)
         (void) bus_request(neighbours_link_for_data(stream->logd->neighbours, leader), &out,
                            TIMEOUT_MS, on_asked, NULL, NULL);
     }
-    buf_release(&meta);
 }
 
 /* --- the node that has the entries --- */
@@ -573,13 +572,13 @@ static int read_piece(struct stream *stream, struct span ask, struct buf *meta, 
 {
     bool is_last = false;
     bool may_wait = copy_may_wait(stream);
-    uint64_t after = pb_find_varint(ask, LOG_FETCH__AFTER);
-    struct span ids = pb_find_bytes(ask, LOG_FETCH__IDS);
-    uint64_t records = pb_find_varint(ask, LOG_FETCH__RECORDS);
+    uint64_t after = log_fetch_view(ask).after;
+    struct span ids = log_fetch_view(ask).ids;
+    uint64_t records = log_fetch_view(ask).records;
     uint64_t damaged = 0;
     int error;
     if (records != 0) {
-        bool no_heads = pb_find_varint(ask, LOG_FETCH__NO_HEADS) != 0;
+        bool no_heads = log_fetch_view(ask).no_heads;
         error = no_heads ? piece_find_evicted(stream, records, &damaged)
                          : piece_read_heads(stream, records, PIECE_BYTES, out);
         if (error == 0 && out->size != 0) {
@@ -598,28 +597,26 @@ static int read_piece(struct stream *stream, struct span ask, struct buf *meta, 
         error = error == 0 ? read_ids(stream, after, &place, out, &is_last) : error;
         ids_place_append(&place, LOG_FETCH_OK__IDS, meta);
     } else {
-        bool skips_lost = pb_find_varint(ask, LOG_FETCH__SKIP_LOST) != 0;
+        bool skips_lost = log_fetch_view(ask).skip_lost;
         error = piece_read(stream, after, skips_lost, may_wait ? SLOW_PIECE_BYTES : PIECE_BYTES,
                            out, &is_last);
         /* if nothing follows the lost entries, a snapshot follows them soon */
-        uint64_t lacks = skips_lost && out->size == 0 ? stream->applied_index
-                                                      : pb_find_varint(ask, LOG_FETCH__LACKS);
+        uint64_t lacks =
+            skips_lost && out->size == 0 ? stream->applied_index : log_fetch_view(ask).lacks;
         is_last = is_last && !needs_snapshot(stream, lacks);
     }
     stream->sent_bytes += out->size;
     pb_append_varint(meta, LOG_FETCH_OK__MAY_WAIT, may_wait);
-    pb_append_varint(meta, LOG_FETCH_OK__LAST, is_last);
-    pb_append_bytes(meta, LOG_FETCH_OK__STREAM_ID, uuid_span(&stream->id));
-    pb_append_varint(meta, LOG_FETCH_OK__FIRST_OFFSET, stream->first_offset);
-    pb_append_varint(meta, LOG_FETCH_OK__NEXT_OFFSET, stream->next_offset);
+    VIEW_WRITE(meta, log_fetch_ok, WITH(last, is_last), WITH(stream_id, uuid_span(&stream->id)),
+               WITH(first_offset, stream->first_offset), WITH(next_offset, stream->next_offset));
     return error;
 }
 
 void fetch_answer(struct logd *logd, const struct bus_message *message)
 {
     struct stream *stream = streams_find(logd, message->subject);
-    struct buf piece = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(piece);
+    LOCAL_BUF(meta);
     int error = stream == NULL || stream->replica == NULL || stream->is_stopped
                     ? ERR_NOT_FOUND
                     : read_piece(stream, message->meta, &meta, &piece);
@@ -632,6 +629,4 @@ void fetch_answer(struct logd *logd, const struct bus_message *message)
         answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_FETCH, buf_span(&meta), &body);
         payload_unref(&copy);
     }
-    buf_release(&piece);
-    buf_release(&meta);
 }

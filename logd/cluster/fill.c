@@ -8,8 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/ranges.h"
 #include "common/chunk/writer.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
 #include "logd/cluster/piece.h"
@@ -46,12 +45,12 @@ void fill_skip(struct fill *self, uint64_t first, uint64_t last)
 
 void fill_take_stream(struct fill *self, struct span reply)
 {
-    struct span id = pb_find_bytes(reply, LOG_FETCH_OK__STREAM_ID);
+    struct span id = log_fetch_ok_view(reply).stream_id;
     if (id.size == sizeof(self->stream)) {
         memcpy(&self->stream, id.data, id.size);
     }
-    self->first = pb_find_varint(reply, LOG_FETCH_OK__FIRST_OFFSET);
-    self->end = pb_find_varint(reply, LOG_FETCH_OK__NEXT_OFFSET);
+    self->first = log_fetch_ok_view(reply).first_offset;
+    self->end = log_fetch_ok_view(reply).next_offset;
 }
 
 uint64_t fill_next(const struct fill *self, const struct stream *stream)
@@ -81,7 +80,7 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
     uint64_t end = cold_next(chunks, &places, from, UINT64_MAX);
     end = end != from ? end : UINT64_MAX; /* this disk has them, but they are damaged */
     struct buf *parts = NULL;
-    struct buf file = {0};
+    LOCAL_BUF(file);
     size_t count = 0;
     int error = 0;
     while (error == 0 && heads.size != 0) {
@@ -102,7 +101,6 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
         buf_release(&parts[i]);
     }
     mem_free(parts);
-    buf_release(&file);
     return error;
 }
 

@@ -12,6 +12,7 @@
 #include "common/store/steady.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
@@ -82,18 +83,17 @@ static void peer_cancel(struct peer *self)
 static void peer_tell(struct peer *self)
 {
     const struct fitness *fitness = self->fitness;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (self->link == NULL || self->is_old) {
         return;
     }
     peer_cancel(self);
-    pb_append_varint(&meta, LOG_FITNESS__PROBLEMS, fitness->problems);
-    pb_append_varint(&meta, LOG_FITNESS__RESTS, fitness_rests(fitness));
+    VIEW_WRITE(&meta, log_fitness, WITH(problems, fitness->problems),
+               WITH(rests, fitness_rests(fitness)));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FITNESS, .meta = buf_span(&meta)};
     self->asked_us = steady_us(fitness->logd->steady);
     /* after an error, the timer tries again */
     (void) bus_request(self->link, &out, TIMEOUT_MS, on_answer, self, &self->request);
-    buf_release(&meta);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -195,8 +195,8 @@ void fitness_answer(struct fitness *self, const struct bus_link *link,
 {
     struct logd *logd = self->logd;
     peer_take(peer_get(self, bus_link_node(link)),
-              (unsigned) (pb_find_varint(message->meta, LOG_FITNESS__PROBLEMS) & PROBLEMS_MASK),
-              pb_find_varint(message->meta, LOG_FITNESS__RESTS) != 0);
+              (unsigned) (log_fitness_view(message->meta).problems & PROBLEMS_MASK),
+              log_fitness_view(message->meta).rests);
     buf_reset(&logd->scratch);
     pb_append_fixed64(&logd->scratch, LOG_FITNESS_OK__REAL_US, timesource_real_us(logd->time));
     answer_ok(logd, message->ticket, message->type, buf_span(&logd->scratch), NULL);

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/bus/bus.h"
 #include "common/replica/replica.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/fitness.h"
@@ -286,9 +287,9 @@ void handover_take_nodes(struct handover *self, struct span nodes)
     hash64_destroy(&self->drained);
     self->drained = hash64_new();
     while (pb_next_bytes(&nodes, CLUSTER_TABLE__NODES, &item)) {
-        if (pb_find_varint(item, CLUSTER_NODE__DRAINED) != 0) {
+        if (cluster_node_view(item).drained != 0) {
             /* only the key matters */
-            (void) hash64_put(self->drained, pb_find_varint(item, CLUSTER_NODE__NODE), self);
+            (void) hash64_put(self->drained, cluster_node_view(item).node, self);
         }
     }
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {

@@ -10,6 +10,7 @@
 #include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
@@ -50,11 +51,8 @@ static void put_stream(struct buf *out, const struct stream *stream, bool leads,
         replica_voters_read(stream->replica, &voters);
     }
     size_t item = pb_begin(out, LOG_LEADS__STREAMS);
-    pb_append_varint(out, LOG_LEAD__LOG_GROUP, stream->log_group);
-    pb_append_varint(out, LOG_LEAD__TERM, stream->term);
-    if (!leads) {
-        pb_append_varint(out, LOG_LEAD__ENDED, 1);
-    }
+    VIEW_WRITE(out, log_lead, WITH(log_group, stream->log_group), WITH(term, stream->term),
+               .ended = !leads);
     for (unsigned i = 0; i < voters.count; i++) {
         if ((voters.caught_up >> i & 1) != 0) {
             pb_append_varint(out, LOG_LEAD__IN_SYNC, voters.nodes[i]);
@@ -73,7 +71,7 @@ void leads_put(struct leads *self, const struct stream *stream, bool leads)
  * cluster cause turns. */
 static void leads_look(struct leads *self)
 {
-    struct buf item = {0};
+    LOCAL_BUF(item);
     const struct stream *stream;
     for (size_t cursor = 0; (stream = hash64_next(self->logd->streams, &cursor)) != NULL;) {
         if (stream->term != 0 && stream_leads(stream)) {
@@ -85,7 +83,6 @@ static void leads_look(struct leads *self)
             }
         }
     }
-    buf_release(&item);
 }
 
 static bool is_frontd(const struct bus_link *link)
@@ -101,7 +98,7 @@ static bool leads_send(struct bus_link *link, struct span leads)
 
 static void leads_send_all(struct leads *self, struct bus_link *link)
 {
-    struct buf all = {0};
+    LOCAL_BUF(all);
     size_t cursor = 0;
     const struct stream *stream;
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
@@ -113,7 +110,6 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
         /* fails if the link is not in the table */
         (void) hash64_remove(self->owed, bus_link_id(link));
     }
-    buf_release(&all);
 }
 
 void leads_turn(struct leads *self)

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/handover.h"
@@ -84,8 +85,8 @@ static void tell(struct change *self, uint32_t field, const struct raft_members 
     for (unsigned i = 0; i < members->count; i++) {
         const struct raft_member *member = &members->member[i];
         size_t replica = pb_begin(&meta, field);
-        pb_append_varint(&meta, CATALOG_REPLICA__NODE, member->id.node);
-        pb_append_varint(&meta, CATALOG_REPLICA__INCARNATION, member->id.incarnation);
+        VIEW_WRITE(&meta, catalog_replica, WITH(node, member->id.node),
+                   WITH(incarnation, member->id.incarnation));
         pb_end(&meta, replica);
         all_vote = all_vote && (member->set & RAFT_VOTER) != 0;
     }

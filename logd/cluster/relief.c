@@ -5,6 +5,7 @@
 
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/neighbours.h"
@@ -25,10 +26,9 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     if (outcome != BUS_OK || reply->status != 0 || logd->failed) {
         return;
     }
-    struct stream *stream =
-        hash_get(logd->stream_ids, pb_find_bytes(reply->meta, LOG_FETCH_OK__STREAM_ID));
-    uint64_t first = pb_find_varint(reply->meta, LOG_FETCH_OK__FIRST_OFFSET);
-    uint64_t next = pb_find_varint(reply->meta, LOG_FETCH_OK__NEXT_OFFSET);
+    struct stream *stream = hash_get(logd->stream_ids, log_fetch_ok_view(reply->meta).stream_id);
+    uint64_t first = log_fetch_ok_view(reply->meta).first_offset;
+    uint64_t next = log_fetch_ok_view(reply->meta).next_offset;
     if (stream != NULL && follows_with_records(stream) && journal_is_full(logd->journal) &&
         first > stream->first_offset && next > stream->next_offset && trim_ahead(stream, first)) {
         fetch_ask_snapshot(stream); /* it takes the place of the entries that are released */
@@ -37,7 +37,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 
 void relief_look(struct logd *logd, size_t *cursor)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, LOG_FETCH__AFTER, INT64_MAX); /* no entries */
     for (unsigned asked = 0; asked < ASKS_MAX;) {
         const struct stream *stream = hash64_next(logd->streams, cursor);
@@ -56,5 +56,4 @@ void relief_look(struct logd *logd, size_t *cursor)
             asked++;
         }
     }
-    buf_release(&meta);
 }

@@ -94,12 +94,11 @@ static int read_list(struct logd *self, enum list_kind kind)
 {
     const struct list_file *file = &FILES[kind];
     char event[80];
-    struct buf text = {0};
+    LOCAL_BUF(text);
     int error = small_file_load(self->options.data_dir, file->name, &text);
     if (error == 0) {
         parse(self, kind, &text);
     }
-    buf_release(&text);
     if (error == 0 || error == ERR_NOT_FOUND) {
         return 0;
     }
@@ -160,7 +159,7 @@ static int save_list(struct logd *self, enum list_kind kind)
 {
     const struct list_file *file = &FILES[kind];
     const struct removed *removed;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     size_t cursor = 0;
     if (!has_unsaved(self, kind)) {
         return 0;
@@ -176,7 +175,6 @@ static int save_list(struct logd *self, enum list_kind kind)
     }
     buf_printf(&text, CHECK_FORMAT, crc32c_extend(0, buf_span(&text)));
     int error = small_file_save(self->options.data_dir, file->name, buf_span(&text));
-    buf_release(&text);
     if (error == 0) {
         set_all_saved(self, kind);
     } else {

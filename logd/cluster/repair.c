@@ -8,8 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/ranges.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"
@@ -95,14 +94,14 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     struct repairer *self = ud;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     self->request = 0;
-    uint64_t damaged = error == 0 ? pb_find_varint(reply->meta, LOG_FETCH_OK__DAMAGED) : 0;
-    uint64_t first = error == 0 ? pb_find_varint(reply->meta, LOG_FETCH_OK__FIRST_OFFSET) : 0;
+    uint64_t damaged = error == 0 ? log_fetch_ok_view(reply->meta).damaged : 0;
+    uint64_t first = error == 0 ? log_fetch_ok_view(reply->meta).first_offset : 0;
     if (first > self->next) { /* these records were removed, which this replica learns later */
         ask_first(self, first);
         return;
     }
-    bool has_records = error == 0 && reply->body.bytes.size != 0 &&
-                       pb_find_varint(reply->meta, LOG_FETCH_OK__HEADS) == 0;
+    bool has_records =
+        error == 0 && reply->body.bytes.size != 0 && !log_fetch_ok_view(reply->meta).heads;
     if (has_records && filler_add(self->filler, &self->fill, self->log_group, &reply->body) == 0) {
         struct range has = {0};
         (void) ranges_find(self->fill.has, self->next, &has); /* else has.last is 0 */
@@ -168,7 +167,7 @@ static void give_up(struct repairer *self, struct stream *stream)
 static void ask(struct repairer *self, struct stream *stream)
 {
     struct raft_members members;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct raft_id own = replica_id(stream->replica);
     if (!replica_members(stream->replica, &members)) {
         members.count = 0;
@@ -181,8 +180,7 @@ static void ask(struct repairer *self, struct stream *stream)
         give_up(self, stream);
         return;
     }
-    pb_append_varint(&meta, LOG_FETCH__RECORDS, self->next);
-    pb_append_varint(&meta, LOG_FETCH__NO_HEADS, 1);
+    VIEW_WRITE(&meta, log_fetch, WITH(records, self->next), .no_heads = true);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
                                .subject = self->log_group,
                                .meta = buf_span(&meta)};
@@ -195,7 +193,6 @@ static void ask(struct repairer *self, struct stream *stream)
         self->silent_node = self->asked_node;
         self->member++;
     }
-    buf_release(&meta);
 }
 
 /* --- one repair --- */

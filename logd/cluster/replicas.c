@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/incarnation.h"
@@ -36,19 +37,18 @@ static const char DISK_FILE[] = "disk-id";
 int place_new_disk(struct logd *self)
 {
     char text[UUID_TEXT_SIZE];
-    struct buf content = {0};
+    LOCAL_BUF(content);
     struct uuid disk = uuid_random();
     uuid_format(&disk, text);
     buf_printf(&content, "%s\n", text);
     int error = small_file_save(self->options.data_dir, DISK_FILE, buf_span(&content));
-    buf_release(&content);
     self->disk = error == 0 ? disk : self->disk;
     return error;
 }
 
 int place_read_disk(struct logd *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     /* without its journal, a directory is as empty as a new one */
     int error = fs_has_file(self->dir_fd, "journal")
                     ? small_file_load(self->options.data_dir, DISK_FILE, &text)
@@ -61,7 +61,6 @@ int place_read_disk(struct logd *self)
     } else if (error == ERR_NOT_FOUND) {
         error = place_new_disk(self);
     }
-    buf_release(&text);
     if (error != 0) {
         log_error("the id of the disk cannot be read or written",
                   "file=%s/%s error=%s reason=\"%s\" action=\"not started\"",
@@ -72,10 +71,10 @@ int place_read_disk(struct logd *self)
 
 bool place_take_disks(struct logd *logd, struct span watch_ok)
 {
-    struct span disks = pb_find_bytes(watch_ok, CATALOG_WATCH_OK__DISKS);
+    struct span disks = catalog_watch_ok_view(watch_ok).disks;
     buf_reset(&logd->disks);
     buf_append(&logd->disks, disks);
-    return pb_find_varint(disks, LOGD_DISKS__INCOMPLETE) == 0;
+    return !logd_disks_view(disks).incomplete;
 }
 
 /* Did this node have this disk when the stream was created? Yes, if raftd does not say. */
@@ -85,8 +84,8 @@ static bool had_disk(const struct logd *logd, uint64_t log_group)
     struct span item;
     bool had = rest.size == 0;
     while (pb_next_bytes(&rest, LOGD_DISKS__DISKS, &item)) {
-        if (pb_find_varint(item, LOGD_DISK__LOG_GROUP) <= log_group) {
-            had = span_equal(pb_find_bytes(item, LOGD_DISK__DISK), uuid_span(&logd->disk));
+        if (logd_disk_view(item).log_group <= log_group) {
+            had = span_equal(logd_disk_view(item).disk, uuid_span(&logd->disk));
         }
     }
     return had;
@@ -146,14 +145,14 @@ static void take_replica(struct placed *self, struct raft_members *list, struct 
 static void take_order(struct placed *self, struct span replica, unsigned position)
 {
     if (position < RAFT_MEMBERS_MAX) {
-        self->order[position] = (uint32_t) pb_find_varint(replica, CATALOG_REPLICA__NODE);
+        self->order[position] = catalog_replica_view(replica).node;
     }
 }
 
 static void take_repair(struct placed_repair *self, struct span bytes)
 {
     /* neither can fail: raftd has checked and packed it */
-    (void) uuid_from_bytes(pb_find_bytes(bytes, CATALOG_REPAIR__SENDER_ID), &self->sender_id);
+    (void) uuid_from_bytes(catalog_repair_view(bytes).sender_id, &self->sender_id);
     (void) PB_READ(bytes, PB_TO(CATALOG_REPAIR__INCARNATION, &self->incarnation),
                    PB_TO(CATALOG_REPAIR__COUNT, &self->count),
                    PB_TO(CATALOG_REPAIR__TERM, &self->term),

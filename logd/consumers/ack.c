@@ -2,6 +2,7 @@
 #include "logd/consumers/groups.h"
 
 #include "common/base/err.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
@@ -218,14 +219,13 @@ void member_handle_ack(struct member *member, struct bus_message *message)
         *self->count.bad_acks += self->results.count;
         return;
     }
-    struct buf reply = {0};
+    LOCAL_BUF(reply);
     ack_results_encode(&self->results, &reply);
     if (ack.sync) {
         groups_sync_wait(self, message->ticket, message->type, &reply);
     } else {
         groups_answer(self, message->ticket, message->type, &reply);
     }
-    buf_release(&reply);
 }
 
 /* Handle Extend.busy, also for a member that stands by. */
@@ -258,7 +258,7 @@ void member_handle_extend(struct member *member, struct bus_message *message)
     ack_results_reset(&self->results);
     struct span rest = message->meta;
     struct pb_field field;
-    bool is_late = pb_find_varint(rest, EXTEND__LATE) != 0;
+    bool is_late = extend_view(rest).late;
     unsigned ranges = 0;
     int more;
     while ((more = pb_next(&rest, &field)) > 0) {

@@ -4,8 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/consumers/private.h"
 #include "logd/stream/pick.h"
 
@@ -191,7 +190,7 @@ void agenda_visited(struct groups *groups, struct hosted *hosted)
         return;
     }
     if (state->filter != NULL && !state->limits.is_keyed && !has_few(groups)) {
-        fall_asleep(self, item, pb_find_bytes(buf_span(&state->spec), GROUP_SPEC__FILTER));
+        fall_asleep(self, item, group_spec_view(buf_span(&state->spec)).filter);
     } else {
         list_push_back(&self->waiting, &item->node);
     }

@@ -8,8 +8,10 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/consumers/outputs.h"
@@ -60,12 +62,11 @@ static int wish_read(struct span meta, struct wish *ret_wish)
                         PB_TO(LOG_ATTACH__PRIORITY, &wish->priority),
                         PB_TO(LOG_ATTACH__EPHEMERAL, &wish->is_in_memory));
     }
-    struct span comeback = pb_find_bytes(meta, LOG_ATTACH__COMEBACK);
-    wish->comeback =
-        (struct comeback){.is_back = comeback.size != 0,
-                          .is_planned = pb_find_varint(comeback, COMEBACK__PLANNED) != 0,
-                          .epoch = pb_find_varint(comeback, COMEBACK__EPOCH)};
-    wish->takes_skips = pb_find_varint(meta, LOG_ATTACH__TAKES_SKIPS) != 0;
+    struct span comeback = log_attach_view(meta).comeback;
+    wish->comeback = (struct comeback){.is_back = comeback.size != 0,
+                                       .is_planned = comeback_view(comeback).planned,
+                                       .epoch = comeback_view(comeback).epoch};
+    wish->takes_skips = log_attach_view(meta).takes_skips;
     wish->has_spec = wish->spec.data != NULL;
     wish->on_gap = (enum start_gap) on_gap;
     bool is_named =
@@ -92,11 +93,11 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .priority = wish->priority,
         .comeback = wish->comeback,
         .takes_skips = wish->takes_skips,
-        .counts_remaining = pb_find_varint(message->meta, LOG_ATTACH__COUNTS_REMAINING) != 0,
-        .tells_busy = pb_find_varint(message->meta, LOG_ATTACH__TELLS_BUSY) != 0,
+        .counts_remaining = log_attach_view(message->meta).counts_remaining,
+        .tells_busy = log_attach_view(message->meta).tells_busy,
         .name = mem_text(wish->name.data, wish->name.size),
         .address = mem_text(wish->address.data, wish->address.size),
-        .is_transactional = pb_find_varint(message->meta, LOG_ATTACH__TRANSACTIONAL) != 0,
+        .is_transactional = log_attach_view(message->meta).transactional,
         .start_given = wish->start.at != START_DEFAULT,
     };
     buf_append(&attach->spec, wish->spec);
@@ -173,16 +174,16 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     if (member->share.is_transactional) {
         pb_append_varint(meta, CONSUME_OK__TRANSACTIONAL, 1);
     }
-    pb_append_varint(meta, CONSUME_OK__CREATED, attach->created);
-    pb_append_varint(meta, CONSUME_OK__START_IGNORED, attach->start_given && !attach->created);
+    VIEW_WRITE(meta, consume_ok, WITH(created, attach->created),
+               WITH(start_ignored, attach->start_given && !attach->created));
     if (attach->counts_remaining) {
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
     }
-    pb_append_varint(meta, CONSUME_OK__FLOOR, numbers.floor);
-    pb_append_varint(meta, CONSUME_OK__END_OFFSET, stream_next_offset(self->stream));
-    pb_append_bytes(meta, CONSUME_OK__SPEC, buf_span(&group_replicated(hosted->group)->spec));
-    pb_append_bytes(meta, CONSUME_OK__STREAM_ID, uuid_span(stream_id(self->stream)));
-    pb_append_varint(meta, CONSUME_OK__PAUSED, group_is_paused(hosted->group));
+    VIEW_WRITE(meta, consume_ok, WITH(floor, numbers.floor),
+               WITH(end_offset, stream_next_offset(self->stream)),
+               WITH(spec, buf_span(&group_replicated(hosted->group)->spec)),
+               WITH(stream_id, uuid_span(stream_id(self->stream))),
+               WITH(paused, group_is_paused(hosted->group)));
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */
     groups_tell_paused(self, member);
@@ -234,10 +235,8 @@ static int group_propose(struct groups *self, const struct wish *wish, uint64_t 
 {
     struct buf *meta = &self->meta;
     buf_reset(meta);
-    pb_append_varint(meta, ENTRY_GROUP__GROUP_ID, wish->group_id);
-    pb_append_bytes(meta, ENTRY_GROUP__NAME, wish->group);
-    pb_append_varint(meta, ENTRY_GROUP__FLOOR, floor);
-    pb_append_bytes(meta, ENTRY_GROUP__SPEC, wish->spec);
+    VIEW_WRITE(meta, entry_group, WITH(group_id, wish->group_id), WITH(name, wish->group),
+               WITH(floor, floor), WITH(spec, wish->spec));
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(meta), ret_index);
 }
 

@@ -7,8 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
 #include "logd/stream/lead.h"
@@ -61,9 +60,8 @@ bool groups_changes_queue_filter(const struct groups *self, struct hosted *hoste
     const struct group_state *state = group_replicated(hosted->group);
     return retention_is_queue(self->stream) &&
            (hosted->configs != 0 || /* the one in flight may have any filter */
-            (state->filter != NULL &&
-             !span_equal(pb_find_bytes(spec, GROUP_SPEC__FILTER),
-                         pb_find_bytes(buf_span(&state->spec), GROUP_SPEC__FILTER))));
+            (state->filter != NULL && !span_equal(group_spec_view(spec).filter,
+                                                  group_spec_view(buf_span(&state->spec)).filter)));
 }
 
 bool groups_awaits_filter(const struct groups *self, struct hosted *hosted)
@@ -86,7 +84,7 @@ bool groups_awaits_filter(const struct groups *self, struct hosted *hosted)
  * count as finished and be removed. So they become pending again, earlier in the log. */
 static int left_out_reopen(struct groups *self, struct hosted *hosted, struct wanted *wanted)
 {
-    struct span filter = pb_find_bytes(buf_span(&wanted->spec), GROUP_SPEC__FILTER);
+    struct span filter = group_spec_view(buf_span(&wanted->spec)).filter;
     int error = 0;
     if (!stream_leads(self->stream)) {
         return ERR_NOT_LEADER;

@@ -5,9 +5,11 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/consumers/private.h"
@@ -65,10 +67,10 @@ static int control_read(struct span meta, struct control *ret_control)
             PB_TO(GROUP_CONTROL__RANGE, &range), PB_TO(GROUP_CONTROL__MEMBER, &control.member),
             PB_TO(GROUP_CONTROL__ON_GAP, &on_gap), PB_TO(GROUP_CONTROL__REPORT, &control.report));
     }
-    control.note = pb_find_bytes(inner, GROUP_CONTROL__NOTE);
-    control.keep_ms = pb_find_varint(inner, GROUP_CONTROL__KEEP_MS);
-    control.kafka = pb_find_varint(meta, LOG_GROUP_CONTROL__KAFKA);
-    control.accepts_loss = pb_find_varint(inner, GROUP_CONTROL__ACCEPT_LOSS) != 0;
+    control.note = group_control_view(inner).note;
+    control.keep_ms = group_control_view(inner).keep_ms;
+    control.kafka = log_group_control_view(meta).kafka;
+    control.accepts_loss = group_control_view(inner).accept_loss;
     control.has_spec = control.spec.data != NULL;
     control.has_range = range.data != NULL;
     control.on_gap = (enum start_gap) on_gap;
@@ -121,14 +123,13 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
 /* A note may give its reader another position than the floor, so a seek must not leave it. */
 static void control_empty_note(struct hosted *hosted)
 {
-    struct buf note = {0};
+    LOCAL_BUF(note);
     const struct group_state *state = group_replicated(hosted->group);
     if (group_note(hosted->group).size != 0 && !state->limits.is_push) {
         pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
         groups_keep(hosted->groups, 0, &note);
         group_set_note(hosted->group, buf_span(&note));
     }
-    buf_release(&note);
 }
 
 static int control_set_floor(struct groups *self, struct hosted *hosted,
@@ -147,7 +148,7 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
     if (error != 0 || !*ret_changed) {
         return error;
     }
-    struct buf note = {0};
+    LOCAL_BUF(note);
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
@@ -157,7 +158,6 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
     }
     groups_keep(self, control->keep_ms, &note);
     group_set_note(hosted->group, buf_span(&note));
-    buf_release(&note);
     groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
     return 0;
 }
@@ -231,7 +231,7 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         if (control->report.size != 0) {
             push_report_take(hosted->group, control->report);
         }
-        *ret_changed = pb_find_varint(control->report, PUSH_REPORT__PAUSE) != 0 &&
+        *ret_changed = push_report_view(control->report).pause &&
                        groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__PAUSED_BY_RECEIVER);
         break;
     default:
@@ -255,16 +255,14 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     groups_end_members(self, hosted);
     groups_touched(self, hosted);
     struct group_numbers numbers;
-    struct buf reply = {0};
+    LOCAL_BUF(reply);
     group_numbers(hosted->group, &numbers);
-    pb_append_varint(&reply, GROUP_CONTROL_OK__FLOOR, numbers.floor);
-    pb_append_varint(&reply, GROUP_CONTROL_OK__RELEASED, released);
-    pb_append_varint(&reply, GROUP_CONTROL_OK__CHANGED, changed);
+    VIEW_WRITE(&reply, group_control_ok, WITH(floor, numbers.floor), WITH(released, released),
+               WITH(changed, changed));
     if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
         pb_append_bytes(&reply, GROUP_CONTROL_OK__REPORT, push_report_of(hosted->group));
     }
     groups_sync_wait(self, ticket, type, &reply);
-    buf_release(&reply);
 }
 
 /* The group has no position yet. A pause or seek creates it; a resume or release has nothing to

@@ -8,6 +8,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
@@ -51,7 +52,7 @@ static void answer_end(struct answer *answer)
 
 static void take_records(struct answer *answer, const struct bus_message *reply)
 {
-    answer->count = (uint32_t) pb_find_varint(reply->meta, READ_OK__COUNT);
+    answer->count = read_ok_view(reply->meta).count;
     answer->records = answer->count != 0 ? payload_copy(reply->body.bytes) : NULL;
     answer->is_here = answer->records != NULL;
 }
@@ -65,11 +66,11 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     if (error == 0 && answer->id.size == 0) {
         take_records(answer, reply);
     } else if (error == 0) {
-        answer->offset = pb_find_varint(reply->meta, DEDUP_OK__OFFSET);
+        answer->offset = dedup_ok_view(reply->meta).offset;
         answer->is_here = true;
     } else if (error == ERR_STREAM_DELETED || error == ERR_CORRUPT ||
                (error == ERR_OUT_OF_RANGE &&
-                answer->offset < pb_find_varint(reply->meta, ERROR__FIRST_OFFSET))) {
+                answer->offset < error_view(reply->meta).first_offset)) {
         answer->is_here = true; /* without records */
     }
     if (answer->is_here) {
@@ -110,22 +111,19 @@ static struct answer *answer_get(struct dead_answers *self, const struct elsewhe
     buf_append(&answer->id, id);
     list_push_back(&self->all, &answer->node);
     self->count++;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (id.size != 0) {
         pb_append_bytes(&meta, DEDUP__ID, id);
     } else {
-        size_t start = pb_begin(&meta, READ__START);
-        pb_append_varint(&meta, START__AT, RAILGUN__START__AT__AT_OFFSET);
-        pb_append_varint(&meta, START__OFFSET, offset);
-        pb_end(&meta, start);
-        pb_append_varint(&meta, READ__MAX_RECORDS, READ_RECORDS);
-        pb_append_varint(&meta, READ__MAX_BYTES, READ_BYTES);
+        VIEW_WRITE(&meta, read,
+                   WITH_MESSAGE(start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET),
+                                WITH(offset, offset)),
+                   WITH(max_records, READ_RECORDS), WITH(max_bytes, READ_BYTES));
     }
     struct bus_outgoing request = {.type = id.size != 0 ? RAILGUN__BUS_TYPE__BUS_LOG_DEDUP
                                                         : RAILGUN__BUS_TYPE__BUS_LOG_READ,
                                    .meta = buf_span(&meta)};
     elsewhere_ask(self->elsewheres, dlq, &request, on_answer, answer);
-    buf_release(&meta);
     return NULL;
 }
 

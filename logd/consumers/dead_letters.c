@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.pb-c.h"
@@ -68,9 +69,8 @@ static void letter_append(struct groups *self, struct hosted *hosted,
         pb_append_varint(meta, DEAD_LETTER__DLQ_OFFSET,
                          letters->dlq_first + (offset - letters->first));
     }
-    pb_append_bytes(meta, DEAD_LETTER__REASON, span_of(deadletter_reason(letters->reason)));
-    pb_append_varint(meta, DEAD_LETTER__FAILED, letters->failed);
-    pb_append_varint(meta, DEAD_LETTER__ATTEMPTS, letters->attempts);
+    VIEW_WRITE(meta, dead_letter, WITH(reason, span_of(deadletter_reason(letters->reason))),
+               WITH(failed, letters->failed), WITH(attempts, letters->attempts));
     if (letters->error != NULL) {
         pb_append_bytes(meta, DEAD_LETTER__LAST_ERROR, span_of(letters->error));
     }
@@ -162,7 +162,7 @@ static void change_answer(struct groups *self, struct hosted *hosted, const stru
                           const struct bus_message *message)
 {
     const struct group_state *state = group_replicated(hosted->group);
-    struct buf reply = {0};
+    LOCAL_BUF(reply);
     group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
     if (state->limits.is_keyed && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
         state->dead.reopened.total + change_all(hosted, ask, RAILGUN__DEAD_LETTERS__OP__LIST) >
@@ -174,11 +174,10 @@ static void change_answer(struct groups *self, struct hosted *hosted, const stru
     groups_tick(self, hosted);
     uint64_t changed = change_all(hosted, ask, ask->op);
     groups_touched(self, hosted);
-    pb_append_bytes(&reply, DEAD_LETTERS_OK__DLQ_STREAM,
-                    group_limits_dlq_stream(buf_span(&state->spec)));
-    pb_append_varint(&reply, DEAD_LETTERS_OK__CHANGED, changed);
+    VIEW_WRITE(&reply, dead_letters_ok,
+               WITH(dlq_stream, group_limits_dlq_stream(buf_span(&state->spec))),
+               WITH(changed, changed));
     groups_sync_wait(self, message->ticket, message->type, &reply);
-    buf_release(&reply);
 }
 
 void groups_handle_dead(struct groups *self, struct bus_message *message)

@@ -246,7 +246,7 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
 {
     struct logd *logd = stream_logd(self->groups->stream);
     const struct stream *here = self->dlq.here;
-    struct buf id = {0};
+    LOCAL_BUF(id);
     struct ids_entry known;
     int error = 0;
     deadletter_id(&self->origin, offset, letters->round, &id);
@@ -259,7 +259,6 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
         bool is_known = ids_find(here->ids, &key, &known) == 1;
         *ret_offset = is_known && known.offset < here->next_offset ? known.offset : 0;
     }
-    buf_release(&id);
     return error;
 }
 

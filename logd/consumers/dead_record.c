@@ -100,8 +100,8 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
                        uint64_t offset, uint64_t ts_us, struct span record, struct buf *batch)
 {
     struct batch_record read;
-    struct buf headers = {0};
-    struct buf id = {0};
+    LOCAL_BUF(headers);
+    LOCAL_BUF(id);
     int more = batch_next(&record, &read);
     INVARIANT(more == 1); /* the record was checked when it was stored */
     struct span rest = read.raw;
@@ -124,8 +124,6 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     batch_extras_append(&headers, &read);
     deadletter_id(origin, offset, letters->round, &id);
     batch_append(batch, read.payload, buf_span(&id), read.key, buf_span(&headers));
-    buf_release(&headers);
-    buf_release(&id);
 }
 
 bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset, struct span record,

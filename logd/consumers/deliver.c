@@ -10,8 +10,8 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
@@ -28,11 +28,8 @@ void groups_deliver_begin(struct buf *out, struct group *group, const struct str
 {
     uint64_t epoch = group_replicated(group)->epoch.epoch;
     buf_reset(out);
-    if (epoch != 0) {
-        pb_append_varint(out, DELIVER__EPOCH, epoch);
-    }
-    pb_append_varint(out, DELIVER__BASE_OFFSET, read->base_offset);
-    pb_append_varint(out, DELIVER__COUNT, read->count);
+    VIEW_WRITE(out, deliver, .epoch = epoch, WITH(base_offset, read->base_offset),
+               WITH(count, read->count));
     stream_page_append_times(read, out, DELIVER__TIMES);
 }
 

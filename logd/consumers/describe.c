@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
@@ -56,26 +57,17 @@ static void info_append_members(struct groups *self, const struct group *group)
          share != NULL && count < INFO_MEMBERS_MAX; share = group_member_next(group, share)) {
         const struct member *member = member_of(share);
         struct buf *meta = &self->meta;
-        size_t info = pb_begin(meta, GROUP_INFO__MEMBERS);
-        pb_append_varint(meta, MEMBER_INFO__MEMBER, share->number);
-        pb_append_bytes(meta, MEMBER_INFO__CONSUMER, span_of(member->name));
-        pb_append_varint(meta, MEMBER_INFO__IN_FLIGHT, ranges_total(share->held));
-        pb_append_varint(meta, MEMBER_INFO__CREDIT_MESSAGES, share->credit_messages);
-        pb_append_varint(meta, MEMBER_INFO__CREDIT_BYTES,
-                         share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0);
-        pb_append_varint(meta, MEMBER_INFO__DELIVERED, share->delivered);
-        pb_append_varint(meta, MEMBER_INFO__ACKED, share->acked);
-        pb_append_bytes(meta, MEMBER_INFO__ADDRESS, span_of(member->address));
-        if (group_member_is_active(group, share)) {
-            pb_append_varint(meta, MEMBER_INFO__ACTIVE, 1);
-        }
-        if (share->standing.priority != 0) {
-            pb_append_varint(meta, MEMBER_INFO__PRIORITY, share->standing.priority);
-        }
-        if (share->is_draining) {
-            pb_append_varint(meta, MEMBER_INFO__DRAINING, 1);
-        }
-        pb_end(meta, info);
+        VIEW_WRITE(
+            meta, group_info,
+            WITH_MESSAGE(
+                members, member_info, WITH(member, share->number),
+                WITH(consumer, span_of(member->name)), WITH(in_flight, ranges_total(share->held)),
+                WITH(credit_messages, share->credit_messages),
+                WITH(credit_bytes, share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
+                WITH(delivered, share->delivered), WITH(acked, share->acked),
+                WITH(address, span_of(member->address)),
+                .active = group_member_is_active(group, share),
+                .priority = share->standing.priority, .draining = share->is_draining));
         count++;
     }
 }
@@ -122,11 +114,10 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
         pb_append_varint(item, LIST_ITEM__LAG_MS,
                          lag != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0);
     }
-    pb_append_varint(item, LIST_ITEM__DONE, done > gaps ? done - gaps : 0);
-    pb_append_varint(item, LIST_ITEM__REDELIVERED_TOTAL, numbers.redelivered_total);
-    pb_append_varint(item, LIST_ITEM__IN_FLIGHT, numbers.held);
-    pb_append_varint(item, LIST_ITEM__MEMBERS,
-                     hosted != NULL ? group_member_count(hosted->group) : 0);
+    VIEW_WRITE(item, list_item, WITH(done, done > gaps ? done - gaps : 0),
+               WITH(redelivered_total, numbers.redelivered_total));
+    VIEW_WRITE(item, list_item, WITH(in_flight, numbers.held),
+               WITH(members, hosted != NULL ? group_member_count(hosted->group) : 0));
     if (hosted != NULL) {
         push_report_append_item(hosted->group, item);
     }
@@ -170,23 +161,18 @@ static void info_append(struct groups *self, struct hosted *hosted)
     const struct group_state *state = group_replicated(hosted->group);
     struct group_numbers numbers;
     group_numbers(hosted->group, &numbers);
-    pb_append_bytes(meta, GROUP_INFO__NAME, span_of(state->name));
-    pb_append_bytes(meta, GROUP_INFO__SPEC, buf_span(&state->spec));
-    pb_append_varint(meta, GROUP_INFO__FLOOR, numbers.floor);
-    pb_append_varint(meta, GROUP_INFO__ACKED_ABOVE, numbers.acked_above);
-    pb_append_varint(meta, GROUP_INFO__HOLES, numbers.holes);
-    pb_append_varint(meta, GROUP_INFO__IN_FLIGHT, numbers.held);
-    pb_append_varint(meta, GROUP_INFO__REDELIVERY, numbers.ready);
-    pb_append_varint(meta, GROUP_INFO__NEXT_OFFSET, numbers.cursor);
-    pb_append_varint(meta, GROUP_INFO__LAG, group_lag(self, &numbers));
-    pb_append_varint(meta, GROUP_INFO__REDELIVERED_TOTAL, numbers.redelivered_total);
+    VIEW_WRITE(meta, group_info, WITH(name, span_of(state->name)),
+               WITH(spec, buf_span(&state->spec)), WITH(floor, numbers.floor),
+               WITH(acked_above, numbers.acked_above), WITH(holes, numbers.holes),
+               WITH(in_flight, numbers.held), WITH(redelivery, numbers.ready),
+               WITH(next_offset, numbers.cursor), WITH(lag, group_lag(self, &numbers)),
+               WITH(redelivered_total, numbers.redelivered_total));
     info_append_members(self, hosted->group);
-    pb_append_varint(meta, GROUP_INFO__CHECK_ERRORS, hosted->check_errors);
-    pb_append_varint(meta, GROUP_INFO__SKIPPED, numbers.skipped);
-    pb_append_varint(meta, GROUP_INFO__SUSPECTS, group_suspect_count(hosted->group));
+    VIEW_WRITE(meta, group_info, WITH(check_errors, hosted->check_errors),
+               WITH(skipped, numbers.skipped), WITH(suspects, group_suspect_count(hosted->group)));
     if (state->epoch.epoch != 0) {
-        pb_append_varint(meta, GROUP_INFO__EPOCH, state->epoch.epoch);
-        pb_append_bytes(meta, GROUP_INFO__OWNER, buf_span(&state->epoch.owner));
+        VIEW_WRITE(meta, group_info, WITH(epoch, state->epoch.epoch),
+                   WITH(owner, buf_span(&state->epoch.owner)));
     }
     if (hosted->is_in_memory) {
         pb_append_varint(meta, GROUP_INFO__EPHEMERAL, 1);
@@ -204,10 +190,9 @@ static void info_append(struct groups *self, struct hosted *hosted)
                                 : paused == RAILGUN__GROUP_PAUSE__PAUSED_BY_RECEIVER ? "receiver"
                                                                                      : "operator"));
     }
-    pb_append_varint(meta, GROUP_INFO__DEAD, state->dead.dead.total);
-    pb_append_varint(meta, GROUP_INFO__DYING, state->dead.dying.total);
-    pb_append_varint(meta, GROUP_INFO__GAP_RECORDS, state->gap_records);
-    pb_append_varint(meta, GROUP_INFO__REATTACHED, hosted->reattached);
+    VIEW_WRITE(meta, group_info, WITH(dead, state->dead.dead.total),
+               WITH(dying, state->dead.dying.total), WITH(gap_records, state->gap_records),
+               WITH(reattached, hosted->reattached));
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
@@ -255,16 +240,15 @@ static void pending_append(void *ud, const struct group_pending *pending)
     struct groups *self = ud;
     struct buf *meta = &self->meta;
     size_t range = pb_begin(meta, PENDING_OK__RANGES);
-    pb_append_varint(meta, PENDING_RANGE__FIRST, pending->first);
-    pb_append_varint(meta, PENDING_RANGE__LAST, pending->last);
-    pb_append_varint(meta, PENDING_RANGE__STATE, pending_state(pending->where));
+    VIEW_WRITE(meta, pending_range, WITH(first, pending->first), WITH(last, pending->last),
+               WITH(state, (uint32_t) pending_state(pending->where)));
     if (pending->member != NULL) {
         uint64_t now_ms = groups_now_ms(self);
         uint64_t wait_ms =
             group_replicated(member_of(pending->member)->hosted->group)->limits.ack_wait_ms;
-        pb_append_varint(meta, PENDING_RANGE__MEMBER, pending->member->number);
-        pb_append_bytes(meta, PENDING_RANGE__CONSUMER, span_of(member_of(pending->member)->name));
-        pb_append_varint(meta, PENDING_RANGE__AGE_MS, now_ms - pending->since_ms);
+        VIEW_WRITE(meta, pending_range, WITH(member, pending->member->number),
+                   WITH(consumer, span_of(member_of(pending->member)->name)),
+                   WITH(age_ms, now_ms - pending->since_ms));
         if (wait_ms != 0) {
             uint64_t at_ms = pending->since_ms + wait_ms;
             pb_append_varint(meta, PENDING_RANGE__DEADLINE_MS, at_ms > now_ms ? at_ms - now_ms : 0);
@@ -274,8 +258,8 @@ static void pending_append(void *ud, const struct group_pending *pending)
         pb_append_fixed64(meta, PENDING_RANGE__DUE_US,
                           stream_date_of_us(self->stream, pending->due_ms));
     }
-    pb_append_varint(meta, PENDING_RANGE__ATTEMPT, pending->tries.attempt);
-    pb_append_varint(meta, PENDING_RANGE__FAILED, pending->tries.failed);
+    VIEW_WRITE(meta, pending_range, WITH(attempt, pending->tries.attempt),
+               WITH(failed, pending->tries.failed));
     pb_end(meta, range);
 }
 

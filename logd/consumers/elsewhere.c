@@ -10,8 +10,11 @@
 #include "common/base/rand.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
 
@@ -75,10 +78,9 @@ void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span pat
     }
     buf_reset(&self->path);
     buf_append(&self->path, path);
-    (void) uuid_from_bytes(pb_find_bytes(told, CATALOG_STREAM__STREAM_ID), &self->id); /* checked */
-    struct span dedup =
-        pb_find_bytes(pb_find_bytes(told, CATALOG_STREAM__SPEC), STREAM_SPEC__DEDUP);
-    self->has_ids = pb_find_varint(dedup, DEDUP_SPEC__MODE) != 0;
+    (void) uuid_from_bytes(catalog_stream_view(told).stream_id, &self->id); /* checked */
+    struct span dedup = stream_spec_view(catalog_stream_view(told).spec).dedup;
+    self->has_ids = dedup_spec_view(dedup).mode != 0;
     uint64_t deleted_us = 0;
     (void) PB_READ(told, PB_TO(CATALOG_STREAM__DELETED_US, &deleted_us)); /* checked */
     self->is_deleted = deleted_us != 0;
@@ -86,7 +88,7 @@ void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span pat
     while (pb_next(&told, &field) == 1) {
         if (field.number == CATALOG_STREAM__FOUNDERS || field.number == CATALOG_STREAM__PLACEMENT ||
             field.number == CATALOG_STREAM__MEMBERS) {
-            add_node(self, (uint32_t) pb_find_varint(field.bytes, CATALOG_REPLICA__NODE), own);
+            add_node(self, catalog_replica_view(field.bytes).node, own);
             is_placed = true;
         }
     }
@@ -251,9 +253,8 @@ static bool ask_around(struct question *question, const struct elsewhere *stream
         return false;
     }
     question->via = bus_link_node(link);
-    pb_append_varint(&meta, LOG_PASS__TYPE, out.type);
-    pb_append_bytes(&meta, LOG_PASS__META, out.meta);
-    pb_append_varint(&meta, LOG_PASS__HOPS, question->hops - 1);
+    VIEW_WRITE(&meta, log_pass, WITH(type, out.type), WITH(meta, out.meta),
+               WITH(hops, question->hops - 1));
     out.type = RAILGUN__BUS_TYPE__BUS_LOG_PASS;
     out.meta = buf_span(&meta);
     int error = bus_request(link, &out, TIMEOUT_MS, on_answer, question, NULL);
@@ -306,14 +307,14 @@ void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
 void elsewhere_pass(struct elsewheres *self, uint32_t from, const struct bus_message *message)
 {
     struct question *question = MEM_NEW(struct question);
-    *question = (struct question){
-        .table = self,
-        .log_group = message->subject,
-        .type = (uint16_t) pb_find_varint(message->meta, LOG_PASS__TYPE),
-        .body = slice_ref(&message->body),
-        .hops = (unsigned) min_u64(pb_find_varint(message->meta, LOG_PASS__HOPS), HOPS_MAX),
-        .from = from,
-        .ticket = message->ticket};
-    buf_append(&question->meta, pb_find_bytes(message->meta, LOG_PASS__META));
+    *question =
+        (struct question){.table = self,
+                          .log_group = message->subject,
+                          .type = (uint16_t) log_pass_view(message->meta).type,
+                          .body = slice_ref(&message->body),
+                          .hops = (unsigned) min_u64(log_pass_view(message->meta).hops, HOPS_MAX),
+                          .from = from,
+                          .ticket = message->ticket};
+    buf_append(&question->meta, log_pass_view(message->meta).meta);
     ask_next(question);
 }

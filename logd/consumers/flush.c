@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/outputs.h"
 #include "logd/consumers/private.h"
@@ -162,8 +163,7 @@ int groups_propose_drop(struct groups *self, uint64_t group_id)
 {
     uint64_t index;
     buf_reset(&self->meta);
-    pb_append_varint(&self->meta, ENTRY_GROUP__GROUP_ID, group_id);
-    pb_append_varint(&self->meta, ENTRY_GROUP__DELETED, 1);
+    VIEW_WRITE(&self->meta, entry_group, WITH(group_id, group_id), .deleted = true);
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(&self->meta), &index);
 }
 

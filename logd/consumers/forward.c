@@ -7,8 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/append/append.h"
 #include "logd/base/answer.h"
 #include "logd/consumers/elsewhere.h"
@@ -100,14 +99,13 @@ static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t cou
 {
     struct flight *self = ud;
     const struct stream *stream = self->here;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct slice body = {0};
     if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) {
-        pb_append_varint(&meta, FORWARD_OK__RECEIVED,
-                         received_index(&stream->received, &self->sender));
-        pb_append_varint(&meta, FORWARD_OK__NEXT_OFFSET, stream->next_offset);
-        pb_append_varint(&meta, FORWARD_OK__UPLOADED,
-                         max_u64(stream->shipped.end, stream->ship.recent_end));
+        VIEW_WRITE(&meta, forward_ok,
+                   WITH(received, received_index(&stream->received, &self->sender)),
+                   WITH(next_offset, stream->next_offset),
+                   WITH(uploaded, max_u64(stream->shipped.end, stream->ship.recent_end)));
     } else if (error == 0) {
         body.owner = payload_new(count * sizeof(*offsets));
         error = body.owner == NULL ? ERR_NO_MEMORY : 0;
@@ -118,7 +116,6 @@ static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t cou
     }
     flight_tell(self, error, buf_span(&meta), &body);
     flight_free(self);
-    buf_release(&meta);
     slice_release(&body);
 }
 
@@ -138,7 +135,7 @@ static struct flight *flight_new(struct forwarder *owner, uint16_t type)
 static int forward_check(const struct stream *stream, struct span meta)
 {
     struct logd *logd = stream->logd;
-    if (!span_equal(pb_find_bytes(meta, FORWARD__STREAM_ID), uuid_span(&stream->id))) {
+    if (!span_equal(forward_view(meta).stream_id, uuid_span(&stream->id))) {
         return ERR_NOT_FOUND; /* a new replica does not know its ID yet */
     }
     if (logd->draining || !stream_leads(stream)) {
@@ -152,8 +149,8 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
                          const struct slice *batch)
 {
     struct logd *logd = self->owner->logd;
-    struct forwarded forwarded = {.index = pb_find_varint(meta, FORWARD__LAST)};
-    uint64_t first = pb_find_varint(meta, FORWARD__FIRST);
+    struct forwarded forwarded = {.index = forward_view(meta).last};
+    uint64_t first = forward_view(meta).first;
     int error = stream == NULL ? ERR_NOT_FOUND : 0;
     self->here = stream;
     loop_timer_start(logd->loop, &self->timer, PATIENCE_MS);
@@ -163,7 +160,7 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
     }
     error = error == 0 ? forward_check(stream, meta) : error;
     if (error == 0 && (first == 0 || first > forwarded.index ||
-                       uuid_from_bytes(pb_find_bytes(meta, FORWARD__SENDER), &self->sender) != 0)) {
+                       uuid_from_bytes(forward_view(meta).sender, &self->sender) != 0)) {
         error = ERR_BAD_REQUEST;
     }
     if (error != 0) {

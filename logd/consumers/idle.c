@@ -9,8 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
@@ -81,7 +80,7 @@ static bool may_expire(const struct hosted *hosted)
 static uint64_t in_use_for_ms(const struct groups *self, const struct hosted *hosted)
 {
     struct span spec = buf_span(&group_replicated(hosted->group)->spec);
-    for (struct span labels = pb_find_bytes(spec, GROUP_SPEC__LABELS); labels.size != 0;) {
+    for (struct span labels = group_spec_view(spec).labels; labels.size != 0;) {
         if (span_begins_with(str_take(&labels, '\n'), span_of("nats.config="))) {
             uint64_t due_ms = group_last_due_ms(hosted->group);
             uint64_t clock_ms = stream_wait_ms(self->stream);

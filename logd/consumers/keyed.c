@@ -5,6 +5,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/private.h"
@@ -107,13 +108,9 @@ static void blocked_append(struct groups *self, const struct group_blocked *bloc
                         span_make(walk.key.data, min_u64(walk.key.size, BLOCKED_KEY_SIZE_MAX)));
         stream_page_release(&read);
     }
-    pb_append_varint(meta, BLOCKED_KEY__OFFSET, blocked->offset);
-    pb_append_varint(meta, BLOCKED_KEY__DELAYED, blocked->is_delayed);
-    pb_append_varint(meta, BLOCKED_KEY__FAILED, blocked->failed);
-    pb_append_varint(meta, BLOCKED_KEY__WAITING, blocked->waiting);
-    if (blocked->behind != 0) {
-        pb_append_varint(meta, BLOCKED_KEY__BEHIND, blocked->behind);
-    }
+    VIEW_WRITE(meta, blocked_key, WITH(offset, blocked->offset), WITH(delayed, blocked->is_delayed),
+               WITH(failed, blocked->failed), WITH(waiting, blocked->waiting),
+               .behind = blocked->behind);
     pb_end(meta, item);
 }
 
@@ -122,9 +119,8 @@ void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t key
     struct group_keys_info info;
     groups_tick(self, hosted);
     group_keys_info(hosted->group, &info);
-    pb_append_varint(&self->meta, GROUP_INFO__WAITING, info.waiting);
-    pb_append_varint(&self->meta, GROUP_INFO__KEYS, max_u64(info.keys, keys_behind));
-    pb_append_varint(&self->meta, GROUP_INFO__KEYS_BEHIND, keys_behind);
+    VIEW_WRITE(&self->meta, group_info, WITH(waiting, info.waiting),
+               WITH(keys, max_u64(info.keys, keys_behind)), WITH(keys_behind, keys_behind));
     for (size_t i = 0; i < info.blocked_count; i++) {
         blocked_append(self, &info.blocked[i]);
     }

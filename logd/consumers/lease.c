@@ -7,8 +7,10 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/consumers/private.h"
@@ -74,7 +76,7 @@ bool lease_begin(struct member *member, const struct bus_message *message)
     } while (hash64_get(self->leases, member->lease) != NULL);
     hash64_put(self->leases, member->lease, member);
     member_unlink(member);
-    member->lease_ms = lease_length_ms(hosted, pb_find_varint(message->meta, LOG_DETACH__LEASE_MS));
+    member->lease_ms = lease_length_ms(hosted, log_detach_view(message->meta).lease_ms);
     member->lease_until_ms = UINT64_MAX;
     member->lease_ends = ranges_new();
     struct range held;
@@ -88,8 +90,8 @@ bool lease_begin(struct member *member, const struct bus_message *message)
     bytes_put_u64(lease, member->lease);
     bytes_put_u64(lease + 8, group_tag(self, hosted));
     buf_reset(&self->meta);
-    pb_append_bytes(&self->meta, CANCEL_OK__LEASE, span_make(lease, sizeof lease));
-    pb_append_varint(&self->meta, CANCEL_OK__LEASE_MS, member->lease_ms);
+    VIEW_WRITE(&self->meta, cancel_ok, WITH(lease, span_make(lease, sizeof lease)),
+               WITH(lease_ms, member->lease_ms));
     groups_answer(self, message->ticket, message->type, &self->meta);
     return true;
 }
@@ -258,7 +260,7 @@ static void settle_answer(struct groups *self, struct hosted *hosted, const Rail
 
 void groups_handle_settle(struct groups *self, struct bus_message *message)
 {
-    Railgun__LogSettle *request = NULL;
+    LOCAL_MESSAGE(Railgun__LogSettle, request);
     int error = SCAN_UNPACK(message->meta, railgun__log_settle, &request);
     const Railgun__Settle *settle = error == 0 ? request->settle : NULL;
     if (settle == NULL || !settle->has_op || settle->op < RAILGUN__SETTLE__OP__ACK ||
@@ -273,5 +275,4 @@ void groups_handle_settle(struct groups *self, struct bus_message *message)
     } else {
         settle_answer(self, groups_find(self, request->group_id), settle, message);
     }
-    SCAN_FREE(&request);
 }

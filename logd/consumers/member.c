@@ -8,9 +8,9 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/consumers/private.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
@@ -172,11 +172,9 @@ bool members_tell_cancelled(struct groups *groups)
     LIST_FOREACH (&groups->cancels, node) {
         struct member *member = LIST_ENTRY(node, struct member, cancel_node);
         buf_reset(&groups->meta);
-        pb_append_varint(&groups->meta, CANCEL__CODE, (uint64_t) -member->cancel_error);
-        pb_append_bytes(&groups->meta, CANCEL__DETAIL, span_of(err_text(member->cancel_error)));
-        if (member->cancel_last != 0) {
-            pb_append_varint(&groups->meta, CANCEL__LAST_OFFSET, member->cancel_last);
-        }
+        VIEW_WRITE(&groups->meta, cancel, WITH(code, (uint32_t) -member->cancel_error),
+                   WITH(detail, span_of(err_text(member->cancel_error))),
+                   .last_offset = member->cancel_last);
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_CANCEL,
                                    .subject = member->key.consumer,
                                    .meta = buf_span(&groups->meta)};
@@ -226,14 +224,13 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 void member_handle_detach(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
-    bool is_lost = pb_find_varint(message->meta, LOG_DETACH__COUNT_FAILED) != 0;
-    if (message->is_request && member->hosted != NULL &&
-        pb_find_varint(message->meta, LOG_DETACH__DRAIN) != 0) {
-        member->comes_back = pb_find_varint(message->meta, LOG_DETACH__COMES_BACK) != 0;
-        groups_drain(self, member, message, pb_find_varint(message->meta, LOG_DETACH__DRAIN_MS));
+    bool is_lost = log_detach_view(message->meta).count_failed;
+    if (message->is_request && member->hosted != NULL && log_detach_view(message->meta).drain) {
+        member->comes_back = log_detach_view(message->meta).comes_back;
+        groups_drain(self, member, message, log_detach_view(message->meta).drain_ms);
         return;
     }
-    if (message->is_request && pb_find_varint(message->meta, LOG_DETACH__LEASE) != 0) {
+    if (message->is_request && log_detach_view(message->meta).lease) {
         if (!lease_begin(member, message)) {
             member_destroy(&member, false);
         }

@@ -11,7 +11,9 @@
 #include "common/base/name.h"
 #include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/kinds.h"
 #include "logd/consumers/dead_move.h"
@@ -81,7 +83,7 @@ static const char *reason_of(int error)
 static void tell(struct stream *stream, const struct outbox_target *target,
                  const struct outbox_output *output, const char *reason, bool only_first)
 {
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     struct span name = target_name(stream, target);
     if (name.size != 0) {
         buf_printf(&detail, "%.*s: ", (int) name.size, (const char *) name.data);
@@ -103,7 +105,6 @@ static void tell(struct stream *stream, const struct outbox_target *target,
         events_note(stream->logd->events, stream, &event);
         output = only_first ? NULL : output;
     }
-    buf_release(&detail);
 }
 
 static void target_failed(struct stream *stream, struct outbox_target *target, int error)
@@ -207,7 +208,7 @@ static void target_send(struct stream *stream, struct outbox_target *target,
         return;
     }
     struct sending *sending = MEM_NEW(struct sending);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     *sending = (struct sending){stream, target->log_group, oldest->index, 0};
     struct slice batch = join(logd, target, oldest, &sending->last);
     if (batch.owner == NULL) {
@@ -216,15 +217,13 @@ static void target_send(struct stream *stream, struct outbox_target *target,
         return;
     }
     /* After a repair, the log uses its indexes again. So the stream has another ID then. */
-    pb_append_bytes(&meta, FORWARD__SENDER, uuid_span(stream_id(stream)));
-    pb_append_varint(&meta, FORWARD__FIRST, sending->first);
-    pb_append_varint(&meta, FORWARD__LAST, sending->last);
-    pb_append_bytes(&meta, FORWARD__STREAM_ID, uuid_span(&target->id));
+    VIEW_WRITE(&meta, forward, WITH(sender, uuid_span(stream_id(stream))),
+               WITH(first, sending->first), WITH(last, sending->last),
+               WITH(stream_id, uuid_span(&target->id)));
     struct bus_outgoing request = {
         .type = RAILGUN__BUS_TYPE__BUS_LOG_FORWARD, .meta = buf_span(&meta), .body = batch};
     target->progress.flight = sending;
     forward_send(logd->forwarder, to, &request, on_forwarded, sending);
-    buf_release(&meta);
     slice_release(&batch);
 }
 
@@ -397,18 +396,14 @@ void outputs_append_info(const struct stream *stream, struct buf *info)
             continue;
         }
         size_t item = pb_begin(info, STREAM_INFO__OUTBOX);
-        if (target_name(stream, target).size != 0) {
-            pb_append_bytes(info, WAITING_OUTPUTS__TARGET, target_name(stream, target));
-        }
-        pb_append_varint(info, WAITING_OUTPUTS__TRANSACTIONS, transactions);
-        pb_append_varint(info, WAITING_OUTPUTS__RECORDS, records);
-        pb_append_varint(info, WAITING_OUTPUTS__BYTES, bytes);
+        VIEW_WRITE(info, waiting_outputs, .target = target_name(stream, target),
+                   WITH(transactions, transactions), WITH(records, records), WITH(bytes, bytes));
         if (error != 0) {
             bool is_away =
                 error == ERR_NOT_LEADER || error == ERR_NOT_FOUND || error == ERR_TIMEOUT;
-            pb_append_varint(info, WAITING_OUTPUTS__CODE,
-                             (uint64_t) - (is_away ? ERR_NO_QUORUM : error));
-            pb_append_bytes(info, WAITING_OUTPUTS__REASON, span_of(reason_of(error)));
+            VIEW_WRITE(info, waiting_outputs,
+                       WITH(code, (uint32_t) - (is_away ? ERR_NO_QUORUM : error)),
+                       WITH(reason, span_of(reason_of(error))));
         }
         pb_end(info, item);
     }

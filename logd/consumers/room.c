@@ -55,14 +55,13 @@ void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t sa
         return;
     }
     if (says == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS && until_us < now_us + 7 * DAY_US) {
-        struct buf longer = {0};
+        LOCAL_BUF(longer);
         /* The time is the last field: a tag and 8 bytes. With the eighth day, one write a day is
          * enough. */
         buf_append(&longer, span_make(note.data, note.size - 1 - sizeof(until_us)));
         groups_keep(self, 8 * DAY_US / 1000, &longer);
         group_set_note(hosted->group, buf_span(&longer));
         groups_touched(self, hosted);
-        buf_release(&longer);
     } else if (says == RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO && until_us <= now_us &&
                is_only_position(self, hosted, settled)) {
         hosted->is_expiring =

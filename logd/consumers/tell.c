@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
@@ -20,12 +21,7 @@ static int told_send(struct groups *self, const struct member *member, const str
     if (told->first != 0) {
         range_append(&self->meta, GROUP_EVENT__RANGE, told->first, told->last);
     }
-    if (told->count != 0) {
-        pb_append_varint(&self->meta, GROUP_EVENT__COUNT, told->count);
-    }
-    if (told->epoch != 0) {
-        pb_append_varint(&self->meta, GROUP_EVENT__EPOCH, told->epoch);
-    }
+    VIEW_WRITE(&self->meta, group_event, .count = told->count, .epoch = told->epoch);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_EVENT,
                                .subject = member->key.consumer,
                                .meta = buf_span(&self->meta)};

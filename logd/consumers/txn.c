@@ -9,8 +9,10 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/txn.h"
 #include "logd/base/answer.h"
@@ -111,12 +113,11 @@ static int claim_receipts(struct attempt *self)
 {
     struct span rest = self->request->body.bytes;
     struct span item;
-    self->hosted =
-        groups_find(self->groups, pb_find_varint(self->request->meta, LOG_TXN__GROUP_ID));
+    self->hosted = groups_find(self->groups, log_txn_view(self->request->meta).group_id);
     while (pb_next_bytes(&rest, TXN__RECEIPTS, &item)) {
-        uint64_t offset = pb_find_varint(item, RECEIPT__OFFSET);
+        uint64_t offset = receipt_view(item).offset;
         struct member *member =
-            lease_holder(self->groups, self->hosted, pb_find_bytes(item, RECEIPT__LEASE), offset);
+            lease_holder(self->groups, self->hosted, receipt_view(item).lease, offset);
         if (member == NULL) {
             return refuse(self, ERR_STALE_DELIVERY,
                           "a message is settled already, or its lease is over");
@@ -199,8 +200,8 @@ static int check_output(struct attempt *self, uint32_t i)
     struct span batch = self->txn.outputs[i].batch;
     struct batch_limits limits = stream->logd->options.limits;
     struct batch_summary summary = {0};
-    uint64_t record_bytes_max = pb_find_varint(target, LOG_TARGET__RECORD_MAX_BYTES);
-    uint64_t dedup = pb_find_varint(target, LOG_TARGET__DEDUP);
+    uint64_t record_bytes_max = log_target_view(target).record_max_bytes;
+    uint64_t dedup = log_target_view(target).dedup;
     bool are_required = dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
     if (record_bytes_max != 0) {
         limits.record_bytes_max = min_u64(limits.record_bytes_max, record_bytes_max);
@@ -213,7 +214,7 @@ static int check_output(struct attempt *self, uint32_t i)
     }
     self->error.has_record = error != 0;
     self->counts[i] = summary.records;
-    if (error == 0 && !outputs_have_room(stream, pb_find_varint(target, LOG_TARGET__LOG_GROUP))) {
+    if (error == 0 && !outputs_have_room(stream, log_target_view(target).log_group)) {
         error = refuse(self, ERR_OVERLOADED, "too many earlier outputs wait for the stream");
     }
     return error;
@@ -229,8 +230,8 @@ static int check_outputs(struct attempt *self)
     }
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
         if (!pb_next_bytes(&rest, LOG_TXN__TARGETS, &self->targets[i]) ||
-            pb_find_varint(self->targets[i], LOG_TARGET__LOG_GROUP) == 0 ||
-            pb_find_bytes(self->targets[i], LOG_TARGET__STREAM_ID).size != sizeof(struct uuid)) {
+            log_target_view(self->targets[i]).log_group == 0 ||
+            log_target_view(self->targets[i]).stream_id.size != sizeof(struct uuid)) {
             return refuse(self, ERR_BAD_REQUEST, "LogTxn");
         }
         int error = check_output(self, i);
@@ -261,9 +262,8 @@ static struct slice entry_make(const struct attempt *self)
     }
     pb_end(head, acks);
     if (self->txn.output_count != 0) {
-        pb_append_varint(head, ENTRY_TXN__REVISION,
-                         pb_find_varint(self->request->meta, LOG_TXN__REVISION));
-        pb_append_varint(head, ENTRY_TXN__FLOOR, group_floor(group));
+        VIEW_WRITE(head, entry_txn, WITH(revision, log_txn_view(self->request->meta).revision),
+                   WITH(floor, group_floor(group)));
     }
     struct payload *entry = payload_new(head->size + self->txn.batch_bytes +
                                         (size_t) self->txn.output_count * OUTPUT_HEAD_BYTES_MAX);
@@ -274,11 +274,9 @@ static struct slice entry_make(const struct attempt *self)
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
         struct span batch = self->txn.outputs[i].batch;
         buf_reset(head);
-        pb_append_varint(head, TXN_OUTPUT__LOG_GROUP,
-                         pb_find_varint(self->targets[i], LOG_TARGET__LOG_GROUP));
-        pb_append_bytes(head, TXN_OUTPUT__STREAM_ID,
-                        pb_find_bytes(self->targets[i], LOG_TARGET__STREAM_ID));
-        pb_append_varint(head, TXN_OUTPUT__COUNT, self->counts[i]);
+        VIEW_WRITE(head, txn_output, WITH(log_group, log_target_view(self->targets[i]).log_group),
+                   WITH(stream_id, log_target_view(self->targets[i]).stream_id),
+                   WITH(count, self->counts[i]));
         at = pb_put_varint(pb_put_tag(at, ENTRY_TXN__OUTPUTS, PB_BYTES),
                            head->size + 1 + pb_varint_size(batch.size) + batch.size);
         at = mempcpy(at, head->data, head->size);

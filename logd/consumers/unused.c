@@ -3,8 +3,7 @@
 #include "logd/consumers/groups.h"
 
 #include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/consumers/private.h"
 
 struct unused {
@@ -15,9 +14,7 @@ struct unused {
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec)
 {
     struct buf state = {0};
-    pb_append_varint(&state, GROUP_STATE__GROUP_ID, group_id);
-    pb_append_bytes(&state, GROUP_STATE__NAME, name);
-    pb_append_bytes(&state, GROUP_STATE__SPEC, spec);
+    VIEW_WRITE(&state, group_state, WITH(group_id, group_id), WITH(name, name), WITH(spec, spec));
     if (self->unused == NULL) {
         self->unused = hash64_new();
     }

@@ -4,8 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 void ack_results_add(struct ack_results *self, uint64_t first, uint64_t last, int error)
 {
@@ -41,11 +40,9 @@ void ack_results_encode(const struct ack_results *self, struct buf *out)
 {
     for (uint32_t i = 0; i < self->count; i++) {
         const struct ack_result *result = &self->items[i];
-        size_t one = pb_begin(out, ACK_OK__RESULTS);
-        pb_append_varint(out, ACK_RESULT__FIRST, result->first);
-        pb_append_varint(out, ACK_RESULT__LAST, result->last);
-        pb_append_varint(out, ACK_RESULT__CODE, (uint64_t) -result->error);
-        pb_end(out, one);
+        VIEW_WRITE(out, ack_ok,
+                   WITH_MESSAGE(results, ack_result, WITH(first, result->first),
+                                WITH(last, result->last), WITH(code, (uint32_t) -result->error)));
     }
 }
 

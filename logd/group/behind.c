@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/group/state.h"
 
@@ -59,8 +60,7 @@ void group_behind_append(struct buf *out, uint32_t number, const struct ranges *
     for (uint64_t at = 0; offsets != NULL && ranges_find_from(offsets, at, &key);
          at = key.last + 1) {
         size_t behind = pb_begin(out, number);
-        pb_append_fixed64(out, BEHIND__KEY, key.first);
-        pb_append_varint(out, BEHIND__OFFSET, key.value);
+        VIEW_WRITE(out, behind, WITH(key, key.first), WITH(offset, key.value));
         pb_end(out, behind);
     }
 }

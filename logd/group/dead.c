@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/group/dead_list.h"
 #include "logd/group/state.h"
@@ -170,8 +171,7 @@ static void append_text(struct buf *out, uint32_t number, const char *text)
 void dead_letters_append(struct buf *out, uint32_t number, const struct dead_letters *letters)
 {
     size_t dead = pb_begin(out, number);
-    pb_append_varint(out, DEAD__FIRST, letters->first);
-    pb_append_varint(out, DEAD__LAST, letters->last);
+    VIEW_WRITE(out, dead, WITH(first, letters->first), WITH(last, letters->last));
     append_number(out, DEAD__REASON, letters->reason);
     append_number(out, DEAD__FAILED, letters->failed);
     append_number(out, DEAD__ATTEMPTS, letters->attempts);
@@ -188,8 +188,7 @@ static void append_moved(struct buf *out, uint32_t number, const struct dead_lis
     for (size_t i = 0; i < list->count; i++) {
         const struct dead_letters *letters = &list->items[i];
         size_t buried = pb_begin(out, number);
-        pb_append_varint(out, BURIED__FIRST, letters->first);
-        pb_append_varint(out, BURIED__LAST, letters->last);
+        VIEW_WRITE(out, buried, WITH(first, letters->first), WITH(last, letters->last));
         append_number(out, BURIED__DLQ_FIRST, letters->dlq_first);
         append_number(out, BURIED__REASON, letters->reason);
         append_number(out, BURIED__FAILED, letters->failed);

@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/group/private.h"
 
@@ -259,11 +260,9 @@ void group_note_moved(struct group *self, uint64_t first, uint64_t last, uint64_
     struct buf *news = &self->deaths.news;
     group_start(self);
     size_t buried = pb_begin(news, ENTRY_ACKS__OF_GROUP__BURIED);
-    pb_append_varint(news, BURIED__FIRST, first);
-    pb_append_varint(news, BURIED__LAST, last);
+    VIEW_WRITE(news, buried, WITH(first, first), WITH(last, last));
     if (dlq_first != 0) {
-        pb_append_varint(news, BURIED__DLQ_FIRST, dlq_first);
-        pb_append_varint(news, BURIED__DLQ_LOG_GROUP, dlq_log_group);
+        VIEW_WRITE(news, buried, WITH(dlq_first, dlq_first), WITH(dlq_log_group, dlq_log_group));
     }
     pb_end(news, buried);
 }

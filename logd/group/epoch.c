@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 
 void group_epoch_release(struct group_epoch *self)
 {
@@ -18,8 +19,7 @@ void group_epoch_append(struct buf *out, uint32_t number, uint64_t epoch, struct
         owner.size--; /* do not cut inside a UTF-8 character */
     }
     size_t message = pb_begin(out, number);
-    pb_append_varint(out, EPOCH__EPOCH, epoch);
-    pb_append_bytes(out, EPOCH__OWNER, owner);
+    VIEW_WRITE(out, epoch, WITH(epoch, epoch), WITH(owner, owner));
     pb_end(out, message);
 }
 

@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -85,11 +86,11 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     }
     limits.is_keyed = mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     limits.is_exclusive = mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !limits.is_keyed;
-    limits.has_gaps = limits.is_keyed || pb_find_bytes(spec, GROUP_SPEC__FILTER).size > 0;
-    limits.waiting_max = pb_find_varint(spec, GROUP_SPEC__MAX_WAITING);
+    limits.has_gaps = limits.is_keyed || group_spec_view(spec).filter.size > 0;
+    limits.waiting_max = group_spec_view(spec).max_waiting;
     dlq->max_distance = limits.is_keyed ? 0 : dlq->max_distance;
     dlq->is_on = dlq_stream.size > 0;
-    limits.is_push = pb_find_bytes(spec, GROUP_SPEC__PUSH).size > 0;
+    limits.is_push = group_spec_view(spec).push.size > 0;
     /* pushd limits each request itself. If it hangs, that says nothing about the records. */
     limits.ack_wait_ms = limits.is_push ? 0 : limits.ack_wait_ms;
     limits.jitter_percent = limits.jitter_percent < 100 ? limits.jitter_percent : 100;
@@ -101,5 +102,5 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
 
 struct span group_limits_dlq_stream(struct span spec)
 {
-    return pb_find_bytes(pb_find_bytes(spec, GROUP_SPEC__DLQ), DLQ_SPEC__STREAM);
+    return dlq_spec_view(group_spec_view(spec).dlq).stream;
 }

@@ -7,7 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 void group_state_init(struct group_state *self, uint64_t id)
@@ -40,7 +40,7 @@ void group_state_release(struct group_state *self)
 
 int group_state_configure(struct group_state *self, struct span name, struct span spec)
 {
-    struct span filter = pb_find_bytes(spec, GROUP_SPEC__FILTER);
+    struct span filter = group_spec_view(spec).filter;
     if (!pb_is_text(name) || key_filter_check(filter) != NULL ||
         group_limits_read(spec, &self->limits) < 0) {
         return ERR_BAD_FORMAT;

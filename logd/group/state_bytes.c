@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 /* The fields of an entry, in the order in which they are applied. */
@@ -25,10 +26,8 @@ void group_attempt_append(struct buf *out, uint32_t number, uint64_t first, uint
                           struct group_tries tries)
 {
     size_t attempt = pb_begin(out, number);
-    pb_append_varint(out, ATTEMPT__FIRST, first);
-    pb_append_varint(out, ATTEMPT__LAST, last);
-    pb_append_varint(out, ATTEMPT__ATTEMPT, tries.attempt);
-    pb_append_varint(out, ATTEMPT__FAILED, tries.failed);
+    VIEW_WRITE(out, attempt, WITH(first, first), WITH(last, last), WITH(attempt, tries.attempt),
+               WITH(failed, tries.failed));
     pb_end(out, attempt);
 }
 
@@ -36,19 +35,15 @@ void group_delayed_append(struct buf *out, uint32_t number, uint64_t first, uint
                           uint64_t due_ms)
 {
     size_t delayed = pb_begin(out, number);
-    pb_append_varint(out, DELAYED__FIRST, first);
-    pb_append_varint(out, DELAYED__LAST, last);
-    pb_append_fixed64(out, DELAYED__DUE_MS, due_ms);
+    VIEW_WRITE(out, delayed, WITH(first, first), WITH(last, last), WITH(due_ms, due_ms));
     pb_end(out, delayed);
 }
 
 void group_state_encode(const struct group_state *self, struct buf *out)
 {
     uint64_t floor = group_state_floor(self); /* restore and repair read only this */
-    pb_append_varint(out, GROUP_STATE__GROUP_ID, self->id);
-    pb_append_bytes(out, GROUP_STATE__NAME, span_of(self->name));
-    pb_append_bytes(out, GROUP_STATE__SPEC, buf_span(&self->spec));
-    pb_append_varint(out, GROUP_STATE__FLOOR, floor);
+    VIEW_WRITE(out, group_state, WITH(group_id, self->id), WITH(name, span_of(self->name)),
+               WITH(spec, buf_span(&self->spec)), WITH(floor, floor));
     if (floor < self->floor) {
         range_append(out, GROUP_STATE__ACKED, floor + 1, self->floor);
     }
@@ -69,12 +64,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
         group_epoch_append(out, GROUP_STATE__EPOCH, self->epoch.epoch,
                            buf_span(&self->epoch.owner));
     }
-    if (self->paused != 0) {
-        pb_append_varint(out, GROUP_STATE__PAUSED, self->paused);
-    }
-    if (self->gap_records != 0) {
-        pb_append_varint(out, GROUP_STATE__GAP_RECORDS, self->gap_records);
-    }
+    VIEW_WRITE(out, group_state, .paused = self->paused, .gap_records = self->gap_records);
     group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
     if (self->note.size != 0) {
         pb_append_bytes(out, GROUP_STATE__NOTE, buf_span(&self->note));

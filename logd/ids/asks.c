@@ -3,6 +3,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -20,10 +21,9 @@ struct ids_ask {
 void ids_append_numbers(struct ids *self, struct buf *meta)
 {
     struct ids_entry oldest;
-    pb_append_varint(meta, DEDUP_OK__IDS, ids_count(self));
-    pb_append_varint(meta, DEDUP_OK__HOT, ids_hot_count(self->hot));
-    pb_append_varint(meta, DEDUP_OK__COLD, ids_count(self) - ids_hot_count(self->hot));
-    pb_append_varint(meta, DEDUP_OK__MEMORY_BYTES, ids_memory(self));
+    VIEW_WRITE(meta, dedup_ok, WITH(ids, ids_count(self)), WITH(hot, ids_hot_count(self->hot)),
+               WITH(cold, ids_count(self) - ids_hot_count(self->hot)),
+               WITH(memory_bytes, ids_memory(self)));
     if (ids_oldest(self, &oldest)) {
         pb_append_fixed64(meta, DEDUP_OK__OLDEST_US, oldest.ts_us);
     }

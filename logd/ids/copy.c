@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
@@ -20,10 +21,8 @@ enum { ROW_HEAD_BYTES = 8, COPY_BYTES = 256 << 10 };
 void ids_place_append(const struct ids_place *place, uint32_t field, struct buf *out)
 {
     size_t packed = pb_begin(out, field);
-    pb_append_varint(out, IDS_PLACE__RUN, place->run);
-    pb_append_varint(out, IDS_PLACE__PART, place->part);
-    pb_append_varint(out, IDS_PLACE__FORGOTTEN, place->forgotten);
-    pb_append_varint(out, IDS_PLACE__BELOW, place->below);
+    VIEW_WRITE(out, ids_place, WITH(run, place->run), WITH(part, place->part),
+               WITH(forgotten, place->forgotten), WITH(below, place->below));
     pb_end(out, packed);
 }
 

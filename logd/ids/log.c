@@ -216,7 +216,7 @@ static int ids_recover_chunks(struct ids *self, uint64_t from)
         chunks_find_time(chunks, self->of.id, ids_window_start(self, *self->of.last_ts_us) + 1);
     const struct chunk_place *place;
     int error = 0;
-    struct buf content = {0};
+    LOCAL_BUF(content);
     from = young > from ? young : from;
     while (young != 0 && error == 0 && from < end &&
            (place = chunks_find(chunks, self->of.id, from)) != NULL) {
@@ -246,7 +246,6 @@ static int ids_recover_chunks(struct ids *self, uint64_t from)
         }
         error = error == 0 ? ids_cold_relieve(self->pool) : error;
     }
-    buf_release(&content);
     return error;
 }
 

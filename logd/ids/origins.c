@@ -12,6 +12,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -229,17 +230,14 @@ void origins_write(const struct origins *self, uint32_t number, struct buf *out)
     LIST_FOREACH (&self->by_age, node) {
         const struct producer *producer = producer_of(node);
         size_t packed = pb_begin(out, number);
-        pb_append_fixed64(out, PRODUCER__PRODUCER, producer->id);
-        pb_append_varint(out, PRODUCER__NEWEST, producer->newest);
-        pb_append_fixed64(out, PRODUCER__TS_US, producer->ts_us);
+        VIEW_WRITE(out, producer, WITH(producer, producer->id), WITH(newest, producer->newest),
+                   WITH(ts_us, producer->ts_us));
         for (size_t i = 0; i < producer->count; i++) {
             const struct origins_stored *stored = &producer->stored[producer->first + i];
-            size_t one = pb_begin(out, PRODUCER__STORED);
-            pb_append_varint(out, STORED_PUBLISH__NUMBER, stored->number);
-            pb_append_varint(out, STORED_PUBLISH__BASE_OFFSET, stored->base);
-            pb_append_varint(out, STORED_PUBLISH__COUNT, stored->count);
-            pb_append_fixed64(out, STORED_PUBLISH__TS_US, stored->ts_us);
-            pb_end(out, one);
+            VIEW_WRITE(out, producer,
+                       WITH_MESSAGE(stored, stored_publish, WITH(number, stored->number),
+                                    WITH(base_offset, stored->base), WITH(count, stored->count),
+                                    WITH(ts_us, stored->ts_us)));
         }
         pb_end(out, packed);
     }

@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 void received_release(struct received *self)
@@ -45,10 +46,9 @@ void received_raise(struct received *self, const struct forwarded *forwarded)
 void received_write(const struct received *self, struct buf *out)
 {
     for (size_t i = 0; i < self->count; i++) {
-        size_t item = pb_begin(out, STREAM_STATE__RECEIVED);
-        pb_append_bytes(out, RECEIVED__SENDER, uuid_span(&self->items[i].sender));
-        pb_append_varint(out, RECEIVED__INDEX, self->items[i].index);
-        pb_end(out, item);
+        VIEW_WRITE(out, stream_state,
+                   WITH_MESSAGE(received, received, WITH(sender, uuid_span(&self->items[i].sender)),
+                                WITH(index, self->items[i].index)));
     }
 }
 
@@ -57,8 +57,8 @@ int received_read(struct received *self, struct span state)
     struct span item;
     received_release(self);
     while (pb_next_bytes(&state, STREAM_STATE__RECEIVED, &item)) {
-        struct forwarded forwarded = {.index = pb_find_varint(item, RECEIVED__INDEX)};
-        if (uuid_from_bytes(pb_find_bytes(item, RECEIVED__SENDER), &forwarded.sender) != 0) {
+        struct forwarded forwarded = {.index = received_view(item).index};
+        if (uuid_from_bytes(received_view(item).sender, &forwarded.sender) != 0) {
             return ERR_BAD_FORMAT;
         }
         received_raise(self, &forwarded);

@@ -6,7 +6,9 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum { OUTPUT_OVERHEAD_BYTES = 256 }; /* memory of an output besides its batch */
@@ -209,8 +211,8 @@ int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *en
     if (error != 0 || !pb_next_bytes(&acks, ENTRY_ACKS__OF_GROUP__ACKED, &item)) {
         return ERR_BAD_FORMAT;
     }
-    output.first = pb_find_varint(item, OFFSET_RANGE__FIRST);
-    output.last = pb_find_varint(highest, OFFSET_RANGE__LAST);
+    output.first = offset_range_view(item).first;
+    output.last = offset_range_view(highest).last;
     struct span rest = entry->bytes;
     while (error == 0 && pb_next_bytes(&rest, ENTRY_TXN__OUTPUTS, &item)) {
         error = output_add(self, entry->owner, item, output, revision);
@@ -263,13 +265,12 @@ void outbox_apply_forwarded(struct outbox *self, struct span entry)
     struct span item;
     while (!list_is_empty(&self->targets) && pb_next_bytes(&entry, ENTRY_ACKS__FORWARDED, &item)) {
         struct outbox_stored stored = {
-            .index = pb_find_varint(item, FORWARDED__INDEX),
-            .next_offset = pb_find_varint(item, FORWARDED__NEXT_OFFSET),
-            .uploaded = pb_find_varint(item, FORWARDED__UPLOADED),
-            .is_removed = pb_find_varint(item, FORWARDED__IS_REMOVED) != 0,
+            .index = forwarded_view(item).index,
+            .next_offset = forwarded_view(item).next_offset,
+            .uploaded = forwarded_view(item).uploaded,
+            .is_removed = forwarded_view(item).is_removed,
         };
-        struct outbox_target *target =
-            outbox_find(self, pb_find_varint(item, FORWARDED__LOG_GROUP));
+        struct outbox_target *target = outbox_find(self, forwarded_view(item).log_group);
         if (target != NULL) {
             target_apply(self, target, &stored);
         }
@@ -299,23 +300,21 @@ struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last)
 {
     /* A higher index may be of entries that a damaged log has lost, and now has others for. */
     return (struct outbox_stored){
-        .index = min_u64(pb_find_varint(forward_ok, FORWARD_OK__RECEIVED), last),
-        .next_offset = pb_find_varint(forward_ok, FORWARD_OK__NEXT_OFFSET),
-        .uploaded = pb_find_varint(forward_ok, FORWARD_OK__UPLOADED),
+        .index = min_u64(forward_ok_view(forward_ok).received, last),
+        .next_offset = forward_ok_view(forward_ok).next_offset,
+        .uploaded = forward_ok_view(forward_ok).uploaded,
     };
 }
 
 void outbox_append_stored(const struct outbox_target *target, const struct outbox_stored *stored,
                           struct buf *out)
 {
-    size_t item = pb_begin(out, ENTRY_ACKS__FORWARDED);
-    pb_append_varint(out, FORWARDED__LOG_GROUP, target->log_group);
-    pb_append_bytes(out, FORWARDED__STREAM_ID, uuid_span(&target->id));
-    pb_append_varint(out, FORWARDED__INDEX, stored->index);
-    pb_append_varint(out, FORWARDED__NEXT_OFFSET, stored->next_offset);
-    pb_append_varint(out, FORWARDED__UPLOADED, stored->uploaded);
-    pb_append_varint(out, FORWARDED__IS_REMOVED, stored->is_removed);
-    pb_end(out, item);
+    VIEW_WRITE(out, entry_acks,
+               WITH_MESSAGE(forwarded, forwarded, WITH(log_group, target->log_group),
+                            WITH(stream_id, uuid_span(&target->id)), WITH(index, stored->index),
+                            WITH(next_offset, stored->next_offset),
+                            WITH(uploaded, stored->uploaded),
+                            WITH(is_removed, stored->is_removed)));
 }
 
 /* --- saving --- */
@@ -324,15 +323,11 @@ static void write_output(const struct outbox_target *target, const struct outbox
                          bool has_batch, struct buf *out)
 {
     size_t item = pb_begin(out, STREAM_STATE__OUTBOX);
-    pb_append_varint(out, TXN_OUTPUT__LOG_GROUP, target->log_group);
-    pb_append_bytes(out, TXN_OUTPUT__STREAM_ID, uuid_span(&target->id));
-    pb_append_varint(out, TXN_OUTPUT__COUNT, output->count);
-    pb_append_varint(out, TXN_OUTPUT__INDEX, output->index);
-    pb_append_varint(out, TXN_OUTPUT__REVISION, target->revision);
-    pb_append_varint(out, TXN_OUTPUT__GROUP_ID, output->group_id);
-    pb_append_varint(out, TXN_OUTPUT__FLOOR, output->floor);
-    pb_append_varint(out, TXN_OUTPUT__FIRST, output->first);
-    pb_append_varint(out, TXN_OUTPUT__LAST, output->last);
+    VIEW_WRITE(out, txn_output, WITH(log_group, target->log_group),
+               WITH(stream_id, uuid_span(&target->id)), WITH(count, output->count),
+               WITH(index, output->index), WITH(revision, target->revision),
+               WITH(group_id, output->group_id), WITH(floor, output->floor),
+               WITH(first, output->first), WITH(last, output->last));
     if (has_batch) {
         pb_append_bytes(out, TXN_OUTPUT__BATCH, output->batch.bytes);
     }
@@ -358,14 +353,13 @@ static void write_rewinds(const struct outbox_target *target, const struct outbo
                           struct buf *out)
 {
     for (unsigned i = 0; i < share->rewind_count; i++) {
-        size_t item = pb_begin(out, STREAM_STATE__REWINDS);
-        pb_append_varint(out, REWIND__LOG_GROUP, target->log_group);
-        pb_append_bytes(out, REWIND__STREAM_ID, uuid_span(&target->id));
-        pb_append_varint(out, REWIND__GROUP_ID, share->group_id);
-        pb_append_varint(out, REWIND__FLOOR, share->rewinds[i].floor);
-        pb_append_varint(out, REWIND__NEXT_OFFSET, share->rewinds[i].next_offset);
-        pb_append_varint(out, REWIND__REVISION, target->revision);
-        pb_end(out, item);
+        VIEW_WRITE(out, stream_state,
+                   WITH_MESSAGE(rewinds, rewind, WITH(log_group, target->log_group),
+                                WITH(stream_id, uuid_span(&target->id)),
+                                WITH(group_id, share->group_id),
+                                WITH(floor, share->rewinds[i].floor),
+                                WITH(next_offset, share->rewinds[i].next_offset),
+                                WITH(revision, target->revision)));
     }
 }
 
@@ -391,15 +385,13 @@ void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
 
 static int read_rewind(struct outbox *self, struct span item)
 {
-    struct outbox_target *target =
-        target_get(self, pb_find_varint(item, REWIND__LOG_GROUP),
-                   pb_find_bytes(item, REWIND__STREAM_ID), pb_find_varint(item, REWIND__REVISION));
+    struct outbox_target *target = target_get(
+        self, rewind_view(item).log_group, rewind_view(item).stream_id, rewind_view(item).revision);
     if (target == NULL) {
         return ERR_BAD_FORMAT;
     }
-    rewind_add(share_get(target, pb_find_varint(item, REWIND__GROUP_ID)),
-               (struct outbox_rewind){pb_find_varint(item, REWIND__FLOOR),
-                                      pb_find_varint(item, REWIND__NEXT_OFFSET)});
+    rewind_add(share_get(target, rewind_view(item).group_id),
+               (struct outbox_rewind){rewind_view(item).floor, rewind_view(item).next_offset});
     return 0;
 }
 

@@ -14,6 +14,7 @@
 #include "common/base/minmax.h"
 #include "common/store/bdb.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
@@ -224,8 +225,8 @@ int state_decode_stream(struct stream *stream, struct span value)
 static bool is_removed(const struct logd *logd, uint64_t log_group, struct span value)
 {
     uint32_t removed = removed_upto(logd, log_group);
-    return removed != 0 && pb_find_varint(value, STREAM_STATE__INCARNATION) <= removed &&
-           pb_find_varint(pb_find_bytes(value, STREAM_STATE__CONFIG), ENTRY_CONFIG__DELETED) == 0;
+    return removed != 0 && stream_state_view(value).incarnation <= removed &&
+           !entry_config_view(stream_state_view(value).config).deleted;
 }
 
 static int state_visit_stream(void *ud, struct span key, struct span value)
@@ -235,7 +236,7 @@ static int state_visit_stream(void *ud, struct span key, struct span value)
         self->load_error = ERR_BAD_FORMAT;
     } else if (!is_removed(self->logd, bytes_get_big_u64(key.data), value)) {
         struct stream *stream = streams_get_or_make(self->logd, bytes_get_big_u64(key.data));
-        stream->incarnation = (uint32_t) pb_find_varint(value, STREAM_STATE__INCARNATION);
+        stream->incarnation = stream_state_view(value).incarnation;
         self->load_error = state_decode_stream(stream, value);
     }
     return self->load_error;
@@ -337,12 +338,11 @@ static int state_collect_key(void *ud, struct span key, struct span value)
 /* Delete all groups of a stream. */
 static int state_drop_groups(struct state *self, struct bdb_txn *txn, struct span prefix)
 {
-    struct buf keys = {0};
+    LOCAL_BUF(keys);
     int error = bdb_walk(self->groups, prefix, state_collect_key, &keys);
     for (size_t at = 0; error == 0 && at + STATE_KEY_SIZE <= keys.size; at += STATE_KEY_SIZE) {
         error = bdb_delete(self->groups, txn, span_make(keys.data + at, STATE_KEY_SIZE));
     }
-    buf_release(&keys);
     return error;
 }
 
@@ -351,10 +351,9 @@ void state_encode_stream(const struct stream *stream, struct buf *out)
     if (stream->config.size != 0) {
         pb_append_bytes(out, STREAM_STATE__CONFIG, buf_span(&stream->config));
     }
-    pb_append_varint(out, STREAM_STATE__APPLIED_INDEX, stream->applied_index);
-    pb_append_varint(out, STREAM_STATE__NEXT_OFFSET, stream->next_offset);
-    pb_append_fixed64(out, STREAM_STATE__LAST_TS_US, stream->last_ts_us);
-    pb_append_varint(out, STREAM_STATE__FIRST_OFFSET, stream->first_offset);
+    VIEW_WRITE(out, stream_state, WITH(applied_index, stream->applied_index),
+               WITH(next_offset, stream->next_offset), WITH(last_ts_us, stream->last_ts_us),
+               WITH(first_offset, stream->first_offset));
     if (stream->last_id.size != 0) {
         pb_append_bytes(out, STREAM_STATE__LAST_ID, buf_span(&stream->last_id));
     }
@@ -369,12 +368,10 @@ void state_encode_stream(const struct stream *stream, struct buf *out)
     }
     for (size_t i = 0; i < stream->timeline.count; i++) {
         const struct timeline_mark *mark = &stream->timeline.marks[i];
-        size_t packed = pb_begin(out, STREAM_STATE__CLOCK);
-        pb_append_fixed64(out, CLOCK_MARK__AT_US, mark->at_us);
-        pb_append_fixed64(out, CLOCK_MARK__STEADY_US, mark->steady_us);
-        pb_append_varint(out, CLOCK_MARK__SLOW, mark->is_slow);
-        pb_append_varint(out, CLOCK_MARK__THINNED, mark->is_thinned);
-        pb_end(out, packed);
+        VIEW_WRITE(out, stream_state,
+                   WITH_MESSAGE(clock, clock_mark, WITH(at_us, mark->at_us),
+                                WITH(steady_us, mark->steady_us), WITH(slow, mark->is_slow),
+                                WITH(thinned, mark->is_thinned)));
     }
     if (stream->origins != NULL) {
         origins_write(stream->origins, STREAM_STATE__PRODUCERS, out);
@@ -393,9 +390,8 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
     if (stream->clock.is_known) {
-        pb_append_fixed64(value, STREAM_STATE__AHEAD_US, (uint64_t) stream->clock.ahead_us);
-        pb_append_fixed64(value, STREAM_STATE__WAIT_AHEAD_US,
-                          (uint64_t) stream->clock.wait_ahead_us);
+        VIEW_WRITE(value, stream_state, WITH(ahead_us, (uint64_t) stream->clock.ahead_us),
+                   WITH(wait_ahead_us, (uint64_t) stream->clock.wait_ahead_us));
     }
     if (stream->incarnation != 0) {
         pb_append_varint(value, STREAM_STATE__INCARNATION, stream->incarnation);

@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/groups.h"
@@ -60,16 +61,15 @@ void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
     make(self, stream, stream->outbox.bytes <= STORED_OUTPUTS_BYTES_MAX);
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
-    pb_append_fixed64(&self->content, STATE_CONTENT__SAVED_US, clocks_real_us(self->stream->logd));
-    pb_append_bytes(&self->content, STATE_CONTENT__CLUSTER,
-                    uuid_span(&self->stream->logd->cluster));
-    pb_append_varint(&self->content, STATE_CONTENT__LOG_GROUP, self->stream->log_group);
+    VIEW_WRITE(&self->content, state_content, WITH(saved_us, clocks_real_us(self->stream->logd)),
+               WITH(cluster, uuid_span(&self->stream->logd->cluster)),
+               WITH(log_group, self->stream->log_group));
 }
 
 int snapshot_go_on(struct snapshot *self)
 {
     struct stream *stream = self->stream;
-    struct buf entry = {0};
+    LOCAL_BUF(entry);
     int error = 0;
     while (self->part < self->parts && error == 0) {
         size_t at = (size_t) self->part * SNAPSHOT_PART_BYTES;
@@ -86,7 +86,6 @@ int snapshot_go_on(struct snapshot *self)
             stream->state_proposed = index;
         }
     }
-    buf_release(&entry);
     if (error == 0) {
         (*stream->logd->count.states)++;
     }
@@ -159,7 +158,7 @@ static int content_load_group(struct stream *stream, struct span state)
 {
     int error = groups_load(stream->groups, state);
     if (error == 0) {
-        group_index_put(stream->logd->groups, pb_find_varint(state, GROUP_STATE__GROUP_ID), stream);
+        group_index_put(stream->logd->groups, group_state_view(state).group_id, stream);
     }
     return error;
 }

@@ -8,6 +8,7 @@
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/rewind.h"
 #include "logd/base/kinds.h"
@@ -42,10 +43,9 @@ static void add_config(struct repair_entries *self, const struct stream *stream,
     struct buf *out = add(self, LOG_KIND_CONFIG, 0);
     /* The catalogue's configuration is not wanted if it is older than the stream's. */
     buf_append(out, buf_span(stream->wanted.size != 0 ? &stream->wanted : &stream->config));
-    if (!span_equal(pb_find_bytes(buf_span(out), ENTRY_CONFIG__SENDER_ID),
-                    uuid_span(&repair->sender_id))) {
-        pb_append_bytes(out, ENTRY_CONFIG__SENDER_ID, uuid_span(&repair->sender_id));
-        pb_append_varint(out, ENTRY_CONFIG__REPAIRS, repair->count);
+    if (!span_equal(entry_config_view(buf_span(out)).sender_id, uuid_span(&repair->sender_id))) {
+        VIEW_WRITE(out, entry_config, WITH(sender_id, uuid_span(&repair->sender_id)),
+                   WITH(repairs, repair->count));
     }
 }
 
@@ -57,7 +57,7 @@ static int add_piece(struct repair_entries *self, const struct stream *stream,
                      uint64_t *ts_us)
 {
     struct chunk_object object = piece->object;
-    struct buf head = {0};
+    LOCAL_BUF(head);
     int error = 0;
     if (piece->end > stream->next_offset) {
         *ts_us = object.last_ts_us > *ts_us ? object.last_ts_us : *ts_us;
@@ -74,7 +74,6 @@ static int add_piece(struct repair_entries *self, const struct stream *stream,
                                     .stream = &object.stream,
                                     .head = buf_span(&head)};
     shipped_put_entry(&upload, add(self, LOG_KIND_SHIPPED, head.size != 0 ? *ts_us : 0));
-    buf_release(&head);
     return error;
 }
 
@@ -105,8 +104,7 @@ static int add_records(struct repair_entries *self, const struct stream *stream,
     int error = 0;
     if (stored->first_offset > stream->first_offset) {
         struct buf *out = add(self, LOG_KIND_TRIM, 0);
-        pb_append_varint(out, ENTRY_TRIM__FIRST_OFFSET, stored->first_offset);
-        pb_append_varint(out, ENTRY_TRIM__SKIPS, 1);
+        VIEW_WRITE(out, entry_trim, WITH(first_offset, stored->first_offset), .skips = true);
     }
     struct shipped_upload key = {.from = stream->shipped.end,
                                  .end = stream->shipped.end,
@@ -151,9 +149,9 @@ static void add_outputs(struct repair_entries *self, const struct stream *stream
         }
     }
     while (pb_next_bytes(&state, STREAM_STATE__OUTBOX, &item)) {
-        uint64_t log_group = pb_find_varint(item, TXN_OUTPUT__LOG_GROUP);
-        uint64_t first = pb_find_varint(item, TXN_OUTPUT__FIRST);
-        struct span batch = pb_find_bytes(item, TXN_OUTPUT__BATCH);
+        uint64_t log_group = txn_output_view(item).log_group;
+        uint64_t first = txn_output_view(item).first;
+        struct span batch = txn_output_view(item).batch;
         if (batch.size == 0 || hash64_get(own, output_key(log_group, first, batch)) != NULL) {
             continue;
         }
@@ -162,12 +160,11 @@ static void add_outputs(struct repair_entries *self, const struct stream *stream
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, NO_GROUP);
         range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, first, first);
         pb_end(out, begin);
-        pb_append_varint(out, ENTRY_TXN__REVISION, pb_find_varint(item, TXN_OUTPUT__REVISION));
+        pb_append_varint(out, ENTRY_TXN__REVISION, txn_output_view(item).revision);
         begin = pb_begin(out, ENTRY_TXN__OUTPUTS);
-        pb_append_varint(out, TXN_OUTPUT__LOG_GROUP, log_group);
-        pb_append_bytes(out, TXN_OUTPUT__STREAM_ID, pb_find_bytes(item, TXN_OUTPUT__STREAM_ID));
-        pb_append_varint(out, TXN_OUTPUT__COUNT, pb_find_varint(item, TXN_OUTPUT__COUNT));
-        pb_append_bytes(out, TXN_OUTPUT__BATCH, batch);
+        VIEW_WRITE(out, txn_output, WITH(log_group, log_group),
+                   WITH(stream_id, txn_output_view(item).stream_id),
+                   WITH(count, txn_output_view(item).count), WITH(batch, batch));
         pb_end(out, begin);
     }
     hash64_destroy(&own);
@@ -187,18 +184,17 @@ struct grouping {
  * delivered again. */
 static uint64_t position_of(const struct grouping *self, struct span state)
 {
-    uint64_t floor = pb_find_varint(state, GROUP_STATE__FLOOR);
-    uint64_t group_id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
+    uint64_t floor = group_state_view(state).floor;
+    uint64_t group_id = group_state_view(state).group_id;
     struct pb_field field;
     while (pb_next(&state, &field) == 1) {
         uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
-                             ? pb_find_varint(field.bytes, DEAD__FIRST)
+                             ? dead_view(field.bytes).first
                              : 0;
         floor = first != 0 && first <= floor ? first - 1 : floor;
     }
     /* The head may lack the outputs that waited: their inputs must not count as done. */
-    uint64_t safe =
-        rewind_floor(pb_find_bytes(self->head, STATE_CONTENT__STREAM), group_id, NULL, NULL);
+    uint64_t safe = rewind_floor(state_content_view(self->head).stream, group_id, NULL, NULL);
     floor = floor < safe ? floor : safe;
     return floor < self->last ? floor : self->last;
 }
@@ -220,7 +216,7 @@ static bool next_group(struct span *rest, struct span *ret_state)
 
 static uint64_t epoch_of(struct span state)
 {
-    return pb_find_varint(pb_find_bytes(state, GROUP_STATE__EPOCH), EPOCH__EPOCH);
+    return epoch_view(group_state_view(state).epoch).epoch;
 }
 
 /* Let a group continue. `own` and `stored` are its GroupStates; one may be empty. */
@@ -228,7 +224,7 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
 {
     struct group_limits limits;
     struct span state = own.size != 0 ? own : stored;
-    uint64_t floor = pb_find_varint(own, GROUP_STATE__FLOOR);
+    uint64_t floor = group_state_view(own).floor;
     uint64_t epoch = epoch_of(own) > epoch_of(stored) ? epoch_of(own) : epoch_of(stored);
     struct buf *out = add(self->entries, LOG_KIND_ACKS, 0);
     size_t group = pb_begin(out, ENTRY_ACKS__GROUPS);
@@ -236,14 +232,13 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
     if (self->is_newer && own.size != 0 && position_of(self, stored) > floor) {
         range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, floor + 1, position_of(self, stored));
     }
-    if (epoch != 0 || (group_limits_read(pb_find_bytes(state, GROUP_STATE__SPEC), &limits) == 0 &&
-                       limits.is_exclusive)) {
+    if (epoch != 0 ||
+        (group_limits_read(group_state_view(state).spec, &limits) == 0 && limits.is_exclusive)) {
         group_epoch_append(out, ENTRY_ACKS__OF_GROUP__EPOCH, epoch + GROUP_EPOCH_REPAIR,
                            (struct span){0});
     }
     if (self->is_newer && stored.size != 0) {
-        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED,
-                         pb_find_varint(stored, GROUP_STATE__PAUSED));
+        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED, group_state_view(stored).paused);
     }
     pb_end(out, group);
 }
@@ -256,7 +251,7 @@ static int on_group(void *ud, uint64_t group_id, bool dropped, struct span state
     struct span stored = {0};
     struct span next;
     while (next_group(&rest, &next)) {
-        stored = pb_find_varint(next, GROUP_STATE__GROUP_ID) == group_id ? next : stored;
+        stored = group_state_view(next).group_id == group_id ? next : stored;
     }
     ranges_set(self->own, group_id, group_id, 0);
     add_group(self, group_id, state, stored);
@@ -271,15 +266,13 @@ static void add_groups(struct grouping *self, const struct stream *stream)
     self->own = ranges_new();
     (void) groups_visit(stream->groups, on_group, self); /* on_group never fails */
     while (self->is_newer && next_group(&rest, &state)) {
-        uint64_t id = pb_find_varint(state, GROUP_STATE__GROUP_ID);
+        uint64_t id = group_state_view(state).group_id;
         if (id == 0 || ranges_find(self->own, id, &range)) {
             continue;
         }
         struct buf *out = add(self->entries, LOG_KIND_GROUP, 0);
-        pb_append_varint(out, ENTRY_GROUP__GROUP_ID, id);
-        pb_append_bytes(out, ENTRY_GROUP__NAME, pb_find_bytes(state, GROUP_STATE__NAME));
-        pb_append_varint(out, ENTRY_GROUP__FLOOR, position_of(self, state));
-        pb_append_bytes(out, ENTRY_GROUP__SPEC, pb_find_bytes(state, GROUP_STATE__SPEC));
+        VIEW_WRITE(out, entry_group, WITH(group_id, id), WITH(name, group_state_view(state).name),
+                   WITH(floor, position_of(self, state)), WITH(spec, group_state_view(state).spec));
         add_group(self, id, (struct span){0}, state);
     }
     ranges_destroy(&self->own);
@@ -302,7 +295,7 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
             stored->next_offset > stream->next_offset ? stored->next_offset - 1 : grouping.last;
     }
     if (is_newer) { /* before their inputs count as done */
-        add_outputs(self, stream, pb_find_bytes(grouping.head, STATE_CONTENT__STREAM));
+        add_outputs(self, stream, state_content_view(grouping.head).stream);
     }
     add_groups(&grouping, stream);
     /* The last entry has the present time. Otherwise the stream's clock would continue from that of

@@ -8,8 +8,11 @@
 #include "common/base/minmax.h"
 #include "common/replica/stop.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
+#include "common/wire/repair.view.h"
 #include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -65,11 +68,10 @@ static struct stream *find(const struct logd *logd, uint64_t log_group)
 
 static void answer(struct logd *logd, uint64_t ticket, struct buf *ok)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_bytes(ok, REPAIR_OK__DISK, uuid_span(&logd->disk));
     pb_append_bytes(&meta, CLUSTER_OK__REPAIR, buf_span(ok));
     answer_ok(logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, buf_span(&meta), NULL);
-    buf_release(&meta);
     buf_release(ok);
 }
 
@@ -96,8 +98,8 @@ static void put_voters(struct buf *out, uint32_t field, const struct raft_member
     for (unsigned i = 0; i < members->count; i++) {
         if ((members->member[i].set & role) != 0) {
             size_t voter = pb_begin(out, field);
-            pb_append_varint(out, CATALOG_REPLICA__NODE, members->member[i].id.node);
-            pb_append_varint(out, CATALOG_REPLICA__INCARNATION, members->member[i].id.incarnation);
+            VIEW_WRITE(out, catalog_replica, WITH(node, members->member[i].id.node),
+                       WITH(incarnation, members->member[i].id.incarnation));
             pb_end(out, voter);
         }
     }
@@ -123,12 +125,10 @@ static void put_log(struct buf *out, const struct stream *stream)
     struct replica_end end = replica_end(stream->replica);
     struct raft_members members;
     (void) replica_members(stream->replica, &members); /* the newest ones count in any case */
-    pb_append_varint(out, REPLICA_REPORT__TERM, replica_term(stream->replica));
-    pb_append_varint(out, REPLICA_REPORT__LAST_TERM, end.term);
-    pb_append_varint(out, REPLICA_REPORT__LAST_INDEX,
-                     end.index > stream->applied_index ? end.index : stream->applied_index);
-    pb_append_varint(out, REPLICA_REPORT__BUSY, end.is_busy);
-    pb_append_varint(out, REPLICA_REPORT__ALONE, !replica_is_member(stream->replica));
+    VIEW_WRITE(
+        out, replica_report, WITH(term, replica_term(stream->replica)), WITH(last_term, end.term),
+        WITH(last_index, end.index > stream->applied_index ? end.index : stream->applied_index),
+        WITH(busy, end.is_busy), WITH(alone, !replica_is_member(stream->replica)));
     put_voters(out, REPLICA_REPORT__VOTERS, &members, RAFT_VOTER);
     put_voters(out, REPLICA_REPORT__OLD_VOTERS, &members, RAFT_OLD);
 }
@@ -142,11 +142,10 @@ static int put_group(void *ud, uint64_t group_id, bool dropped, struct span stat
 {
     (void) dropped;
     struct listing *self = ud;
-    size_t group = pb_begin(self->out, REPLICA_REPORT__GROUPS);
-    pb_append_varint(self->out, ENTRY_GROUP__GROUP_ID, group_id);
-    pb_append_bytes(self->out, ENTRY_GROUP__NAME, pb_find_bytes(state, GROUP_STATE__NAME));
-    pb_append_bytes(self->out, ENTRY_GROUP__SPEC, pb_find_bytes(state, GROUP_STATE__SPEC));
-    pb_end(self->out, group);
+    VIEW_WRITE(self->out, replica_report,
+               WITH_MESSAGE(groups, entry_group, WITH(group_id, group_id),
+                            WITH(name, group_state_view(state).name),
+                            WITH(spec, group_state_view(state).spec)));
     return ++self->count == GROUPS_MAX;
 }
 
@@ -191,19 +190,14 @@ static void put_report(struct buf *out, const struct logd *logd, uint64_t log_gr
     uint32_t removed = is_deleted ? REMOVED_ALL : removed_upto(logd, log_group);
     uint32_t stopped = removed_stopped_upto(logd, log_group);
     uint32_t highest = removed > stopped ? removed : stopped;
-    pb_append_varint(out, REPLICA_REPORT__LOG_GROUP, log_group);
-    pb_append_varint(out, REPLICA_REPORT__HIGHEST_INCARNATION,
-                     highest > incarnation ? highest : incarnation);
+    VIEW_WRITE(out, replica_report, WITH(log_group, log_group),
+               WITH(highest_incarnation, highest > incarnation ? highest : incarnation));
     if (stream == NULL) {
         return;
     }
-    pb_append_varint(out, REPLICA_REPORT__STATE, state_of(stream));
-    pb_append_varint(out, REPLICA_REPORT__INCARNATION, incarnation);
-    pb_append_varint(out, REPLICA_REPORT__FIRST_OFFSET, stream->first_offset);
-    pb_append_varint(out, REPLICA_REPORT__NEXT_OFFSET, stored_own_end(stream));
-    if (config_of(stream).size != 0) {
-        pb_append_bytes(out, REPLICA_REPORT__CONFIG, config_of(stream));
-    }
+    VIEW_WRITE(out, replica_report, WITH(state, state_of(stream)), WITH(incarnation, incarnation),
+               WITH(first_offset, stream->first_offset), WITH(next_offset, stored_own_end(stream)),
+               .config = config_of(stream));
     if (stream->replica != NULL) {
         put_log(out, stream);
     }
@@ -313,7 +307,7 @@ static void answer_store(struct logd *logd, const struct question *question)
         return;
     }
     if (stored->error != 0) {
-        struct buf useless = {0};
+        LOCAL_BUF(useless);
         buf_printf(&useless,
                    "the stream's newest state, %s, is damaged, or needs another master key. If it "
                    "can never be read again, delete it: then the state before it is used",
@@ -325,16 +319,14 @@ static void answer_store(struct logd *logd, const struct question *question)
                                  : buf_text(&useless);
         answer_error(logd, question->ticket,
                      &(struct answer_error){.error = ERR_TIER_UNAVAILABLE, .detail = detail});
-        buf_release(&useless);
         return;
     }
-    size_t verdict = pb_begin(&ok, REPAIR_OK__STORE);
-    pb_append_varint(&ok, STORE_VERDICT__KIND,
-                     stored_compare(stored, find(logd, question->log_group)));
-    pb_append_varint(&ok, STORE_VERDICT__FIRST_OFFSET, stored->first_offset);
-    pb_append_varint(&ok, STORE_VERDICT__NEXT_OFFSET, stored->next_offset);
-    pb_append_varint(&ok, STORE_VERDICT__RECENT_END, stored->recent_end);
-    pb_end(&ok, verdict);
+    VIEW_WRITE(&ok, repair_ok,
+               WITH_MESSAGE(store, store_verdict,
+                            WITH(kind, stored_compare(stored, find(logd, question->log_group))),
+                            WITH(first_offset, stored->first_offset),
+                            WITH(next_offset, stored->next_offset),
+                            WITH(recent_end, stored->recent_end)));
     pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
     size_t report = pb_begin(&ok, REPAIR_OK__REPLICAS);
     for (size_t i = 0; i < stored->count; i++) {
@@ -426,7 +418,7 @@ static int run(struct reports *self, const Railgun__Repair *request, uint64_t ti
 void reports_answer(struct reports *self, const struct bus_message *message)
 {
     struct logd *logd = self->logd;
-    Railgun__Repair *request = NULL;
+    LOCAL_MESSAGE(Railgun__Repair, request);
     struct answer_error refusal = {.error = SCAN_UNPACK(message->meta, railgun__repair, &request)};
     if (refusal.error != 0) {
         refusal.error = ERR_BAD_REQUEST;
@@ -440,7 +432,6 @@ void reports_answer(struct reports *self, const struct bus_message *message)
     if (refusal.error != 0) {
         answer_error(logd, message->ticket, &refusal);
     }
-    SCAN_FREE(&request);
     loop_timer_start(logd->loop, &self->timer, LOOK_MS);
 }
 

@@ -10,7 +10,9 @@
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/ship/ship.h"
 #include "logd/ship/store.h"
 #include "logd/stream/body.h"
@@ -60,8 +62,7 @@ static bool next_name(struct stored_stream *self, struct span *rest)
 {
     struct span item;
     while (pb_next_bytes(rest, TIER_LIST_OK__OBJECTS, &item)) {
-        if (str_copy(self->after, sizeof(self->after), pb_find_bytes(item, TIER_OBJECT__NAME)) ==
-            0) {
+        if (str_copy(self->after, sizeof(self->after), tier_object_view(item).name) == 0) {
             return true;
         }
     }
@@ -174,7 +175,7 @@ static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_mess
             add_piece(self, &object, object.last < end ? object.last + 1 : end, false);
         }
     }
-    if (self->offset < end && pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0) {
+    if (self->offset < end && tier_list_ok_view(reply->meta).more) {
         list(self, &mark->stream, on_objects);
         return;
     }
@@ -190,7 +191,7 @@ static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_mess
 
 static struct span head_state(const struct stored_stream *self)
 {
-    return pb_find_bytes(buf_span(&self->state), STATE_CONTENT__STREAM);
+    return state_content_view(buf_span(&self->state)).stream;
 }
 
 static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -206,17 +207,16 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     if (error == 0) {
         /* of two histories, a restore takes the same one */
         (void) recents_take_state(recents, &self->id, masters, reply->body.bytes, &self->state);
-        error =
-            shipped_read(&self->shipped, pb_find_bytes(head_state(self), STREAM_STATE__SHIPPED));
+        error = shipped_read(&self->shipped, stream_state_view(head_state(self)).shipped);
     }
     if (error != 0) {
         self->error = error;
         return;
     }
     /* the key in a recent state may need an older master key */
-    memcpy(self->shipped.key, pb_find_bytes(reply->body.bytes, STREAM_HEAD__WRAPPED).data,
+    memcpy(self->shipped.key, stream_head_view(reply->body.bytes).wrapped.data,
            CHUNK_WRAPPED_BYTES);
-    uint64_t first = pb_find_varint(head_state(self), STREAM_STATE__FIRST_OFFSET);
+    uint64_t first = stream_state_view(head_state(self)).first_offset;
     self->first_offset = first != 0 ? first : 1;
     self->next_offset = self->shipped.end > first ? self->shipped.end : self->first_offset;
     self->offset = self->offset > first ? self->offset : self->first_offset;
@@ -232,7 +232,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     struct span rest = reply->meta;
     while (next_name(self, &rest)) { /* the last one is the newest */
     }
-    if (pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0) {
+    if (tier_list_ok_view(reply->meta).more) {
         list(self, &self->id, on_heads);
     } else if (self->after[strlen(self->after) - 1] == '/') {
         self->error = 0; /* only the folder: there is no head */
@@ -381,7 +381,7 @@ static uint64_t newest_us(const struct stored_stream *self)
 
 Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream)
 {
-    struct span config = pb_find_bytes(head_state(self), STREAM_STATE__CONFIG);
+    struct span config = stream_state_view(head_state(self)).config;
     if (self->state.size == 0) {
         return RAILGUN__STORE_VERDICT__KIND__NOTHING;
     }
@@ -392,8 +392,8 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
                          !uuid_equal(&stream->shipped.key_id, &self->shipped.key_id);
     /* The head is from before an earlier repair, and the stream has got records since. That repair
      * has given up the head's further records. */
-    bool is_outdated = pb_find_varint(config, ENTRY_CONFIG__REPAIRS) < stream->repairs &&
-                       stream->last_ts_us > newest_us(self);
+    bool is_outdated =
+        entry_config_view(config).repairs < stream->repairs && stream->last_ts_us > newest_us(self);
     if (is_outdated || (has_other_key && self->shipped.count == 0)) {
         return RAILGUN__STORE_VERDICT__KIND__NOTHING;
     }

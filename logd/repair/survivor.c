@@ -7,8 +7,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/replica/stop.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/log.view.h"
 #include "logd/cluster/removed.h"
 #include "logd/repair/entries.h"
 #include "logd/stream/body.h"
@@ -70,10 +70,9 @@ static int read_store(struct survivor *self)
     if (verdict == RAILGUN__STORE_VERDICT__KIND__DIFFERENT) {
         return ERR_DIFFERS; /* the store has changed since this replica was chosen */
     }
-    struct span state = pb_find_bytes(buf_span(&self->stored->state), STATE_CONTENT__STREAM);
+    struct span state = state_content_view(buf_span(&self->stored->state)).stream;
     self->is_behind = verdict == RAILGUN__STORE_VERDICT__KIND__AHEAD;
-    self->has_newer_head =
-        self->is_behind || pb_find_varint(state, STREAM_STATE__APPLIED_INDEX) > end.index;
+    self->has_newer_head = self->is_behind || stream_state_view(state).applied_index > end.index;
     if (verdict == RAILGUN__STORE_VERDICT__KIND__NOTHING) {
         self->has_newer_head = false;
         stored_drop(&self->stored);
@@ -262,7 +261,7 @@ static bool is_done(const struct stream *stream, const struct placed *placed)
 void survivors_take(struct survivors *self, struct stream *stream, struct span told, uint32_t node)
 {
     struct placed placed;
-    if (pb_find_bytes(told, CATALOG_STREAM__REPAIR).size == 0) {
+    if (catalog_stream_view(told).repair.size == 0) {
         return;
     }
     placed_read(told, node, &self->logd->disk, &placed);
@@ -286,7 +285,7 @@ void survivors_take(struct survivors *self, struct stream *stream, struct span t
     survivor->placed = placed;
     survivor->disk = self->logd->disk;
     /* the caller has checked the ID */
-    (void) uuid_from_bytes(pb_find_bytes(told, CATALOG_STREAM__STREAM_ID), &survivor->id);
+    (void) uuid_from_bytes(catalog_stream_view(told).stream_id, &survivor->id);
     list_init(&survivor->link);
     list_push_back(&self->all, &survivor->link);
     stream->is_stopped = true;

@@ -9,8 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ship/proof.h"
 #include "logd/ship/resend.h"
@@ -201,15 +200,13 @@ static void want_head(struct auditor *self)
 
 static bool is_own_head(const struct auditor *self, struct span object)
 {
-    struct buf state = {0};
+    LOCAL_BUF(state);
     struct shipped shipped = {0};
     int error = stream_head_read(store_master_keys(self->store), object, &state);
-    struct span saved = pb_find_bytes(buf_span(&state), STATE_CONTENT__STREAM);
-    error =
-        error == 0 ? shipped_read(&shipped, pb_find_bytes(saved, STREAM_STATE__SHIPPED)) : error;
+    struct span saved = state_content_view(buf_span(&state)).stream;
+    error = error == 0 ? shipped_read(&shipped, stream_state_view(saved).shipped) : error;
     bool is_own = error == 0 && uuid_equal(&shipped.key_id, &self->stream->shipped.key_id);
     shipped_release(&shipped);
-    buf_release(&state);
     return is_own;
 }
 

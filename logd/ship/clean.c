@@ -13,7 +13,9 @@
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
 #include "logd/base/clocks.h"
@@ -184,8 +186,8 @@ static bool next_name(struct cleaner *self, struct span *rest)
     struct pb_field field;
     while (pb_next(rest, &field) == 1) {
         if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            return str_copy(self->after, sizeof(self->after),
-                            pb_find_bytes(field.bytes, TIER_OBJECT__NAME)) == 0;
+            return str_copy(self->after, sizeof(self->after), tier_object_view(field.bytes).name) ==
+                   0;
         }
         if (field.number == TIER_LIST_OK__MORE && field.type == PB_VARINT) {
             self->has_more = field.value != 0;
@@ -355,16 +357,16 @@ static void look_for_successor(struct cleaner *self, const struct stream *stream
 static void on_successor(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct cleaner *self = ud;
-    struct buf state = {0};
+    LOCAL_BUF(state);
     struct shipped shipped = {0};
     const struct stream *stream = current(self);
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     if (error == 0 && stream != NULL) {
         error = stream_head_read(store_master_keys(self->store), reply->body.bytes, &state);
     }
-    struct span saved = pb_find_bytes(buf_span(&state), STATE_CONTENT__STREAM);
+    struct span saved = state_content_view(buf_span(&state)).stream;
     if (error == 0) {
-        error = shipped_read(&shipped, pb_find_bytes(saved, STREAM_STATE__SHIPPED));
+        error = shipped_read(&shipped, stream_state_view(saved).shipped);
     }
     if (error != 0 || stream == NULL || shares(&shipped, stream)) {
         self->step = IDLE;
@@ -372,7 +374,6 @@ static void on_successor(void *ud, enum bus_outcome outcome, const struct bus_me
         look_for_successor(self, stream);
     }
     shipped_release(&shipped);
-    buf_release(&state);
 }
 
 /* The newest head that is old enough. Records that had been removed when it was written may be
@@ -380,7 +381,7 @@ static void on_successor(void *ud, enum bus_outcome outcome, const struct bus_me
 static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct cleaner *self = ud;
-    struct buf state = {0};
+    LOCAL_BUF(state);
     const struct stream *stream = current(self);
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     if (error == 0 && stream != NULL) {
@@ -388,17 +389,15 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     }
     if (error != 0 || stream == NULL) {
         self->step = IDLE;
-        buf_release(&state);
         return;
     }
-    struct span saved = pb_find_bytes(buf_span(&state), STATE_CONTENT__STREAM);
-    uint64_t first = pb_find_varint(saved, STREAM_STATE__FIRST_OFFSET);
+    struct span saved = state_content_view(buf_span(&state)).stream;
+    uint64_t first = stream_state_view(saved).first_offset;
     /* If the data directory was replaced by an older copy, the head may be newer than the
      * stream. */
     first = first < stream->first_offset ? first : stream->first_offset;
     self->first = first;
     chunk_object_before(&self->id, first, self->records);
-    buf_release(&state);
     begin_deleting(self, DELETING_HEADS);
 }
 

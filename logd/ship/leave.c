@@ -8,9 +8,11 @@
 #include "common/base/minmax.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
+#include "common/wire/repair.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/dead_move.h"
@@ -142,19 +144,18 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct leaver *self = ud;
     const struct stream *stream = self->stream;
     struct span ok = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct span report = pb_find_bytes(pb_find_bytes(ok, CLUSTER_OK__REPAIR), REPAIR_OK__REPLICAS);
-    uint64_t state = pb_find_varint(report, REPLICA_REPORT__STATE);
-    uint64_t local_from = pb_find_varint(report, REPLICA_REPORT__LOCAL_FROM);
+    struct span report = pb_find_bytes(cluster_ok_view(ok).repair, REPAIR_OK__REPLICAS);
+    uint64_t state = replica_report_view(report).state;
+    uint64_t local_from = replica_report_view(report).local_from;
     /* A leader has all records that count. After a repair, they may be fewer than here. */
     if (state != RAILGUN__REPLICA_REPORT__STATE__LEADS &&
         (state != RAILGUN__REPLICA_REPORT__STATE__VOTES ||
-         pb_find_varint(report, REPLICA_REPORT__NEXT_OFFSET) < stream->shipped.end)) {
+         replica_report_view(report).next_offset < stream->shipped.end)) {
         ask_next(self);
         return;
     }
     /* The stream may have removed records since this replica has left it. */
-    self->offset =
-        max_u64(stream->first_offset, pb_find_varint(report, REPLICA_REPORT__FIRST_OFFSET));
+    self->offset = max_u64(stream->first_offset, replica_report_view(report).first_offset);
     self->end = min_u64(stream->shipped.end, local_from != 0 ? local_from : UINT64_MAX);
     prove_next(self);
 }
@@ -165,10 +166,10 @@ static void ask_next(struct leaver *self)
     struct logd *logd = self->logd;
     const struct elsewhere *away =
         elsewhere_find_any(deadletter_elsewheres(logd->deadletter), self->stream->log_group);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     bool is_sent = false;
-    pb_append_varint(&meta, REPAIR__STEP, RAILGUN__REPAIR__STEP__REPORT);
-    pb_append_varint(&meta, REPAIR__LOG_GROUP, self->stream->log_group);
+    VIEW_WRITE(&meta, repair, WITH(step, RAILGUN__REPAIR__STEP__REPORT),
+               WITH(log_group, self->stream->log_group));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, .meta = buf_span(&meta)};
     while (!is_sent && away != NULL && self->asked < away->node_count) {
         uint32_t node = away->nodes[self->asked++];
@@ -176,7 +177,6 @@ static void ask_next(struct leaver *self)
                   bus_request(neighbours_link(logd->neighbours, node), &out, TIMEOUT_MS, on_report,
                               self, NULL) == 0;
     }
-    buf_release(&meta);
     self->stream = is_sent ? self->stream : NULL;
 }
 

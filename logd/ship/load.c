@@ -12,8 +12,10 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/records/cold.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
@@ -182,7 +184,7 @@ static void fail_answer(struct load *self, enum bus_outcome outcome,
 {
     char reason[600] = "";
     if (outcome == BUS_OK) {
-        (void) str_escape(pb_find_bytes(reply->meta, ERROR__DETAIL), reason, sizeof(reason));
+        (void) str_escape(error_view(reply->meta).detail, reason, sizeof(reason));
     }
     (void) fail(self, PAUSE_MS, reason);
 }
@@ -199,7 +201,7 @@ static int take_records(const struct load *self, struct span bytes)
     struct chunk_block block = self->block;
     int error = 0;
     for (uint32_t i = 0; error == 0 && i < self->blocks; i++) {
-        struct buf content = {0};
+        LOCAL_BUF(content);
         struct chunk_records records;
         size_t at = block.position - self->block.position;
         error = bytes.size < at + block.bytes
@@ -209,7 +211,6 @@ static int take_records(const struct load *self, struct span bytes)
         if (error == 0) {
             error = cold_put(self->loader->logd->cold, self->log_group, &block, &records, &content);
         }
-        buf_release(&content);
         (void) chunk_block_next(chunk, &block);
     }
     return error;
@@ -408,14 +409,14 @@ static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message
     }
     struct span rest = reply->meta;
     struct pb_field field;
-    bool is_cut = pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0;
+    bool is_cut = tier_list_ok_view(reply->meta).more;
     bool may_follow = false;
     struct page *page = &self->loader->pages[self->loader->lists++ % PAGES_MAX];
     page->count = 0;
     while (pb_next(&rest, &field) == 1 && self->count < LIST_MAX) {
         struct chunk_object *object = &self->names[self->count];
         if (field.number != TIER_LIST_OK__OBJECTS || field.type != PB_BYTES ||
-            chunk_object_parse(pb_find_bytes(field.bytes, TIER_OBJECT__NAME), object) != 0) {
+            chunk_object_parse(tier_object_view(field.bytes).name, object) != 0) {
             continue;
         }
         chunk_object_name(object, self->after);

@@ -34,11 +34,10 @@ struct pendings {
 
 static uint64_t read_file(const struct logd *logd)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     int error = fs_read_file(logd->dir_fd, FILE_NAME, sizeof(uint64_t), &content);
     uint64_t since_us =
         error == 0 && content.size == sizeof(uint64_t) ? bytes_get_u64(content.data) : 0;
-    buf_release(&content);
     return since_us;
 }
 

@@ -13,6 +13,7 @@
 #include "common/chunk/object.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/ship/keys.h"
 #include "logd/stream/body.h"
 
@@ -243,12 +244,12 @@ static void on_page(void *ud, enum bus_outcome outcome, const struct bus_message
     }
     self->count = 0;
     self->next = 0;
-    self->has_more = pb_find_varint(reply->meta, TIER_LIST_OK__MORE) != 0;
+    self->has_more = tier_list_ok_view(reply->meta).more;
     for (struct span rest = reply->meta; self->count < LIST_MAX && pb_next(&rest, &field) == 1;) {
         if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            struct span name = pb_find_bytes(field.bytes, TIER_OBJECT__NAME);
+            struct span name = tier_object_view(field.bytes).name;
             struct listed *listed = &self->page[self->count];
-            listed->bytes = pb_find_varint(field.bytes, TIER_OBJECT__SIZE);
+            listed->bytes = tier_object_view(field.bytes).size;
             self->count += str_copy(self->after, sizeof(self->after), name) == 0 &&
                            chunk_object_parse(name, &listed->object) == 0;
         }

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 
 enum { LIST_MAX = 1000 };
 
@@ -31,14 +32,14 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
     for (struct span rest = reply->meta; pb_next(&rest, &field) == 1;) {
         if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            struct span name = pb_find_bytes(field.bytes, TIER_OBJECT__NAME);
+            struct span name = tier_object_view(field.bytes).name;
             buf_reset(&self->after);
             buf_append(&self->after, name);
-            self->visit(self->ud, name, pb_find_varint(field.bytes, TIER_OBJECT__SIZE));
+            self->visit(self->ud, name, tier_object_view(field.bytes).size);
             count++;
         }
     }
-    if (pb_find_varint(reply->meta, TIER_LIST_OK__MORE) == 0) {
+    if (!tier_list_ok_view(reply->meta).more) {
         self->done(self->ud, 0);
     } else if (count == 0) {
         self->done(self->ud, ERR_INCOMPLETE);

@@ -4,8 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/ship/audit.h"
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
@@ -136,8 +135,8 @@ uint64_t shipper_round_ms(const struct shipper *self)
 
 void shipper_take_request(struct shipper *self, struct stream *stream, struct span request)
 {
-    bool ships = pb_find_varint(request, LOG_STREAM_INFO__SHIP) != 0;
-    uint64_t check = pb_find_varint(request, LOG_STREAM_INFO__CHECK);
+    bool ships = log_stream_info_view(request).ship;
+    uint64_t check = log_stream_info_view(request).check;
     if (ships) {
         shipper_ship(self, stream);
     }

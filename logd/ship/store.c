@@ -11,6 +11,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/base/core.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/body.h"
@@ -132,8 +133,7 @@ static bool is_done(const struct store *self)
 
 void store_take_state(struct store *self, struct span meta)
 {
-    self->works = pb_find_varint(meta, TIER_STATE__IS_SET) != 0 &&
-                  pb_find_varint(meta, TIER_STATE__WORKS) != 0;
+    self->works = tier_state_view(meta).is_set && tier_state_view(meta).works;
 }
 
 /* --- the settings --- */
@@ -180,9 +180,9 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
         }
         return;
     }
-    struct span key = pb_find_bytes(reply->meta, STORE_SETTINGS__MASTER_KEY);
-    struct span older = pb_find_bytes(reply->meta, STORE_SETTINGS__OLD_KEYS);
-    struct span store = pb_find_bytes(reply->meta, STORE_SETTINGS__STORE);
+    struct span key = store_settings_view(reply->meta).master_key;
+    struct span older = store_settings_view(reply->meta).old_keys;
+    struct span store = store_settings_view(reply->meta).store;
     if (key.size == CHUNK_KEY_BYTES && older.size % CHUNK_KEY_BYTES == 0) {
         take_keys(self, key, older);
         /* cannot fail: the message was read before */
@@ -195,9 +195,9 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     if (older.size != 0) { /* tell raftd when this node needs the older keys no more */
         loop_timer_start(logd->loop, &self->again, AGAIN_MS);
     }
-    self->may_change = logd->options.store_keys.size != 0 ||
-                       pb_find_varint(reply->meta, STORE_SETTINGS__MAY_CHANGE) != 0;
-    self->max_lag_ms = pb_find_varint(reply->meta, STORE_SETTINGS__MAX_LAG_MS);
+    self->may_change =
+        logd->options.store_keys.size != 0 || store_settings_view(reply->meta).may_change;
+    self->max_lag_ms = store_settings_view(reply->meta).max_lag_ms;
     self->address_hash = hash_bytes(store, 0);
     /* Only chunks can be uploaded. */
     logd->options.seals = logd->options.seals || store.data != NULL;
@@ -205,7 +205,7 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
 
 void store_ask_settings(struct store *self)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (self->masters.size != 0 && is_done(self)) {
         pb_append_fixed64(&meta, STORE_SETTINGS__DONE_US, self->changed_us);
     }
@@ -219,7 +219,6 @@ void store_ask_settings(struct store *self)
         bus_request(link, &out, SETTINGS_MS, on_settings, self, &self->request) != 0) {
         loop_timer_start(self->logd->loop, &self->again, AGAIN_MS);
     }
-    buf_release(&meta);
 }
 
 void store_on_up(struct store *self, const struct bus_link *link)
@@ -255,45 +254,34 @@ static int ask(struct store *self, uint16_t type, const struct buf *meta, const 
 int store_put(struct store *self, const char *name, const struct slice *content, bus_done_fn *done,
               void *ud)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(name));
-    int error = ask(self, RAILGUN__BUS_TYPE__BUS_TIER_PUT, &meta, content, done, ud);
-    buf_release(&meta);
-    return error;
+    return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_PUT, &meta, content, done, ud);
 }
 
 int store_get(struct store *self, const char *name, uint64_t position, uint64_t size,
               bus_done_fn *done, void *ud)
 {
-    struct buf meta = {0};
-    pb_append_bytes(&meta, TIER_GET__NAME, span_of(name));
-    pb_append_varint(&meta, TIER_GET__POSITION, position);
-    pb_append_varint(&meta, TIER_GET__SIZE, size);
-    int error = ask(self, RAILGUN__BUS_TYPE__BUS_TIER_GET, &meta, NULL, done, ud);
-    buf_release(&meta);
-    return error;
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, tier_get, WITH(name, span_of(name)), WITH(position, position),
+               WITH(size, size));
+    return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_GET, &meta, NULL, done, ud);
 }
 
 int store_list(struct store *self, const char *folder, const char *after, uint32_t limit,
                bus_done_fn *done, void *ud)
 {
-    struct buf meta = {0};
-    pb_append_bytes(&meta, TIER_LIST__PREFIX, span_of(folder));
-    pb_append_bytes(&meta, TIER_LIST__AFTER, span_of(after));
-    pb_append_varint(&meta, TIER_LIST__LIMIT, limit);
-    pb_append_varint(&meta, TIER_LIST__CLEAN, store_is_usable(self));
-    int error = ask(self, RAILGUN__BUS_TYPE__BUS_TIER_LIST, &meta, NULL, done, ud);
-    buf_release(&meta);
-    return error;
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, tier_list, WITH(prefix, span_of(folder)), WITH(after, span_of(after)),
+               WITH(limit, limit), WITH(clean, store_is_usable(self)));
+    return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_LIST, &meta, NULL, done, ud);
 }
 
 int store_remove(struct store *self, const char *name, bus_done_fn *done, void *ud)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(name));
-    int error = ask(self, RAILGUN__BUS_TYPE__BUS_TIER_DELETE, &meta, NULL, done, ud);
-    buf_release(&meta);
-    return error;
+    return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_DELETE, &meta, NULL, done, ud);
 }
 
 static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

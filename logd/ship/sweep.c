@@ -187,12 +187,11 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
 {
     struct sweeper *self = ud;
     struct head *head = head_of_part(self);
-    struct buf state = {0};
+    LOCAL_BUF(state);
     head->is_read =
         request_error(outcome, reply) == 0 &&
         stream_head_read(store_master_keys(self->store), reply->body.bytes, &state) == 0 &&
         recent_state_read(buf_span(&state), &head->state) == 0;
-    buf_release(&state);
     keep_if_needed(self);
     sort_parts(self);
 }

@@ -109,10 +109,9 @@ static uint64_t mark_of(const struct uploader *self, const struct stream *stream
 static int propose(struct uploader *self, struct stream *stream,
                    const struct shipped_upload *upload)
 {
-    struct buf entry = {0};
+    LOCAL_BUF(entry);
     shipped_put_entry(upload, &entry);
     int error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
-    buf_release(&entry);
     if (error == 0) {
         loop_wake(self->logd->loop); /* the replicas have had their part of this turn */
     }
@@ -230,7 +229,7 @@ static void on_uploaded(void *ud, enum bus_outcome outcome, const struct bus_mes
 static void put_head(struct uploader *self, struct stream *stream, const uint8_t *wrapped)
 {
     struct snapshot snapshot = {0};
-    struct buf object = {0};
+    LOCAL_BUF(object);
     struct shipped shipped = stream->shipped;
     memcpy(stream->shipped.key, wrapped, CHUNK_WRAPPED_BYTES);
     snapshot_make_for_store(&snapshot, stream);
@@ -242,7 +241,6 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
                                   buf_span(&snapshot.content), &object);
     snapshot_drop(&snapshot);
     self->content.owner = error == 0 ? payload_copy(buf_span(&object)) : NULL;
-    buf_release(&object);
     if (self->content.owner != NULL) {
         self->stage = PUTTING_HEAD;
         self->content.bytes = payload_span(self->content.owner);

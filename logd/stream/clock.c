@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/store/steady.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/clocks.h"
 #include "logd/base/kinds.h"
@@ -72,8 +73,7 @@ static int stream_propose_clock(struct stream *self, const struct timeline_mark 
 {
     struct stream_clock *clock = &self->clock;
     struct buf packed = {0};
-    pb_append_fixed64(&packed, ENTRY_CLOCK__STEADY_US, mark->steady_us);
-    pb_append_varint(&packed, ENTRY_CLOCK__SLOW, mark->is_slow);
+    VIEW_WRITE(&packed, entry_clock, WITH(steady_us, mark->steady_us), WITH(slow, mark->is_slow));
     if (self->term != 0) {
         pb_append_fixed64(&packed, ENTRY_CLOCK__OFF_US, (uint64_t) off_us(self));
     }

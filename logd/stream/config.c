@@ -5,7 +5,9 @@
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/ids/cold.h"
 #include "logd/records/cold.h"
@@ -43,7 +45,7 @@ static int config_read_spec(struct span spec, struct config_fields *fields)
                 PB_TO(STREAM_SPEC__FENCE, &fields->fence),
                 PB_TO(STREAM_SPEC__RESTORING, &fields->restoring));
     retention->interest =
-        pb_find_varint(spec, STREAM_SPEC__RETENTION) == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
+        stream_spec_view(spec).retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
     return error == 0 && dedup.data != NULL ? ids_spec_read(dedup, &fields->ids) : error;
 }
 
@@ -246,13 +248,13 @@ void stream_follow_config(struct stream *self)
 struct span stream_path(const struct stream *self)
 {
     const struct buf *config = self->config.size != 0 ? &self->config : &self->wanted;
-    return pb_find_bytes(buf_span(config), ENTRY_CONFIG__NAME);
+    return entry_config_view(buf_span(config)).name;
 }
 
 uint64_t stream_epochs_above(const struct stream *self)
 {
-    struct span spec = pb_find_bytes(buf_span(&self->config), ENTRY_CONFIG__SPEC);
-    return pb_find_varint(spec, STREAM_SPEC__EPOCHS_ABOVE);
+    struct span spec = entry_config_view(buf_span(&self->config)).spec;
+    return stream_spec_view(spec).epochs_above;
 }
 
 struct span stream_name(const struct stream *self)

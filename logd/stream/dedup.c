@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -56,8 +57,7 @@ static int dedup_put_id(const struct stream *stream, struct span id, struct buf 
     bool is_stored = known == 1 && entry.offset < stream->next_offset;
     pb_append_varint(meta, DEDUP_OK__FOUND, is_stored);
     if (is_stored) {
-        pb_append_varint(meta, DEDUP_OK__OFFSET, entry.offset);
-        pb_append_fixed64(meta, DEDUP_OK__TS_US, entry.ts_us);
+        VIEW_WRITE(meta, dedup_ok, WITH(offset, entry.offset), WITH(ts_us, entry.ts_us));
     }
     return 0;
 }
@@ -92,7 +92,7 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
     if (!ids_can_wait(ids)) {
         return ERR_OVERLOADED;
     }
-    struct buf entry = {0};
+    LOCAL_BUF(entry);
     uint64_t index;
     if (dedup->has_id) {
         pb_append_bytes(&entry, ENTRY_IDS__FORGET, dedup->id);
@@ -101,7 +101,6 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
     }
     pb_append_varint(&entry, ENTRY_IDS__BELOW, stream->next_proposed);
     int error = stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
-    buf_release(&entry);
     if (error != 0) {
         return error == ERR_AGAIN ? ERR_OVERLOADED : error;
     }

@@ -5,8 +5,7 @@
 #include "common/base/bytes.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
@@ -51,9 +50,8 @@ void ends_watch(struct logd *logd, struct bus_link *link, const struct bus_messa
         list_push_back(&logd->end_watchers, &self->node);
     }
     (void) hash64_put(self->watched, message->subject, self); /* only the key matters */
-    if (stream == NULL ||
-        stream->first_offset != pb_find_varint(message->meta, READ_OK__FIRST_OFFSET) ||
-        stream->next_offset != pb_find_varint(message->meta, READ_OK__END_OFFSET)) {
+    if (stream == NULL || stream->first_offset != read_ok_view(message->meta).first_offset ||
+        stream->next_offset != read_ok_view(message->meta).end_offset) {
         watcher_note(self, message->subject);
     }
 }

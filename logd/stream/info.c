@@ -6,7 +6,9 @@
 #include "common/base/name.h"
 #include "common/bus/mesh.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/range.h"
@@ -39,8 +41,8 @@ static void info_put_shipping(struct buf *meta, const struct stream *stream)
     pb_append_varint(meta, STREAM_INFO__SHIPPING,
                      (ship->wants_head && !stream->is_restoring) || ship->is_checking);
     if (ship->is_checking || ship->check_failed) {
-        pb_append_varint(meta, STREAM_INFO__CHECKING, ship->is_checking);
-        pb_append_varint(meta, STREAM_INFO__CHECK_FAILED, ship->check_failed);
+        VIEW_WRITE(meta, stream_info, WITH(checking, ship->is_checking),
+                   WITH(check_failed, ship->check_failed));
     }
     for (unsigned i = 0; ship->missing != NULL && i < INFO_MISSING_MAX &&
                          ranges_find_from(ship->missing, from, &range);
@@ -60,8 +62,7 @@ static void info_put_behind(struct buf *meta, const struct stream *stream)
          stream->replica != NULL && replica_behind(stream->replica, i, &id, &entries, &is_down);
          i++) {
         size_t item = pb_begin(meta, STREAM_INFO__BEHIND);
-        pb_append_varint(meta, REPLICA_BEHIND__NODE, id.node);
-        pb_append_varint(meta, REPLICA_BEHIND__ENTRIES, entries);
+        VIEW_WRITE(meta, replica_behind, WITH(node, id.node), WITH(entries, entries));
         /* a node that others reach is not down, but behind a cut link */
         const struct bus *bus = stream->logd->bus;
         struct bus_way way = bus != NULL ? bus_mesh_way(bus, id.node) : (struct bus_way){0};
@@ -94,46 +95,40 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, STREAM_INFO__FIRST_OFFSET, stream->first_offset);
-    pb_append_varint(meta, STREAM_INFO__NEXT_OFFSET, stream->next_offset);
-    pb_append_varint(meta, STREAM_INFO__RECORDS, info_records(stream));
-    if (stream->shipped.end != 0) {
-        pb_append_varint(meta, STREAM_INFO__SHIPPED, stream->shipped.end);
-    }
+    VIEW_WRITE(meta, stream_info, WITH(first_offset, stream->first_offset),
+               WITH(next_offset, stream->next_offset), WITH(records, info_records(stream)),
+               .shipped = stream->shipped.end);
     info_put_shipping(meta, stream);
-    pb_append_varint(meta, STREAM_INFO__BYTES, trim_live_bytes(stream));
-    pb_append_fixed64(meta, STREAM_INFO__LAST_TS_US, stream->last_ts_us);
-    pb_append_varint(meta, STREAM_INFO__GROUPS,
-                     stream->logd->listeners->groups_count(stream->groups));
-    pb_append_varint(meta, STREAM_INFO__LOG_GROUP, stream->log_group);
+    VIEW_WRITE(meta, stream_info, WITH(bytes, trim_live_bytes(stream)),
+               WITH(last_ts_us, stream->last_ts_us),
+               WITH(groups, (uint32_t) stream->logd->listeners->groups_count(stream->groups)),
+               WITH(log_group, stream->log_group));
     info_put_corrupt(meta, stream);
     if (retention_unmatched(stream) != 0) {
         pb_append_varint(meta, STREAM_INFO__UNMATCHED_OFFSET, retention_unmatched(stream));
     }
-    pb_append_varint(meta, STREAM_INFO__TERM,
-                     stream->replica != NULL ? replica_term(stream->replica) : 0);
-    pb_append_varint(meta, STREAM_INFO__COMMIT_INDEX,
-                     stream->replica != NULL ? replica_commit_index(stream->replica) : 0);
+    VIEW_WRITE(
+        meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
+        WITH(commit_index, stream->replica != NULL ? replica_commit_index(stream->replica) : 0));
     info_put_behind(meta, stream);
     info_put_restored_from(meta, stream);
     logd->listeners->outputs_append_info(stream, meta);
     if (stream->ids != NULL) {
         ids_expire(stream->ids, stream_now_us(stream));
-        pb_append_varint(meta, STREAM_INFO__DEDUP_IDS, ids_count(stream->ids));
-        pb_append_varint(meta, STREAM_INFO__DEDUP_BYTES, ids_memory(stream->ids));
+        VIEW_WRITE(meta, stream_info, WITH(dedup_ids, ids_count(stream->ids)),
+                   WITH(dedup_bytes, ids_memory(stream->ids)));
     }
-    pb_append_fixed64(meta, STREAM_INFO__FIRST_TS_US, stream_first_ts_us(stream));
-    pb_append_varint(meta, STREAM_INFO__PINNED_BYTES, pinned_bytes);
+    VIEW_WRITE(meta, stream_info, WITH(first_ts_us, stream_first_ts_us(stream)),
+               WITH(pinned_bytes, pinned_bytes));
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
 }
 
 /* `question` is a LogCount. */
 static void info_put_count(struct buf *item, struct logd *logd, struct span question)
 {
-    const struct stream *stream =
-        streams_find(logd, pb_find_varint(question, LOG_COUNT__LOG_GROUP));
-    uint64_t group_id = pb_find_varint(question, LOG_COUNT__GROUP_ID);
-    bool is_any = pb_find_varint(question, LOG_COUNT__ANY_REPLICA) != 0;
+    const struct stream *stream = streams_find(logd, log_count_view(question).log_group);
+    uint64_t group_id = log_count_view(question).group_id;
+    bool is_any = log_count_view(question).any_replica;
     if (stream == NULL || (is_any ? stream->deleted : stream_is_gone(stream))) {
         return;
     }
@@ -147,8 +142,8 @@ static void info_put_count(struct buf *item, struct logd *logd, struct span ques
     if (group_id != 0) {
         stream->logd->listeners->groups_append_counts(stream->groups, group_id, item);
     } else {
-        pb_append_varint(item, LIST_ITEM__RECORDS, info_records(stream));
-        pb_append_varint(item, LIST_ITEM__BYTES, trim_live_bytes(stream));
+        VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
+                   WITH(bytes, trim_live_bytes(stream)));
     }
 }
 
@@ -178,8 +173,7 @@ static void info_put_used(struct buf *meta, const struct logd *logd, const struc
     }
     for (size_t i = 0; i < count; i++) {
         size_t item = pb_begin(meta, LOG_USED__NAMESPACES);
-        pb_append_varint(meta, QUOTA__STREAMS, all[i].streams);
-        pb_append_varint(meta, QUOTA__GROUPS, all[i].groups);
+        VIEW_WRITE(meta, quota, WITH(streams, all[i].streams), WITH(groups, all[i].groups));
         pb_append_varint(meta, QUOTA__BYTES, all[i].bytes);
         pb_end(meta, item);
     }
@@ -192,7 +186,7 @@ void info_answer_counts(struct logd *logd, struct bus_message *message)
     struct buf *meta = &logd->scratch;
     struct span rest = message->meta;
     struct pb_field field;
-    struct buf namespaces = {0}; /* of struct span */
+    LOCAL_BUF(namespaces); /* of struct span */
     buf_reset(meta);
     while (pb_next(&rest, &field) == 1) {
         if (field.type == PB_BYTES && field.number == LOG_COUNTS__NAMESPACES) {
@@ -207,6 +201,5 @@ void info_answer_counts(struct logd *logd, struct bus_message *message)
         info_put_used(meta, logd, (const struct span *) (const void *) namespaces.data,
                       namespaces.size / sizeof(struct span));
     }
-    buf_release(&namespaces);
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, buf_span(meta), NULL);
 }

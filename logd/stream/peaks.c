@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pace.h"
@@ -99,11 +100,9 @@ void peaks_write(const struct stream *stream, struct buf *state)
         while (peak.last - peak.first < share && ranges_find(all, peak.last + 1, &next)) {
             peak = (struct range){peak.first, next.last, max_u64(peak.value, next.value)};
         }
-        size_t item = pb_begin(state, STREAM_STATE__PEAKS);
-        pb_append_varint(state, PEAK__FIRST, peak.first);
-        pb_append_varint(state, PEAK__LAST, peak.last);
-        pb_append_varint(state, PEAK__MS, peak.value);
-        pb_end(state, item);
+        VIEW_WRITE(state, stream_state,
+                   WITH_MESSAGE(peaks, peak, WITH(first, peak.first), WITH(last, peak.last),
+                                WITH(ms, peak.value)));
     }
 }
 

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -117,9 +118,8 @@ void purge_applied(struct stream *stream, uint64_t index, uint64_t removed)
     }
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, PURGE_OK__PURGED, removed);
-    pb_append_varint(meta, PURGE_OK__FIRST_OFFSET, stream->first_offset);
-    pb_append_varint(meta, PURGE_OK__NEXT_OFFSET, stream->next_offset);
+    VIEW_WRITE(meta, purge_ok, WITH(purged, removed), WITH(first_offset, stream->first_offset),
+               WITH(next_offset, stream->next_offset));
     answer_ok(logd, purge->ticket, RAILGUN__BUS_TYPE__BUS_LOG_PURGE, buf_span(meta), NULL);
     purge_free(purge);
 }

@@ -7,7 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/search.h"
 #include "common/wire/batch.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
@@ -31,8 +31,8 @@ void stream_page_append_times(const struct stream_page *page, struct buf *out, u
 {
     for (uint32_t i = 0; i < page->time_count; i++) {
         size_t mark = pb_begin(out, number);
-        pb_append_varint(out, TIME_MARK__AFTER, page->times[i].after);
-        pb_append_fixed64(out, TIME_MARK__TS_US, page->times[i].ts_us);
+        VIEW_WRITE(out, time_mark, WITH(after, page->times[i].after),
+                   WITH(ts_us, page->times[i].ts_us));
         pb_end(out, mark);
     }
 }

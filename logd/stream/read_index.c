@@ -6,7 +6,9 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/stream/body.h"
@@ -127,7 +129,7 @@ static bool must_wait(const struct bus_message *message)
     case RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS:
         return true;
     case RAILGUN__BUS_TYPE__BUS_LOG_DEDUP: /* forgetting writes an entry, before later publishes */
-        return pb_find_varint(message->meta, DEDUP__FORGET) == 0;
+        return !dedup_view(message->meta).forget;
     default:
         return false;
     }
@@ -150,7 +152,7 @@ bool read_index_counts(struct logd *logd, const struct bus_link *link,
     struct span rest = message->meta;
     struct span item;
     while (!logd->read_index->is_dispatching && pb_next_bytes(&rest, LOG_COUNTS__ITEMS, &item)) {
-        struct stream *stream = streams_find(logd, pb_find_varint(item, LOG_COUNT__LOG_GROUP));
+        struct stream *stream = streams_find(logd, log_count_view(item).log_group);
         if (stream != NULL) {
             wait_for(stream, message, bus_link_id(link), &held);
         }

@@ -10,6 +10,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -102,12 +103,10 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, READ_OK__BASE_OFFSET,
-                     page->count != 0 ? page->base_offset : reader->offset);
-    pb_append_varint(meta, READ_OK__COUNT, page->count);
-    pb_append_varint(meta, READ_OK__NEXT_OFFSET, reader->offset);
-    pb_append_varint(meta, READ_OK__FIRST_OFFSET, stream->first_offset);
-    pb_append_varint(meta, READ_OK__END_OFFSET, stream->next_offset);
+    VIEW_WRITE(meta, read_ok,
+               WITH(base_offset, page->count != 0 ? page->base_offset : reader->offset),
+               WITH(count, page->count), WITH(next_offset, reader->offset),
+               WITH(first_offset, stream->first_offset), WITH(end_offset, stream->next_offset));
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
     if (search_is_set(&reader->search)) {

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/large.h"
@@ -155,10 +156,10 @@ static int propose_records(struct restoring *self)
 static int propose_key(struct restoring *self)
 {
     struct stream *stream = self->stream;
-    struct span key = pb_find_bytes(self->stored, STORED_RECORDS__WRAPPED_KEY);
-    struct buf entry = {0};
+    struct span key = stored_records_view(self->stored).wrapped_key;
+    LOCAL_BUF(entry);
     struct uuid key_id;
-    if (uuid_from_bytes(pb_find_bytes(self->stored, STORED_RECORDS__KEY_ID), &key_id) != 0 ||
+    if (uuid_from_bytes(stored_records_view(self->stored).key_id, &key_id) != 0 ||
         key.size != CHUNK_WRAPPED_BYTES) {
         return ERR_BAD_REQUEST;
     }
@@ -166,9 +167,7 @@ static int propose_key(struct restoring *self)
     shipped_put_entry(
         &(struct shipped_upload){.from = end, .end = end, .key_id = &key_id, .key = key.data},
         &entry);
-    int error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
-    buf_release(&entry);
-    return error;
+    return stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
 }
 
 /* Propose that the stream continues with these records in the object store. */
@@ -181,7 +180,7 @@ static int propose_stored(struct restoring *self)
     struct span head = {0};
     struct uuid ids[2];
     struct chunk chunk = {0};
-    struct buf entry = {0};
+    LOCAL_BUF(entry);
     uint64_t mark = 0;
     int error =
         PB_READ(self->stored, PB_TO(STORED_RECORDS__STREAM_ID, &id),
@@ -219,7 +218,6 @@ static int propose_stored(struct restoring *self)
                                                .head = head},
                       &entry);
     error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
-    buf_release(&entry);
     if (error == 0 && stream->next_proposed < end) {
         stream->next_proposed = end;
     }
@@ -243,7 +241,7 @@ static int restore_propose(struct restoring *self)
         stream->next_proposed = self->base;
     }
     if (self->stored.data != NULL && self->base <= stream->next_proposed) {
-        bool has_records = pb_find_bytes(self->stored, STORED_RECORDS__HEAD).data != NULL;
+        bool has_records = stored_records_view(self->stored).head.data != NULL;
         return has_records ? propose_stored(self) : propose_key(self);
     }
     return self->base == stream->next_proposed ? propose_records(self) : 0;

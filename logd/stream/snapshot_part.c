@@ -3,16 +3,16 @@
 
 #include "common/base/err.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 enum { SNAPSHOT_PARTS_MAX = 1 << 20 };
 
 void snapshot_part_append(const struct snapshot_part *part, struct buf *out)
 {
-    pb_append_varint(out, ENTRY_STATE__APPLIED_INDEX, part->applied_index);
-    pb_append_varint(out, ENTRY_STATE__PART, part->part);
-    pb_append_varint(out, ENTRY_STATE__PARTS, part->parts);
-    pb_append_bytes(out, ENTRY_STATE__CONTENT, part->content);
+    VIEW_WRITE(out, entry_state, WITH(applied_index, part->applied_index),
+               WITH(part, (uint32_t) part->part), WITH(parts, (uint32_t) part->parts),
+               WITH(content, part->content));
 }
 
 int snapshot_part_read(struct span payload, struct snapshot_part *ret_part)

@@ -9,8 +9,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
@@ -246,8 +245,8 @@ void stream_set_closed(struct stream *self, bool closed)
 /* Record which groups belong to the stream, from entries that create and delete them. */
 static void stream_note_groups(struct stream *self, struct span entry)
 {
-    uint64_t group_id = pb_find_varint(entry, ENTRY_GROUP__GROUP_ID);
-    bool deleted = pb_find_varint(entry, ENTRY_GROUP__DELETED) != 0;
+    uint64_t group_id = entry_group_view(entry).group_id;
+    bool deleted = entry_group_view(entry).deleted;
     if (group_id != 0 && !deleted) {
         group_index_put(self->logd->groups, group_id, self);
     } else if (group_id != 0) {

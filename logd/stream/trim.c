@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
@@ -18,27 +19,19 @@
 
 int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_index)
 {
-    struct buf entry = {0};
+    LOCAL_BUF(entry);
     if (stream->groups != NULL) {
         stream->logd->listeners->groups_before_trim(stream->groups);
     }
-    pb_append_varint(&entry, ENTRY_TRIM__FIRST_OFFSET, trim->first_offset);
-    if (trim->forget_ids) {
-        pb_append_varint(&entry, ENTRY_TRIM__FORGET_IDS, 1);
-    }
-    if (trim->purge) {
-        pb_append_varint(&entry, ENTRY_TRIM__PURGE, 1);
-    }
+    VIEW_WRITE(&entry, entry_trim, WITH(first_offset, trim->first_offset),
+               .forget_ids = trim->forget_ids, .purge = trim->purge);
     if (trim->first_offset == stream->next_proposed &&
         stream->next_proposed == stream->next_offset) {
-        struct buf last_id = {0};
+        LOCAL_BUF(last_id);
         stream_read_last_id(stream, &last_id);
         pb_append_bytes(&entry, ENTRY_TRIM__LAST_ID, buf_span(&last_id));
-        buf_release(&last_id);
     }
-    int error = stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
-    buf_release(&entry);
-    return error;
+    return stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
 }
 
 static int trim_read(struct span payload, struct trim *ret_trim)
@@ -194,11 +187,10 @@ static void trim_keep_last_id(struct stream *stream, const struct trim *trim)
         buf_reset(&stream->last_id);
         buf_append(&stream->last_id, trim->last_id);
     } else if (cold_covered(stream->logd->chunks, &places, next - 1, next) == next) {
-        struct buf last_id = {0};
+        LOCAL_BUF(last_id);
         stream_read_last_id(stream, &last_id);
         buf_reset(&stream->last_id);
         buf_append(&stream->last_id, buf_span(&last_id));
-        buf_release(&last_id);
     }
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -196,10 +197,8 @@ void verify_answer(struct logd *logd, const struct bus_message *message)
     }
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, VERIFY_OK__FIRST, part.first);
-    pb_append_varint(meta, VERIFY_OK__NEXT, part.next);
-    pb_append_varint(meta, VERIFY_OK__CHECKSUM, part.checksum);
-    pb_append_varint(meta, VERIFY_OK__DAMAGED, part.is_damaged);
-    pb_append_varint(meta, VERIFY_OK__UNUSABLE, is_here && stream->is_damaged);
+    VIEW_WRITE(meta, verify_ok, WITH(first, part.first), WITH(next, part.next),
+               WITH(checksum, part.checksum), WITH(damaged, part.is_damaged),
+               WITH(unusable, is_here && stream->is_damaged));
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_VERIFY, buf_span(meta), NULL);
 }

@@ -144,11 +144,9 @@ static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint6
     command->now_us = timesource_real_us(self->parts.time);
     command->has_steady_us = 1;
     command->steady_us = steady_us(self->steady);
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     scan_pack(&packed, &command->base);
-    int error = catalog_log_propose(self->parts.log, buf_span(&packed), ret_index);
-    buf_release(&packed);
-    return error;
+    return catalog_log_propose(self->parts.log, buf_span(&packed), ret_index);
 }
 
 int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command)

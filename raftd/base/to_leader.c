@@ -9,8 +9,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 
 enum {
     LEADER_PASS_MS = 10000, /* how long to wait for the leader's answer */
@@ -76,7 +75,7 @@ static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_mes
     }
     if (outcome == BUS_OK) {
         if (self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION && reply->status == 0) {
-            self->leader->revision = pb_find_varint(reply->meta, CATALOG_WATCH_OK__REVISION);
+            self->leader->revision = catalog_watch_ok_view(reply->meta).revision;
         }
         struct bus_outgoing out = {.type = reply->type,
                                    .subject = reply->subject,

@@ -152,32 +152,29 @@ const struct catalog_endpoint *catalog_next_endpoint(const struct catalog *self,
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,
                                          struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, namespace_, name);
     struct catalog_stream *stream =
         (struct catalog_stream *) hash_get(self->streams, buf_span(&key));
-    buf_release(&key);
     return stream;
 }
 
 struct catalog_group *catalog_group_of(const struct catalog *self,
                                        const struct catalog_stream *stream, struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_group_key(&key, span_of(stream->key), name);
     struct catalog_group *group = (struct catalog_group *) hash_get(self->groups, buf_span(&key));
-    buf_release(&key);
     return group;
 }
 
 struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct span namespace_,
                                              struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_exchange_key(&key, namespace_, name);
     struct catalog_exchange *exchange =
         (struct catalog_exchange *) hash_get(self->exchanges, buf_span(&key));
-    buf_release(&key);
     return exchange;
 }
 
@@ -586,7 +583,7 @@ static void catalog_apply_lost(struct catalog *self, const Railgun__CatalogNumbe
 static void catalog_apply_access(struct catalog *self, const Railgun__Access *message,
                                  uint64_t now_us, struct catalog_outcome *outcome)
 {
-    struct buf change = {0};
+    LOCAL_BUF(change);
     outcome->error =
         users_decide(self->users, message, now_us, self->mode.level, &change, &outcome->detail);
     if (outcome->error == 0) {
@@ -596,7 +593,6 @@ static void catalog_apply_access(struct catalog *self, const Railgun__Access *me
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_USERS_CHANGED,
                                                     .user_change = buf_span(&change)});
     }
-    buf_release(&change);
 }
 
 static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCommand *command,
@@ -682,13 +678,12 @@ int catalog_apply(struct catalog *self, uint64_t index, struct span command,
         *ret_outcome = (struct catalog_outcome){.command = CATALOG_NOTHING};
         return 0;
     }
-    Railgun__CatalogCommand *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogCommand, message);
     if (SCAN_UNPACK(command, railgun__catalog_command, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
     struct catalog_outcome outcome = {0};
     int error = catalog_apply_command(self, message, &outcome);
-    SCAN_FREE(&message);
     if (error != 0) {
         return error;
     }

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -12,7 +13,7 @@
 
 void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud)
 {
-    struct buf item = {0};
+    LOCAL_BUF(item);
     const struct catalog_stream *stream;
     cluster_mode_write(&self->mode, &item);
     put(ud, CATALOG_CHANGES__MODE, buf_span(&item));
@@ -47,7 +48,6 @@ void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud
     }
     /* Always sent, so that readers notice when there are no users. */
     put(ud, CATALOG_CHANGES__USERS, users_bytes(self->users));
-    buf_release(&item);
 }
 
 static void copy_put(void *ud, uint32_t field, struct span object)
@@ -57,31 +57,27 @@ static void copy_put(void *ud, uint32_t field, struct span object)
 
 void catalog_write_copy(const struct catalog *self, struct span base, struct buf *out)
 {
-    struct buf part = {0};
+    LOCAL_BUF(part);
     catalog_pack_state(self, &part);
     pb_append_bytes(out, CATALOG_COPY__STATE, buf_span(&part));
     buf_reset(&part);
-    pb_append_varint(&part, CATALOG_CHANGES__REVISION, self->applied);
-    pb_append_varint(&part, CATALOG_CHANGES__RESET, 1);
+    VIEW_WRITE(&part, catalog_changes, WITH(revision, self->applied), .reset = true);
     catalog_pack_all(self, copy_put, &part);
-    pb_append_bytes(out, CATALOG_COPY__CHANGES, buf_span(&part));
-    pb_append_bytes(out, CATALOG_COPY__LOG, base);
-    buf_release(&part);
+    VIEW_WRITE(out, catalog_copy, WITH(changes, buf_span(&part)), WITH(log, base));
 }
 
 uint64_t catalog_copy_revision(struct span copy)
 {
-    return pb_find_varint(pb_find_bytes(copy, CATALOG_COPY__STATE), CATALOG_STATE__APPLIED_INDEX);
+    return catalog_state_view(catalog_copy_view(copy).state).applied_index;
 }
 
 int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_base)
 {
     bool is_snapshot;
-    Railgun__CatalogState *state = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogState, state);
     struct cluster_table *nodes = NULL;
     struct uuid cluster;
-    int error =
-        SCAN_UNPACK(pb_find_bytes(copy, CATALOG_COPY__STATE), railgun__catalog_state, &state);
+    int error = SCAN_UNPACK(catalog_copy_view(copy).state, railgun__catalog_state, &state);
     if (error == 0 &&
         (state->next_log_group < CATALOG_LOG_GROUP_FIRST ||
          state->next_group_id < CATALOG_GROUP_ID_FIRST || state->node == NULL ||
@@ -92,7 +88,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     }
     self->follows = true;
     if (error == 0) {
-        error = catalog_follow(self, pb_find_bytes(copy, CATALOG_COPY__CHANGES), &is_snapshot);
+        error = catalog_follow(self, catalog_copy_view(copy).changes, &is_snapshot);
     }
     if (error == 0) {
         if (state->cluster != NULL) {
@@ -110,9 +106,8 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
             self->lost.base.n_unknown_fields = 0;
             self->lost.base.unknown_fields = NULL;
         }
-        *ret_base = pb_find_bytes(copy, CATALOG_COPY__LOG);
+        *ret_base = catalog_copy_view(copy).log;
     }
     mem_free(nodes);
-    SCAN_FREE(&state);
     return error != 0 ? ERR_BAD_FORMAT : 0;
 }

@@ -110,12 +110,11 @@ static unsigned catalog_find_deleted(const struct catalog *self, struct span key
 
 int catalog_missing(const struct catalog *self, struct span namespace_, struct span name)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     struct catalog_stream *stream;
     catalog_stream_key(&key, namespace_, name);
     bool is_deleted = catalog_deleted_count(self) > 0 &&
                       catalog_find_deleted(self, buf_span(&key), NULL, &stream) > 0;
-    buf_release(&key);
     return is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND;
 }
 
@@ -189,11 +188,10 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
         outcome->error = stream != NULL ? ERR_STREAM_CHANGED : ERR_NOT_FOUND;
         return;
     }
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &stream,
                                             &outcome->detail);
-    buf_release(&key);
     if (outcome->error == 0 && message->has_deleted_us &&
         message->deleted_us != stream->deleted_us) {
         outcome->error = ERR_NOT_FOUND; /* it was undeleted meanwhile, and has a new grace period */

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/changes.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -76,7 +77,7 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
 
 static int follow_stream(struct catalog *self, struct span bytes)
 {
-    Railgun__CatalogStream *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogStream, message);
     if (SCAN_UNPACK(bytes, railgun__catalog_stream, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -106,7 +107,6 @@ static int follow_stream(struct catalog *self, struct span bytes)
     if (error == 0) {
         stream->snapshot = self->snapshot;
     }
-    SCAN_FREE(&message);
     return error;
 }
 
@@ -114,10 +114,10 @@ static int follow_stream(struct catalog *self, struct span bytes)
 
 static int follow_group(struct catalog *self, struct span bytes)
 {
-    uint64_t id = pb_find_varint(bytes, CATALOG_GROUP__GROUP_ID);
-    struct span name = pb_find_bytes(bytes, CATALOG_GROUP__NAME);
+    uint64_t id = catalog_group_view(bytes).group_id;
+    struct span name = catalog_group_view(bytes).name;
     const struct catalog_stream *stream = (const struct catalog_stream *) hash64_get(
-        self->streams_by_group, pb_find_varint(bytes, CATALOG_GROUP__LOG_GROUP));
+        self->streams_by_group, catalog_group_view(bytes).log_group);
     if (stream == NULL) {
         return ERR_BAD_FORMAT; /* a stream always comes before its groups */
     }
@@ -143,8 +143,8 @@ static int follow_group(struct catalog *self, struct span bytes)
 /* Find an exchange by its namespace and name. */
 static struct catalog_exchange *follow_find_exchange(const struct catalog *self, struct span bytes)
 {
-    return catalog_exchange_of(self, pb_find_bytes(bytes, CATALOG_EXCHANGE__NAMESPACE),
-                               pb_find_bytes(bytes, CATALOG_EXCHANGE__NAME));
+    return catalog_exchange_of(self, catalog_exchange_view(bytes).namespace_,
+                               catalog_exchange_view(bytes).name);
 }
 
 static int follow_exchange(struct catalog *self, struct span bytes)
@@ -168,12 +168,11 @@ static int follow_exchange(struct catalog *self, struct span bytes)
 static int follow_endpoint(struct catalog *self, struct span bytes)
 {
     const struct catalog_endpoint *endpoint;
-    Railgun__CatalogEndpoint *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogEndpoint, message);
     if (SCAN_UNPACK(bytes, railgun__catalog_endpoint, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
     int error = catalog_put_endpoint(self, message, &endpoint);
-    SCAN_FREE(&message);
     if (error == 0) {
         catalog_tell(self,
                      &(struct catalog_change){.kind = CATALOG_ENDPOINT_PUT, .endpoint = endpoint});

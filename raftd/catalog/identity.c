@@ -33,7 +33,7 @@ static int identity_read_file(const char *dir, const char *name, struct buf *out
 int identity_read(const char *data_dir, struct identity *ret_identity, struct buf *problem)
 {
     struct identity identity = {0};
-    struct buf content = {0};
+    LOCAL_BUF(content);
     const char *name = IDENTITY_CLUSTER_FILE;
     int error = identity_read_file(data_dir, name, &content, &identity.has_cluster);
     if (error == 0 && identity.has_cluster) {
@@ -53,7 +53,6 @@ int identity_read(const char *data_dir, struct identity *ret_identity, struct bu
     } else {
         *ret_identity = identity;
     }
-    buf_release(&content);
     return error;
 }
 

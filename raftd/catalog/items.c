@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -196,9 +197,9 @@ static void pack_replicas(struct buf *out, uint32_t field, const struct catalog_
 {
     for (unsigned i = 0; i < count; i++) {
         size_t replica = pb_begin(out, field);
-        pb_append_varint(out, CATALOG_REPLICA__NODE, replicas[i].node);
-        pb_append_varint(out, CATALOG_REPLICA__INCARNATION, replicas[i].incarnation);
-        pb_append_bytes(out, CATALOG_REPLICA__DISK, uuid_span(&replicas[i].disk));
+        VIEW_WRITE(out, catalog_replica, WITH(node, replicas[i].node),
+                   WITH(incarnation, replicas[i].incarnation),
+                   WITH(disk, uuid_span(&replicas[i].disk)));
         pb_end(out, replica);
     }
 }
@@ -208,12 +209,9 @@ void catalog_placement_pack(const struct catalog_placement *self, struct buf *ou
     if (self != NULL) {
         pack_replicas(out, CATALOG_STREAM__PLACEMENT, self->wanted.items, self->wanted.count);
         pack_replicas(out, CATALOG_STREAM__MEMBERS, self->members, self->member_count);
-        pb_append_varint(out, CATALOG_STREAM__REPORT, self->report);
-        pb_append_varint(out, CATALOG_STREAM__INCARNATION, self->incarnation);
-        pb_append_varint(out, CATALOG_STREAM__SETTLED, self->is_settled);
-        if (self->is_manual) {
-            pb_append_varint(out, CATALOG_STREAM__MANUAL, 1);
-        }
+        VIEW_WRITE(out, catalog_stream, WITH(report, self->report),
+                   WITH(incarnation, self->incarnation), WITH(settled, self->is_settled),
+                   .manual = self->is_manual);
         catalog_repair_pack(&self->repair, out);
     }
 }

@@ -33,11 +33,10 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
         self->mode.level = message->level;
     }
     if (message->settings != NULL) {
-        struct buf settings = {0};
+        LOCAL_BUF(settings);
         scan_pack(&settings, &message->settings->base);
         /* the values were checked before the command was proposed */
         (void) cluster_settings_change(&self->mode.settings, buf_span(&settings));
-        buf_release(&settings);
     }
     if (message->resume) {
         self->mode.is_on_hold = false;

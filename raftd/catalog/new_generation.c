@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/catalog/private.h"
@@ -40,7 +41,7 @@ bool catalog_loss_has(const struct catalog_loss *self, uint32_t node)
 
 struct catalog *catalog_clone(const struct catalog *self)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     struct span base;
     struct catalog *clone = catalog_new(NULL, NULL);
     catalog_become_follower(clone, &self->cluster, self->node);
@@ -48,7 +49,6 @@ struct catalog *catalog_clone(const struct catalog *self)
     if (self->applied == 0 || catalog_take_copy(clone, buf_span(&copy), &base) != 0) {
         catalog_destroy(&clone);
     }
-    buf_release(&copy);
     return clone;
 }
 
@@ -98,12 +98,11 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
 {
     struct damage damage = {0};
     const struct catalog_stream *stream;
-    pb_append_varint(out, CLUSTER_RECOVERY__NODE, self->node);
-    pb_append_varint(out, CLUSTER_RECOVERY__REVISION, self->applied);
-    pb_append_varint(out, CLUSTER_RECOVERY__STREAMS, catalog_stream_count(self));
-    pb_append_varint(out, CLUSTER_RECOVERY__GROUPS, catalog_group_count(self));
-    pb_append_varint(out, CLUSTER_RECOVERY__USERS, users_count(self->users));
-    pb_append_varint(out, CLUSTER_RECOVERY__JOIN_TOKENS, self->nodes->token_count);
+    VIEW_WRITE(out, cluster_recovery, WITH(node, (uint32_t) self->node),
+               WITH(revision, self->applied), WITH(streams, (uint32_t) catalog_stream_count(self)),
+               WITH(groups, (uint32_t) catalog_group_count(self)),
+               WITH(users, (uint32_t) users_count(self->users)),
+               WITH(join_tokens, (uint32_t) self->nodes->token_count));
     for (size_t i = 0; i < self->nodes->node_count; i++) {
         if (!catalog_loss_has(loss, self->nodes->nodes[i].node)) {
             pb_append_varint(out, CLUSTER_RECOVERY__KEPT, self->nodes->nodes[i].node);
@@ -114,12 +113,11 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
             preview_stream(self, loss, stream, &damage, out);
         }
     }
-    pb_append_varint(out, CLUSTER_RECOVERY__WITHOUT_MAJORITY_COUNT, damage.without_majority);
-    pb_append_varint(out, CLUSTER_RECOVERY__WITHOUT_REPLICA_COUNT, damage.without_replica);
-    pb_append_varint(out, CLUSTER_RECOVERY__BEHIND,
-                     loss->known.revision > self->applied ||
-                         loss->known.log_group >= self->next_log_group ||
-                         loss->known.group_id >= self->next_group_id);
+    VIEW_WRITE(out, cluster_recovery, WITH(without_majority_count, damage.without_majority),
+               WITH(without_replica_count, damage.without_replica),
+               WITH(behind, loss->known.revision > self->applied ||
+                                loss->known.log_group >= self->next_log_group ||
+                                loss->known.group_id >= self->next_group_id));
 }
 
 /* --- the new generation --- */

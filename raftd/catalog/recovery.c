@@ -16,8 +16,7 @@
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/catalog.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/identity.h"
 #include "raftd/catalog/replace.h"
@@ -174,14 +173,13 @@ static int recovery_take_copy(struct recovery *self, struct span copy)
  * then applied to the newer of the two. */
 static int recovery_load_copy(struct recovery *self)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     int error = small_file_load(self->data_dir, REPLACE_COPY_FILE, &copy);
     if (error == 0) {
-        struct span state = pb_find_bytes(buf_span(&copy), CATALOG_COPY__STATE);
+        struct span state = catalog_copy_view(buf_span(&copy)).state;
         /* without an ID, the copy is refused when it is taken */
-        (void) uuid_from_bytes(
-            pb_find_bytes(pb_find_bytes(state, CATALOG_STATE__NODE), CATALOG_NODE__CLUSTER),
-            &self->copy_cluster);
+        (void) uuid_from_bytes(catalog_node_view(catalog_state_view(state).node).cluster,
+                               &self->copy_cluster);
         error = recovery_take_copy(self, buf_span(&copy));
     } else if (error == ERR_NOT_FOUND) {
         error = 0; /* without a copy, the log is complete */
@@ -191,7 +189,6 @@ static int recovery_load_copy(struct recovery *self)
                   "dir=\"%s\" file=%s error=%s remedy=\"restore the data directory from a copy\"",
                   self->data_dir, REPLACE_COPY_FILE, err_name(error));
     }
-    buf_release(&copy);
     return error;
 }
 
@@ -264,13 +261,12 @@ static int recovery_open_log(struct recovery *self)
  * ERR_CORRUPT. */
 static int recovery_read_owner(struct recovery *self, struct recovery_owner *ret_owner)
 {
-    struct buf first = {0};
+    LOCAL_BUF(first);
     int error = catalog_log_first(self->log, &first);
-    Railgun__CatalogCommand *command = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogCommand, command);
     if (error == 0 && SCAN_UNPACK(buf_span(&first), railgun__catalog_command, &command) != 0) {
         error = ERR_CORRUPT;
     }
-    buf_release(&first);
     if (error != 0) {
         return error;
     }
@@ -282,7 +278,6 @@ static int recovery_read_owner(struct recovery *self, struct recovery_owner *ret
     } else {
         ret_owner->node = node->node;
     }
-    SCAN_FREE(&command);
     return error;
 }
 
@@ -306,7 +301,7 @@ static int recovery_replay_one(void *ud, uint64_t index, struct span command)
 
 static int recovery_replay(struct recovery *self)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     uint64_t from = catalog_revision(self->catalog);
     int error = catalog_log_replay(self->log, from, recovery_replay_one, self, &problem);
     if (error != 0) {
@@ -321,7 +316,6 @@ static int recovery_replay(struct recovery *self)
                  catalog_stream_count(self->catalog), catalog_group_count(self->catalog),
                  catalog_exchange_count(self->catalog));
     }
-    buf_release(&problem);
     return error;
 }
 
@@ -344,12 +338,10 @@ static int recovery_propose_bootstrap(struct recovery *self)
     command.has_now_us = 1;
     command.now_us = now_us;
     command.bootstrap = &node;
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     scan_pack(&packed, &command.base);
     uint64_t index = 0;
-    int error = catalog_log_propose(self->log, buf_span(&packed), &index);
-    buf_release(&packed);
-    return error;
+    return catalog_log_propose(self->log, buf_span(&packed), &index);
 }
 
 /* Wait until the first entry is written: nothing can be served without an identity. */
@@ -414,15 +406,13 @@ static int recovery_begin_anew(struct recovery *self, const struct identity *ide
 static int recovery_continue(struct recovery *self, const struct identity *identity,
                              const struct recovery_owner *owner)
 {
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = identity_check(identity, &owner->cluster, owner->node, &problem);
     if (error != 0) {
         recovery_log_problem("the data directory contains files of two nodes", error, &problem,
                              "restore the right one from a copy");
-        buf_release(&problem);
         return error;
     }
-    buf_release(&problem);
     if (catalog_revision(self->catalog) != 0 &&
         (!uuid_equal(catalog_cluster(self->catalog), &owner->cluster) ||
          catalog_node(self->catalog) != owner->node)) {
@@ -470,7 +460,7 @@ static int recovery_follow(struct recovery *self, const struct identity *identit
 {
     const struct uuid *cluster = &self->joined->cluster;
     uint64_t node = self->joined->self.node;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = identity_check(identity, cluster, node, &problem);
     if (error != 0) {
         recovery_log_problem("the data directory contains files of two nodes", error, &problem,
@@ -480,7 +470,6 @@ static int recovery_follow(struct recovery *self, const struct identity *identit
                 catalog_node(self->catalog) != node)) {
         recovery_clear_mirror(self, "it belongs to another cluster or node");
     }
-    buf_release(&problem);
     error = error != 0 ? error : recovery_replay(self); /* a complete log has the identity, too */
     catalog_become_follower(self->catalog, cluster, node);
     return error != 0 ? error : identity_write(self->data_dir, cluster, node);

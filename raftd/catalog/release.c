@@ -16,12 +16,11 @@ enum { RETRY_MS = 60000, RENEW_MS = 100 };
 /* Returns ERR_AGAIN if the write has begun. */
 static int save_copy(struct catalog_release *self, const struct recovery *parts)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     catalog_write_copy(parts->catalog, (struct span){0}, &copy);
     self->saver = saver_new(parts->data_dir, REPLACE_COPY_FILE);
     saver_begin(self->saver, buf_span(&copy));
     self->copy_bytes = copy.size;
-    buf_release(&copy);
     return ERR_AGAIN;
 }
 

@@ -11,8 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 #include "raftd/catalog/private.h"
 
 /* --- as a message --- */
@@ -22,19 +21,12 @@ void catalog_repair_pack(const struct catalog_repair *self, struct buf *out)
     if (self->incarnation == 0) {
         return;
     }
-    size_t repair = pb_begin(out, CATALOG_STREAM__REPAIR);
-    pb_append_bytes(out, CATALOG_REPAIR__SENDER_ID, uuid_span(&self->sender_id));
-    pb_append_varint(out, CATALOG_REPAIR__INCARNATION, self->incarnation);
-    pb_append_varint(out, CATALOG_REPAIR__TERM, self->term);
-    pb_append_varint(out, CATALOG_REPAIR__COUNT, self->count);
-    pb_append_varint(out, CATALOG_REPAIR__REPLICAS, self->replicas);
-    pb_append_varint(out, CATALOG_REPAIR__PENDING, self->is_pending);
-    pb_append_varint(out, CATALOG_REPAIR__FRESH, self->is_fresh);
-    pb_append_varint(out, CATALOG_REPAIR__WITH_STORE, self->with_store);
-    if (self->lost_from != 0) {
-        pb_append_varint(out, CATALOG_REPAIR__LOST_FROM, self->lost_from);
-    }
-    pb_end(out, repair);
+    VIEW_WRITE(out, catalog_stream,
+               WITH_MESSAGE(repair, catalog_repair, WITH(sender_id, uuid_span(&self->sender_id)),
+                            WITH(incarnation, self->incarnation), WITH(term, self->term),
+                            WITH(count, self->count), WITH(replicas, self->replicas),
+                            WITH(pending, self->is_pending), WITH(fresh, self->is_fresh),
+                            WITH(with_store, self->with_store), .lost_from = self->lost_from));
 }
 
 int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_repair *ret_repair)

@@ -14,8 +14,10 @@
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/recover.view.h"
 #include "raftd/catalog/log.h"
 
 enum { PATH_BYTES = 4200, AWAITED_BYTES_MAX = 256, DEPTH_MAX = 4 };
@@ -89,25 +91,22 @@ int replace_put_log_aside(const char *data_dir)
 
 int replace_read_awaited(const char *data_dir, uint64_t *ret_generation)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     int error = fs_load(data_dir, AWAITED_FILE, AWAITED_BYTES_MAX, &content);
-    *ret_generation = pb_find_varint(buf_span(&content), RECOVER_FILE__GENERATION);
+    *ret_generation = recover_file_view(buf_span(&content)).generation;
     if (error == 0 && *ret_generation == 0) {
         *ret_generation = UINT64_MAX; /* the file is damaged, but the node has left */
     }
-    buf_release(&content);
     return error == ERR_NOT_FOUND ? 0 : error;
 }
 
 int replace_write_awaited(const char *data_dir, uint64_t generation)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     if (generation != 0) {
         pb_append_varint(&content, RECOVER_FILE__GENERATION, generation);
     }
-    int error = put_file(data_dir, AWAITED_FILE, buf_span(&content));
-    buf_release(&content);
-    return error;
+    return put_file(data_dir, AWAITED_FILE, buf_span(&content));
 }
 
 /* --- the catalogue --- */
@@ -126,8 +125,8 @@ static int take(const char *data_dir, const struct journal_options *journal, str
     options.dir = dir;
     int error = replace_remove_folder(data_dir, "journal");
     error = error != 0 ? error : replace_remove_folder(data_dir, "db");
-    if (error == 0 && pb_find_varint(copy, CATALOG_COPY__BEGINS) != 0) {
-        error = catalog_log_create(&options, pb_find_bytes(copy, CATALOG_COPY__LOG));
+    if (error == 0 && catalog_copy_view(copy).begins) {
+        error = catalog_log_create(&options, catalog_copy_view(copy).log);
     }
     error = error != 0 ? error : replace_write_awaited(data_dir, 0);
     error = error != 0 ? error : small_file_save(data_dir, REPLACE_COPY_FILE, copy);
@@ -136,7 +135,7 @@ static int take(const char *data_dir, const struct journal_options *journal, str
 
 int replace_finish(const char *data_dir, const struct journal_options *journal)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     int error = small_file_load(data_dir, NEXT_FILE, &copy);
     if (error == ERR_NOT_FOUND) {
         return 0;
@@ -151,6 +150,5 @@ int replace_finish(const char *data_dir, const struct journal_options *journal)
                   err_name(error), err_reason(error),
                   "check the disk, its free space and the permissions, then start again");
     }
-    buf_release(&copy);
     return error;
 }

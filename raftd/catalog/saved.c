@@ -23,7 +23,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
 
-    Railgun__CatalogStream *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogStream, message);
     struct uuid id;
     uint64_t locked = 0;
     struct catalog_replicas founders;
@@ -63,7 +63,6 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
         catalog_restore_spec(&stream->spec, &spec);
         catalog_add_stream(self, stream);
     }
-    SCAN_FREE(&message);
     return error;
 }
 
@@ -82,7 +81,7 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
 
-    Railgun__CatalogGroup *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogGroup, message);
     uint64_t locked = 0;
     const char *unknown;
     if (SCAN_UNPACK(bytes, railgun__catalog_group, &message) != 0) {
@@ -109,7 +108,6 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
         catalog_restore_spec(&group->spec, &spec);
         catalog_add_group(self, group);
     }
-    SCAN_FREE(&message);
     return error;
 }
 
@@ -117,7 +115,7 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
 
-    Railgun__CatalogExchange *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogExchange, message);
     if (SCAN_UNPACK(bytes, railgun__catalog_exchange, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -136,7 +134,6 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
         catalog_restore_spec(&exchange->spec, &spec);
         catalog_add_exchange(self, exchange);
     }
-    SCAN_FREE(&message);
     return error;
 }
 
@@ -144,13 +141,12 @@ int catalog_restore_endpoint(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0);
 
-    Railgun__CatalogEndpoint *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogEndpoint, message);
     if (SCAN_UNPACK(bytes, railgun__catalog_endpoint, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
     const struct catalog_endpoint *endpoint;
     int error = catalog_put_endpoint(self, message, &endpoint);
-    SCAN_FREE(&message);
     return error != 0 ? ERR_BAD_FORMAT : 0;
 }
 
@@ -158,7 +154,7 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0);
 
-    Railgun__CatalogState *message = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogState, message);
     if (SCAN_UNPACK(bytes, railgun__catalog_state, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -189,7 +185,6 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
             self->lost.base.unknown_fields = NULL;
         }
     }
-    SCAN_FREE(&message);
     return error;
 }
 
@@ -226,10 +221,9 @@ void catalog_pack_state(const struct catalog *self, struct buf *out)
     message.lost = &lost;
     scan_pack(out, &message.base);
     if (self->nodes != NULL) {
-        struct buf nodes = {0};
+        LOCAL_BUF(nodes);
         cluster_table_write(self->nodes, true, &nodes);
         pb_append_bytes(out, CATALOG_STATE__CLUSTER, buf_span(&nodes));
-        buf_release(&nodes);
     }
     if (self->mode.level == CLUSTER_LEVEL_OLDEST && users_size(self->users) != 0) {
         pb_append_bytes(out, CATALOG_STATE__USERS, users_bytes(self->users));

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -267,8 +268,8 @@ static int catalog_store_put_roster(struct catalog_store *self, struct span chan
     struct bdb_table *table = self->tables[STORE_ENDPOINTS];
     buf_reset(&self->key);
     buf_append_text(&self->key, CATALOG_STORE_ROSTER_KEY);
-    buf_append(&self->key, pb_find_bytes(change, CATALOG_ROSTER__KEY));
-    return pb_find_varint(change, CATALOG_ROSTER__VERSION) != 0
+    buf_append(&self->key, catalog_roster_view(change).key);
+    return catalog_roster_view(change).version != 0
                ? bdb_put(table, self->txn, buf_span(&self->key), change)
                : bdb_delete(table, self->txn, buf_span(&self->key));
 }

@@ -10,6 +10,7 @@
 #include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -120,9 +121,8 @@ static struct watch_snapshot *watch_snapshot_make(struct watch *self)
     watch_put_users_checksum(self, last);
     pb_append_varint(last, CATALOG_CHANGES__NEXT_GROUP_ID, catalog_next_group_id(self->catalog));
     for (size_t i = 0; i < snapshot->part_count; i++) {
-        pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__REVISION, snapshot->revision);
-        pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__RESET, i == 0);
-        pb_append_varint(&snapshot->parts[i], CATALOG_CHANGES__MORE, i + 1 < snapshot->part_count);
+        VIEW_WRITE(&snapshot->parts[i], catalog_changes, WITH(revision, snapshot->revision),
+                   WITH(reset, i == 0), WITH(more, i + 1 < snapshot->part_count));
     }
     return snapshot;
 }

@@ -13,6 +13,7 @@
 #include "common/run/small_file.h"
 #include "common/tls/authority.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/base/to_leader.h"
@@ -345,13 +346,12 @@ int authorities_sign(struct authorities *self, struct span request, const char *
         result = authorities_add(self);
     }
     for (size_t i = 0; i < self->count && result == 0; i++) {
-        struct buf chain = {0};
+        LOCAL_BUF(chain);
         if (self->entries[i].authority != NULL) {
             result = authority_sign(self->entries[i].authority, key, pointers, name_count,
                                     life_ms < LIFE_MS_MAX ? life_ms : LIFE_MS_MAX, &chain);
             pb_append_bytes(answer, CATALOG_SIGN_OK__CHAINS, buf_span(&chain));
         }
-        buf_release(&chain);
     }
     return result;
 }
@@ -363,11 +363,10 @@ void authorities_list(const struct authorities *self, struct buf *out)
         struct buf certificate = {0};
         if (entry->authority != NULL &&
             authority_certificate(entry->authority, &certificate) == 0) {
-            size_t begin = pb_begin(out, CLUSTER_OK__AUTHORITIES);
-            pb_append_bytes(out, AUTHORITY_INFO__PIN, span_of(entry->pin));
-            pb_append_fixed64(out, AUTHORITY_INFO__CREATED_US, entry->created_us);
-            pb_append_bytes(out, AUTHORITY_INFO__CERTIFICATE, buf_span(&certificate));
-            pb_end(out, begin);
+            VIEW_WRITE(out, cluster_ok,
+                       WITH_MESSAGE(authorities, authority_info, WITH(pin, span_of(entry->pin)),
+                                    WITH(created_us, entry->created_us),
+                                    WITH(certificate, buf_span(&certificate))));
         }
         buf_release(&certificate);
     }

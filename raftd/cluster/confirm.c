@@ -9,6 +9,7 @@
 #include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
@@ -41,9 +42,8 @@ static void round_step(struct round *self)
 static void on_logd(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct round *self = ud;
-    if (outcome == BUS_OK && reply->status == 0 &&
-        pb_find_varint(reply->meta, LOG_SEEN_OK__IS_OUTDATED) == 0 &&
-        pb_find_varint(reply->meta, LOG_SEEN_OK__OTHERS_LAG) == 0) {
+    if (outcome == BUS_OK && reply->status == 0 && !log_seen_ok_view(reply->meta).is_outdated &&
+        !log_seen_ok_view(reply->meta).others_lag) {
         pb_append_varint(&self->nodes, LOG_SEEN__NODES, self->own);
     }
     round_step(self);

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/replica/stop.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/base/raftd.h"
@@ -67,11 +68,9 @@ static bool put_entries(const struct feed *self, const struct waiter *waiter, st
     }
     while (index < catalog_revision(raftd_catalog(self->raftd)) && out->size < ANSWER_BYTES &&
            replica_entry(replica, index + 1, &entry)) {
-        size_t item = pb_begin(out, CATALOG_FOLLOW_OK__ENTRIES);
-        pb_append_varint(out, CATALOG_ENTRY__TERM, entry.term);
-        pb_append_varint(out, CATALOG_ENTRY__KIND, entry.kind);
-        pb_append_bytes(out, CATALOG_ENTRY__PAYLOAD, entry.payload.bytes);
-        pb_end(out, item);
+        VIEW_WRITE(out, catalog_follow_ok,
+                   WITH_MESSAGE(entries, catalog_entry, WITH(term, entry.term),
+                                WITH(kind, entry.kind), WITH(payload, entry.payload.bytes)));
         index++;
     }
     return index != waiter->index;
@@ -81,11 +80,11 @@ static void answer(struct feed *self, struct waiter *waiter)
 {
     const struct catalog *catalog = raftd_catalog(self->raftd);
     struct raft_members members;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     (void) replica_members(raftd_replica(self->raftd), &members); /* committed or not */
-    pb_append_varint(&meta, CATALOG_FOLLOW_OK__REVISION, catalog_revision(catalog));
-    pb_append_varint(&meta, CATALOG_FOLLOW_OK__GENERATION, catalog_mode(catalog)->generation);
-    pb_append_varint(&meta, CATALOG_FOLLOW_OK__LEADER, leader_for(self, waiter));
+    VIEW_WRITE(&meta, catalog_follow_ok, WITH(revision, catalog_revision(catalog)),
+               WITH(generation, catalog_mode(catalog)->generation),
+               WITH(leader, leader_for(self, waiter)));
     for (unsigned i = 0; i < members.count; i++) {
         if ((members.member[i].set & RAFT_VOTER) != 0) {
             pb_append_varint(&meta, CATALOG_FOLLOW_OK__VOTERS, members.member[i].id.node);
@@ -102,7 +101,6 @@ static void answer(struct feed *self, struct waiter *waiter)
     }
     out.meta = buf_span(&meta);
     (void) bus_reply(raftd_bus(self->raftd), waiter->ticket, &out); /* the sender may be gone */
-    buf_release(&meta);
     list_remove(&waiter->link);
     mem_free(waiter);
 }
@@ -150,13 +148,12 @@ void feed_on_request(struct feed *self, const struct bus_link *link,
 {
     struct waiter *waiter = MEM_NEW(struct waiter);
     struct span meta = message->meta;
-    *waiter = (struct waiter){
-        .ticket = message->ticket,
-        .until_ms = loop_now_ms(self->loop) + FEED_WAIT_MS,
-        .id = {bus_link_node(link), (uint32_t) pb_find_varint(meta, CATALOG_FOLLOW__INCARNATION)},
-        .index = pb_find_varint(meta, CATALOG_FOLLOW__INDEX),
-        .term = pb_find_varint(meta, CATALOG_FOLLOW__TERM),
-        .leader = (uint32_t) pb_find_varint(meta, CATALOG_FOLLOW__LEADER)};
+    *waiter = (struct waiter){.ticket = message->ticket,
+                              .until_ms = loop_now_ms(self->loop) + FEED_WAIT_MS,
+                              .id = {bus_link_node(link), catalog_follow_view(meta).incarnation},
+                              .index = catalog_follow_view(meta).index,
+                              .term = catalog_follow_view(meta).term,
+                              .leader = catalog_follow_view(meta).leader};
     list_push_back(&self->waiting, &waiter->link);
     if (has_news(self, waiter)) {
         answer(self, waiter);

@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/base/raftd.h"
@@ -182,7 +183,7 @@ static void take(struct follower *self, struct span answer, uint32_t leader)
     if (revision(self) != self->asked_revision) {
         return; /* Raft has brought entries meanwhile */
     }
-    if (pb_find_varint(answer, CATALOG_FOLLOW_OK__NEEDS_COPY) != 0) {
+    if (catalog_follow_ok_view(answer).needs_copy) {
         self->is_asking = bus_request(leader_link_to(raftd_bus(self->raftd), self->source), &out,
                                       COPY_MS, on_copy, self, NULL) == 0;
         self->is_due = false;
@@ -197,16 +198,15 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct follower *self = ud;
     struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    uint32_t leader = (uint32_t) pb_find_varint(answer, CATALOG_FOLLOW_OK__LEADER);
+    uint32_t leader = catalog_follow_ok_view(answer).leader;
     const struct follower_view own = {.generation =
                                           catalog_mode(raftd_catalog(self->raftd))->generation,
                                       .revision = revision(self)};
-    const struct follower_view other = {pb_find_varint(answer, CATALOG_FOLLOW_OK__GENERATION),
-                                        pb_find_varint(answer, CATALOG_FOLLOW_OK__REVISION),
-                                        leader != 0};
+    const struct follower_view other = {catalog_follow_ok_view(answer).generation,
+                                        catalog_follow_ok_view(answer).revision, leader != 0};
     enum follower_choice choice = follower_judge(&own, &other, self->owed);
     self->is_asking = false;
-    if (pb_find_varint(answer, CATALOG_FOLLOW_OK__IS_MEMBER) != 0 || has_left(self) ||
+    if (catalog_follow_ok_view(answer).is_member || has_left(self) ||
         replica_is_elected(catalog_log_replica(self->log))) {
         self->led_from_ms = 0;
         self->skipped++;
@@ -232,15 +232,14 @@ static int write_entries(struct follower *self)
     int error = 0;
     for (struct span rest = self->rest;
          error == 0 && pb_next_bytes(&rest, CATALOG_FOLLOW_OK__ENTRIES, &item);) {
-        struct payload *payload = payload_copy(pb_find_bytes(item, CATALOG_ENTRY__PAYLOAD));
+        struct payload *payload = payload_copy(catalog_entry_view(item).payload);
         if (payload == NULL) {
             return ERR_NO_MEMORY;
         }
         const struct journal_entry entry = {.type = JOURNAL_ENTRY,
-                                            .kind =
-                                                (uint8_t) pb_find_varint(item, CATALOG_ENTRY__KIND),
+                                            .kind = (uint8_t) catalog_entry_view(item).kind,
                                             .group = CATALOG_LOG_GROUP,
-                                            .term = pb_find_varint(item, CATALOG_ENTRY__TERM),
+                                            .term = catalog_entry_view(item).term,
                                             .index = self->index + 1,
                                             .payload = {payload, payload_span(payload)}};
         error = replica_copy(replica, &entry);
@@ -274,7 +273,7 @@ static void ask(struct follower *self)
 {
     const struct replica *replica = catalog_log_replica(self->log);
     struct replica_hard last = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     self->index = min_u64(revision(self), replica_last_index(replica));
     if (self->index != 0 && replica_snapshot(replica, self->index, &last) != 0) {
         return; /* the log is being written */
@@ -287,15 +286,13 @@ static void ask(struct follower *self)
     self->source = bus_link_node(link);
     self->asked_revision = revision(self);
     self->owed = leader_revision(raftd_leader(self->raftd));
-    pb_append_varint(&meta, CATALOG_FOLLOW__INDEX, self->index);
-    pb_append_varint(&meta, CATALOG_FOLLOW__TERM, last.commit_term);
-    pb_append_varint(&meta, CATALOG_FOLLOW__INCARNATION, catalog_log_id(self->log).incarnation);
-    pb_append_varint(&meta, CATALOG_FOLLOW__LEADER, raftd_leader_node(self->raftd));
+    VIEW_WRITE(&meta, catalog_follow, WITH(index, self->index), WITH(term, last.commit_term),
+               WITH(incarnation, catalog_log_id(self->log).incarnation),
+               WITH(leader, raftd_leader_node(self->raftd)));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW,
                                .meta = buf_span(&meta)};
     self->is_asking = bus_request(link, &out, ASK_MS, on_answer, self, NULL) == 0;
     self->skipped += !self->is_asking;
-    buf_release(&meta);
 }
 
 void follower_turn(struct follower *self)

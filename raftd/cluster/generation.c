@@ -9,8 +9,10 @@
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/recover.view.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
 #include "raftd/catalog/replace.h"
@@ -85,18 +87,15 @@ static struct standing own_standing(const struct generation *self)
 
 static void tell(struct generation *self, struct bus_link *link, const struct standing *own)
 {
-    struct buf meta = {0};
-    pb_append_varint(&meta, RECOVER_GENERATION__GENERATION, own->generation);
-    pb_append_varint(&meta, RECOVER_GENERATION__BEGAN_AT, own->began_at);
-    pb_append_varint(&meta, RECOVER_GENERATION__HAS_LEFT, own->has_left);
-    pb_append_varint(&meta, RECOVER_GENERATION__LEADS, own->leads);
-    pb_append_varint(&meta, RECOVER_GENERATION__IS_NEW, own->is_new);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, recover_generation, WITH(generation, own->generation),
+               WITH(began_at, own->began_at), WITH(has_left, own->has_left),
+               WITH(leads, own->leads), WITH(is_new, own->is_new));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_RECOVER_GENERATION,
                                .meta = buf_span(&meta)};
     if (bus_link_node(link) != 0 && bus_event(link, &out) == ERR_AGAIN) {
         self->must_repeat = true;
     }
-    buf_release(&meta);
 }
 
 void generation_on_up(struct generation *self, struct bus_link *link)
@@ -160,7 +159,7 @@ static int check_copy(const struct generation *self, struct span copy)
     int error = catalog_take_copy(trial, copy, &base);
     if (error == 0 && (!uuid_equal(catalog_cluster(trial), catalog_cluster(own)) ||
                        catalog_mode(trial)->began_at < catalog_mode(own)->began_at ||
-                       pb_find_varint(copy, CATALOG_COPY__BEGINS) != 0)) {
+                       catalog_copy_view(copy).begins)) {
         error = ERR_WRONG_CLUSTER;
     }
     catalog_destroy(&trial);
@@ -269,12 +268,12 @@ static bool is_fellow(struct generation *self, uint32_t node)
 
 static void note_watch(struct generation *self, struct span watch)
 {
-    struct span numbers = pb_find_bytes(watch, CATALOG_WATCH__KNOWN);
-    struct span cluster = pb_find_bytes(watch, CATALOG_WATCH__CLUSTER);
+    struct span numbers = catalog_watch_view(watch).known;
+    struct span cluster = catalog_watch_view(watch).cluster;
     const struct catalog_known known = {
-        .revision = pb_find_varint(watch, CATALOG_WATCH__AFTER_REVISION),
-        .log_group = pb_find_varint(numbers, CATALOG_NUMBERS__LOG_GROUP),
-        .group_id = pb_find_varint(numbers, CATALOG_NUMBERS__GROUP_ID),
+        .revision = catalog_watch_view(watch).after_revision,
+        .log_group = catalog_numbers_view(numbers).log_group,
+        .group_id = catalog_numbers_view(numbers).group_id,
     };
     if (cluster.size == 0 ||
         span_equal(cluster, uuid_span(catalog_cluster(raftd_catalog(self->raftd))))) {

@@ -13,6 +13,7 @@
 #include "common/bus/keys.h"
 #include "common/raft/members.h"
 #include "common/run/log.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -117,25 +118,23 @@ static void opening_end(struct opening *opening)
 /* Answer a machine at our port. If it was admitted, name this node as its first contact. */
 static void answer_machine(struct joining *self, uint64_t asker, struct span answer)
 {
-    struct buf whole = {0};
-    struct buf part = {0};
+    LOCAL_BUF(whole);
+    LOCAL_BUF(part);
     buf_append(&whole, answer);
-    if (pb_find_bytes(answer, CLUSTER_JOIN_OK__SELF).size != 0) {
+    if (cluster_join_ok_view(answer).self.size != 0) {
         cluster_node_write(&identity_of(self)->self, &part);
         pb_append_bytes(&whole, CLUSTER_JOIN_OK__CONTACT, buf_span(&part));
     }
     if (self->port != NULL) {
         join_port_answer(self->port, asker, buf_span(&whole));
     }
-    buf_release(&part);
-    buf_release(&whole);
 }
 
 static void answer(struct joining *self, uint64_t asker, bool is_passed, int error,
                    const struct cluster_node *node)
 {
-    struct buf text = {0};
-    struct buf part = {0};
+    LOCAL_BUF(text);
+    LOCAL_BUF(part);
     if (node == NULL) {
         pb_append_varint(&text, CLUSTER_JOIN_OK__ERROR, (uint64_t) -error);
     } else {
@@ -149,8 +148,6 @@ static void answer(struct joining *self, uint64_t asker, bool is_passed, int err
     } else {
         answer_machine(self, asker, buf_span(&text));
     }
-    buf_release(&part);
-    buf_release(&text);
 }
 
 /* --- the leader decides --- */
@@ -218,7 +215,7 @@ static int admit_secret(struct joining *self, uint64_t *ret_token)
 /* Wrong, expired and revoked tokens get the same answer. */
 static void decide(struct joining *self, uint64_t asker, bool is_passed, struct span question)
 {
-    Railgun__ClusterJoin *join = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterJoin, join);
     struct cluster_node node;
     uint64_t token = 0;
     if (SCAN_UNPACK(question, railgun__cluster_join, &join) == 0) {
@@ -263,7 +260,6 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
         log_warn("a machine was not admitted to the cluster", "error=%s", err_name(error));
         answer(self, asker, is_passed, error, NULL);
     }
-    SCAN_FREE(&join);
 }
 
 void joining_ask(struct joining *self, const struct bus_message *message)
@@ -312,8 +308,8 @@ static void on_leader_answer(void *ud, enum bus_outcome outcome, const struct bu
 /* A node that forms a cluster asks whether this one is in a cluster. */
 static void answer_seed(struct joining *self, uint64_t asker, struct span secret)
 {
-    struct buf seed = {0};
-    struct buf text = {0};
+    LOCAL_BUF(seed);
+    LOCAL_BUF(text);
     if (is_secret(self, secret)) {
         pb_append_bytes(&seed, CLUSTER_SEED__CLUSTER, uuid_span(&identity_of(self)->cluster));
         pb_append_bytes(&text, CLUSTER_JOIN_OK__SEED, buf_span(&seed));
@@ -321,15 +317,13 @@ static void answer_seed(struct joining *self, uint64_t asker, struct span secret
         pb_append_varint(&text, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_DENIED);
     }
     join_port_answer(self->port, asker, buf_span(&text));
-    buf_release(&text);
-    buf_release(&seed);
 }
 
 static void on_question(void *ud, uint64_t asker, struct span question)
 {
     struct joining *self = ud;
-    if (pb_find_bytes(question, CLUSTER_JOIN__NODE).size == 0) {
-        answer_seed(self, asker, pb_find_bytes(question, CLUSTER_JOIN__SECRET));
+    if (cluster_join_view(question).node.size == 0) {
+        answer_seed(self, asker, cluster_join_view(question).secret);
         return;
     }
     if (raftd_leads(self->raftd)) {

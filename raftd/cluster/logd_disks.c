@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -13,12 +14,8 @@ static const char FILE_NAME[] = "logd-disks";
 
 static void append_disk(struct buf *list, uint64_t log_group, struct span disk)
 {
-    size_t item = pb_begin(list, LOGD_DISKS__DISKS);
-    pb_append_varint(list, LOGD_DISK__LOG_GROUP, log_group);
-    if (disk.size != 0) {
-        pb_append_bytes(list, LOGD_DISK__DISK, disk);
-    }
-    pb_end(list, item);
+    VIEW_WRITE(list, logd_disks,
+               WITH_MESSAGE(disks, logd_disk, WITH(log_group, log_group), .disk = disk));
 }
 
 /* The disk that the cluster knows of this node; empty: none. */
@@ -32,7 +29,7 @@ static struct span known_disk(const struct catalog *catalog)
 
 static struct span last_disk(const struct buf *list)
 {
-    return pb_find_bytes(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS), LOGD_DISK__DISK);
+    return logd_disk_view(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS)).disk;
 }
 
 /* The first logd connects. Streams from before the list were created by an earlier release. They
@@ -42,8 +39,7 @@ static void note_first(struct buf *list, const struct catalog *catalog,
 {
     struct span known = known_disk(catalog);
     bool is_empty = watch->known == NULL || watch->known->log_group == 0;
-    uint64_t since =
-        pb_find_varint(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS), LOGD_DISK__LOG_GROUP);
+    uint64_t since = logd_disk_view(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS)).log_group;
     buf_reset(list);
     if (known.size != 0) {
         append_disk(list, 0, known);
@@ -80,8 +76,8 @@ Railgun__LogdDisks *logd_disks_note(const char *data_dir, const struct catalog *
                                     const Railgun__CatalogWatch *watch)
 {
     Railgun__LogdDisks *disks = NULL;
-    struct buf before = {0};
-    struct buf list = {0};
+    LOCAL_BUF(before);
+    LOCAL_BUF(list);
     int error = small_file_load(data_dir, FILE_NAME, &before);
     if (error == 0 && scan_check(buf_span(&before), &railgun__logd_disks__descriptor, NULL) == 0) {
         buf_append(&list, buf_span(&before)); /* a damaged list begins again */
@@ -99,7 +95,5 @@ Railgun__LogdDisks *logd_disks_note(const char *data_dir, const struct catalog *
         pb_append_varint(&list, LOGD_DISKS__INCOMPLETE, !is_complete);
         (void) SCAN_UNPACK(buf_span(&list), railgun__logd_disks, &disks); /* it was checked */
     }
-    buf_release(&before);
-    buf_release(&list);
     return disks;
 }

@@ -15,6 +15,7 @@
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -156,7 +157,7 @@ void membership_announce(struct membership *self)
         (known != NULL && cluster_node_equal(known, node) && node->drained == 0)) {
         return;
     }
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     cluster_node_write(node, &packed);
     if (raftd_leads(raftd)) {
         /* an error is logged, and this is tried again */
@@ -164,7 +165,6 @@ void membership_announce(struct membership *self)
     } else {
         leader_tell(raftd_leader(raftd), RAILGUN__BUS_TYPE__BUS_CATALOG_NODE, buf_span(&packed));
     }
-    buf_release(&packed);
 }
 
 void membership_on_node(struct membership *self, uint32_t sender, struct span message)
@@ -275,8 +275,8 @@ void membership_nodes_changed(struct membership *self)
 void membership_greet(struct membership *self, struct bus_link *link)
 {
     const struct cluster_table *table = catalog_nodes(catalog_of(self));
-    struct buf changes = {0};
-    struct buf part = {0};
+    LOCAL_BUF(changes);
+    LOCAL_BUF(part);
     if (table != NULL) {
         cluster_table_write(table, false, &part);
         pb_append_varint(&changes, CATALOG_CHANGES__REVISION, catalog_revision(catalog_of(self)));
@@ -285,13 +285,11 @@ void membership_greet(struct membership *self, struct bus_link *link)
                                    .meta = buf_span(&changes)};
         (void) bus_event(link, &out); /* cannot fail: a new session has credit */
     }
-    buf_release(&part);
-    buf_release(&changes);
 }
 
 void membership_on_greeting(struct membership *self, struct span changes)
 {
-    if (pb_find_varint(changes, CATALOG_CHANGES__REVISION) > catalog_revision(catalog_of(self))) {
+    if (catalog_changes_view(changes).revision > catalog_revision(catalog_of(self))) {
         struct cluster_table *table =
             cluster_table_load(pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER));
         if (table != NULL) {

@@ -370,7 +370,7 @@ void quorum_catch_up(struct quorum *self)
 
 void quorum_give_copy(struct quorum *self, uint64_t ticket)
 {
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     int error = catalog_log_copy(self->log, raftd_catalog(self->raftd), &copy);
     if (error == 0) {
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_COPY,
@@ -381,7 +381,6 @@ void quorum_give_copy(struct quorum *self, uint64_t ticket)
         /* an error does not matter: the requester may have left */
         (void) bus_reply_error(raftd_bus(self->raftd), ticket, error, NULL);
     }
-    buf_release(&copy);
 }
 
 /* --- life --- */

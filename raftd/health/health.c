@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "raftd/health/reasons.h"
 #include "raftd/spec/push.h"
 
@@ -203,7 +204,7 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
 /* Returns NULL if the problem names no stream of the catalogue. */
 static const struct catalog_stream *stream_of(const struct decision *self, struct span problem)
 {
-    uint64_t log_group = pb_find_varint(problem, DAEMON_PROBLEM__LOG_GROUP);
+    uint64_t log_group = daemon_problem_view(problem).log_group;
     const struct catalog_stream *stream;
     size_t at = 0;
     do {
@@ -220,9 +221,8 @@ static void add_store_lost(struct decision *self, struct span problem)
         reasons_add(self->reasons, about(REASON_STORE_LOST, 0),
                     "the object store has lost %" PRIu64 " records of stream %s, first the offsets "
                     "%" PRIu64 " to %" PRIu64,
-                    pb_find_varint(problem, DAEMON_PROBLEM__NUMBER), stream->key,
-                    pb_find_varint(problem, DAEMON_PROBLEM__FIRST),
-                    pb_find_varint(problem, DAEMON_PROBLEM__LAST));
+                    daemon_problem_view(problem).number, stream->key,
+                    daemon_problem_view(problem).first, daemon_problem_view(problem).last);
     }
 }
 
@@ -230,12 +230,12 @@ static void add_store_lost(struct decision *self, struct span problem)
 static void add_push_lost(struct decision *self, struct span problem)
 {
     const struct catalog_stream *stream = stream_of(self, problem);
-    struct span name = pb_find_bytes(problem, DAEMON_PROBLEM__CAUSE);
+    struct span name = daemon_problem_view(problem).cause;
     if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_JOBS) {
         reasons_add(self->reasons, about(REASON_PUSH_LOST, 0),
                     "pushes of stream %s, such as '%.*s', have lost %" PRIu64
                     " records: retention or a purge has removed them first",
-                    stream->key, TEXT(name), pb_find_varint(problem, DAEMON_PROBLEM__NUMBER));
+                    stream->key, TEXT(name), daemon_problem_view(problem).number);
     }
 }
 
@@ -247,7 +247,7 @@ static void check_named_streams(struct decision *self, uint32_t node,
     uint64_t unnamed = 0;
     for (struct span rest = daemon->whole;
          pb_next_bytes(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
-        uint64_t kind = pb_find_varint(problem, DAEMON_PROBLEM__KIND);
+        uint64_t kind = daemon_problem_view(problem).kind;
         if (kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
             add_store_lost(self, problem);
         } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
@@ -258,7 +258,7 @@ static void check_named_streams(struct decision *self, uint32_t node,
                 reasons_add_stream(self->reasons, about(REASON_OUTPUTS_WAIT, node), waits,
                                    stream->key);
             } else {
-                unnamed += pb_find_varint(problem, DAEMON_PROBLEM__NUMBER);
+                unnamed += daemon_problem_view(problem).number;
             }
         }
     }
@@ -550,7 +550,7 @@ static const char *leaderless_remedy(const struct reports *reports,
 static void check_stream(struct decision *self, const struct catalog_stream *stream)
 {
     struct stream_state state;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     reports_stream(self->reports, stream, &state);
     if (state.leader != 0) {
         if (check_space(self, stream, &state.voters) &&
@@ -574,7 +574,6 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
         reason.remedy = leaderless_remedy(self->reports, &state.voters);
     }
     reasons_add_stream(self->reasons, reason, buf_text(&text), stream->key);
-    buf_release(&text);
     self->leaderless++;
 }
 
@@ -640,10 +639,8 @@ void health_decide(const struct health_input *input, struct health_memory *memor
             pb_append_varint(out, VERDICT__CATCHING_UP, reports->nodes[i].node);
         }
     }
-    pb_append_varint(out, VERDICT__NODES, reports->count);
-    pb_append_varint(out, VERDICT__NODES_UP, up);
-    pb_append_varint(out, VERDICT__LEADERLESS, self.leaderless);
-    pb_append_varint(out, VERDICT__INCOMPLETE, self.incomplete);
+    VIEW_WRITE(out, verdict, WITH(nodes, (uint32_t) reports->count), WITH(nodes_up, up),
+               WITH(leaderless, self.leaderless), WITH(incomplete, self.incomplete));
     health_memory_release(memory);
     *memory = self.after;
     mem_free(self.is_catching_up);

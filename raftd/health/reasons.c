@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -214,11 +215,8 @@ static void put_item(const struct item *item, struct buf *out)
 {
     const struct reason *reason = &item->reason;
     size_t begin = pb_begin(out, HEALTH__REASONS);
-    pb_append_bytes(out, HEALTH_REASON__KIND, span_of(kinds[reason->kind].name));
-    pb_append_bytes(out, HEALTH_REASON__STATE, span_of(health_state_name(reason->state)));
-    if (reason->node != 0) {
-        pb_append_varint(out, HEALTH_REASON__NODE, reason->node);
-    }
+    VIEW_WRITE(out, health_reason, WITH(kind, span_of(kinds[reason->kind].name)),
+               WITH(state, span_of(health_state_name(reason->state))), .node = reason->node);
     for (unsigned i = 0; i < item->stream_count && i < NAMED_MAX; i++) {
         pb_append_bytes(out, HEALTH_REASON__STREAMS, span_of(item->streams[i]));
     }

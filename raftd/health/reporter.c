@@ -15,6 +15,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "raftd/store/claim.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/store/object_store.h"
@@ -57,17 +58,14 @@ static void collection_step(struct collection *self)
 /* Write the report for a daemon that gave none. If it has answered, its release is older. */
 static void put_substitute(struct collection *self, const char *daemon, bool has_answered)
 {
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     const char *state = has_answered                                    ? "ready"
                         : !bus_dir_is_locked(&self->dir, daemon, true)  ? "down"
                         : waiting_read(self->dir.path, daemon, &reason) ? "waiting"
                                                                         : "hung";
-    size_t item = pb_begin(&self->others, NODE_REPORT__DAEMONS);
-    pb_append_bytes(&self->others, DAEMON_REPORT__DAEMON, span_of(daemon));
-    pb_append_bytes(&self->others, DAEMON_REPORT__STATE, span_of(state));
-    pb_append_bytes(&self->others, DAEMON_REPORT__DETAIL, buf_span(&reason));
-    pb_end(&self->others, item);
-    buf_release(&reason);
+    VIEW_WRITE(&self->others, node_report,
+               WITH_MESSAGE(daemons, daemon_report, WITH(daemon, span_of(daemon)),
+                            WITH(state, span_of(state)), WITH(detail, buf_span(&reason))));
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

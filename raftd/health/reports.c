@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/near.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 
 static const char LOGD[] = "logd-0";
 
@@ -96,8 +97,8 @@ bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struc
     if (!pb_next_bytes(rest, DAEMON_REPORT__UNREACHABLE, &peer)) {
         return false;
     }
-    *ret_node = (uint32_t) pb_find_varint(peer, DAEMON_PEER__NODE);
-    *ret_name = pb_find_bytes(peer, DAEMON_PEER__DAEMON);
+    *ret_node = daemon_peer_view(peer).node;
+    *ret_name = daemon_peer_view(peer).daemon;
     return true;
 }
 
@@ -106,7 +107,7 @@ static struct span problem_find(const struct daemon_report *self, Railgun__Daemo
 {
     struct span problem;
     for (struct span rest = self->whole; pb_next_bytes(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
-        if (pb_find_varint(problem, DAEMON_PROBLEM__KIND) == (uint64_t) kind) {
+        if (daemon_problem_view(problem).kind == (uint64_t) kind) {
             return problem;
         }
     }
@@ -115,12 +116,12 @@ static struct span problem_find(const struct daemon_report *self, Railgun__Daemo
 
 uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
 {
-    return pb_find_varint(problem_find(self, kind), DAEMON_PROBLEM__NUMBER);
+    return daemon_problem_view(problem_find(self, kind)).number;
 }
 
 struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
 {
-    return pb_find_bytes(problem_find(self, kind), DAEMON_PROBLEM__CAUSE);
+    return daemon_problem_view(problem_find(self, kind)).cause;
 }
 
 static bool daemon_misses(const struct daemon_report *self, uint32_t node, struct span name)
@@ -204,8 +205,8 @@ bool reports_lacks_space(const struct reports *self, uint32_t node, uint64_t byt
     if (report == NULL || !report_find_daemon(report, span_of(LOGD), &logd)) {
         return false;
     }
-    uint64_t size = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_BYTES);
-    uint64_t used = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_USED);
+    uint64_t size = daemon_report_view(logd.whole).disk_bytes;
+    uint64_t used = daemon_report_view(logd.whole).disk_used;
     return daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0 ||
            (size != 0 && bytes > size - min_u64(used, size));
 }
@@ -298,7 +299,7 @@ void reports_seal(struct reports *self)
         if (!report_find_daemon(&self->nodes[i], span_of(LOGD), &logd)) {
             continue;
         }
-        struct span rest = pb_find_bytes(logd.whole, DAEMON_REPORT__STREAMS);
+        struct span rest = daemon_report_view(logd.whole).streams;
         while (pb_next_bytes(&rest, STREAM_REPORTS__STREAMS, &stream)) {
             stream_take(self, stream, self->nodes[i].node);
         }

@@ -171,7 +171,7 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
                       bool for_good, struct buf *reason)
 {
     const struct catalog_stream *stream;
-    struct buf names = {0};
+    LOCAL_BUF(names);
     struct obstacle obstacle = {0};
     uint64_t count = 0;
     enum spare worst = SPARE_YES;
@@ -202,7 +202,6 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
                    count == 1 ? "" : "s", buf_text(&names), count > NAMED_MAX ? ", ..." : "");
         put_obstacle(reports, obstacle, false, reason);
     }
-    buf_release(&names);
     return worst;
 }
 

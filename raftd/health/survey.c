@@ -13,8 +13,10 @@
 #include "common/replica/replica.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
 #include "raftd/cluster/membership.h"
@@ -81,7 +83,7 @@ static uint32_t own_node(const struct survey *self)
 
 static bool is_ok(struct span verdict)
 {
-    return span_is(pb_find_bytes(pb_find_bytes(verdict, VERDICT__HEALTH), HEALTH__STATE), "ok");
+    return span_is(health_view(verdict_view(verdict).health).state, "ok");
 }
 
 static bool is_large(const struct survey *self)
@@ -103,10 +105,10 @@ static uint64_t pause_ms(const struct survey *self)
 static void tell_readiness(const struct survey *self, struct bus_link *link)
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
-    struct buf meta = {0};
-    pb_append_varint(&meta, READINESS__CATCHING_UP,
-                     !self->has_caught_up && table != NULL && table->node_count > 1);
-    pb_append_varint(&meta, READINESS__REMOVED, self->is_removed);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, readiness,
+               WITH(catching_up, !self->has_caught_up && table != NULL && table->node_count > 1),
+               WITH(removed, self->is_removed));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_HEALTH_READINESS,
                                .meta = buf_span(&meta)};
     if (link != NULL) {
@@ -114,7 +116,6 @@ static void tell_readiness(const struct survey *self, struct bus_link *link)
     } else {
         daemon_set_readiness(self->context, out.meta);
     }
-    buf_release(&meta);
 }
 
 static bool is_catching_up(struct span verdict, uint32_t node)
@@ -132,10 +133,10 @@ static void log_change(struct span before, struct span after)
 {
     char state[32];
     char reason[512];
-    struct span health = pb_find_bytes(after, VERDICT__HEALTH);
-    struct span name = pb_find_bytes(health, HEALTH__STATE);
+    struct span health = verdict_view(after).health;
+    struct span name = health_view(health).state;
     struct pb_field first = {0};
-    if (span_equal(name, pb_find_bytes(pb_find_bytes(before, VERDICT__HEALTH), HEALTH__STATE))) {
+    if (span_equal(name, health_view(verdict_view(before).health).state)) {
         return;
     }
     while (pb_next(&health, &first) == 1 && first.number != HEALTH__REASONS) {
@@ -143,13 +144,13 @@ static void log_change(struct span before, struct span after)
     }
     log_info("the state of the cluster has changed", "state=\"%s\" reason=\"%s\"",
              str_escape(name, state, sizeof(state)),
-             str_escape(pb_find_bytes(first.bytes, HEALTH_REASON__TEXT), reason, sizeof(reason)));
+             str_escape(health_reason_view(first.bytes).text, reason, sizeof(reason)));
 }
 
 static void take_verdict(struct survey *self, struct span verdict, bool is_removed)
 {
     /* Right after the start, this node may only not have found the leaders yet. */
-    bool knows_leaders = pb_find_varint(verdict, VERDICT__LEADERLESS) == 0 ||
+    bool knows_leaders = verdict_view(verdict).leaderless == 0 ||
                          loop_now_ms(self->loop) >= self->started_ms + HEALTH_ELECTION_MS;
     bool has_caught_up =
         self->has_caught_up || (knows_leaders && !is_catching_up(verdict, own_node(self)));
@@ -189,7 +190,7 @@ static void decide(struct survey *self)
                                        .now_ms = loop_now_ms(self->loop),
                                        .refused_by = refused_by(self)};
     bool leads = raftd_leads(self->raftd);
-    struct buf verdict = {0};
+    LOCAL_BUF(verdict);
     reports->leader = leads ? reports->own : raftd_leader_node(self->raftd);
     replica_voters_read(replica, &reports->voters);
     reports->voters.caught_up |= leads ? 0 : UINT32_MAX;
@@ -205,7 +206,6 @@ static void decide(struct survey *self)
                     buf_span(&verdict));
     }
     take_verdict(self, buf_span(&verdict), health_is_removed(&input));
-    buf_release(&verdict);
 }
 
 /* --- a round --- */
@@ -284,7 +284,7 @@ static struct reports *reports_for(const struct survey *self)
 static void round_begin(struct survey *self)
 {
     struct round *round = MEM_NEW(struct round);
-    struct buf ask = {0};
+    LOCAL_BUF(ask);
     round->survey = self;
     round->number = ++self->begun;
     round->reports = reports_for(self);
@@ -308,7 +308,6 @@ static void round_begin(struct survey *self)
         round->questions[i] = (struct question){round, &round->reports->nodes[i]};
         question_ask(&round->questions[i], buf_span(&ask));
     }
-    buf_release(&ask);
 }
 
 static void round_free(struct round *self)
@@ -470,8 +469,7 @@ bool survey_on_message(struct survey *self, struct bus_link *link,
                          mem_copy(&asker, sizeof(asker)));
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_VERDICT && !message->is_request) {
         if (raftd_leader_node(self->raftd) == bus_link_node(link)) {
-            self->told_until_ms =
-                loop_now_ms(self->loop) + pb_find_varint(message->meta, VERDICT__VALID_MS);
+            self->told_until_ms = loop_now_ms(self->loop) + verdict_view(message->meta).valid_ms;
             take_verdict(self, message->meta, false);
         }
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_CHANGED && !message->is_request) {

@@ -66,18 +66,17 @@ void enter_remind(const char *reminder_dir)
 /* If this file exists, add its path to the list. */
 static void add_sign(struct buf *signs, const char *dir, const char *name, const char *shown)
 {
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_printf(&path, "%s/%s", dir, name);
     if (dir[0] != '\0' && access(buf_text(&path), F_OK) == 0) {
         buf_printf(signs, "%s%s/%s", signs->size != 0 ? " and " : "", dir, shown);
     }
-    buf_release(&path);
 }
 
 int enter_check_new(const char *data_dir, const char *run_dir, const char *reminder_dir)
 {
-    struct buf signs = {0};
-    struct buf parent = {0};
+    LOCAL_BUF(signs);
+    LOCAL_BUF(parent);
     const char *slash = strrchr(data_dir, '/');
     buf_append(&parent, span_make(data_dir, slash != NULL ? (size_t) (slash - data_dir) : 0));
     add_sign(&signs, run_dir, "node-key", "node-key");
@@ -91,15 +90,13 @@ int enter_check_new(const char *data_dir, const char *run_dir, const char *remin
                   "instead, move away %s\"",
                   data_dir, buf_text(&signs));
     }
-    buf_release(&parent);
-    buf_release(&signs);
     return error;
 }
 
 int enter_cluster(const struct enter_options *options)
 {
     struct invitation invitation;
-    struct buf place = {0};
+    LOCAL_BUF(place);
     const char *dir = options->data_dir;
     if (options->token[0] == '\0') {
         return 0;
@@ -126,6 +123,5 @@ int enter_cluster(const struct enter_options *options)
         log_error("the cluster cannot be joined", "address=\"%s\" error=%s remedy=\"%s\"",
                   buf_text(&place), err_name(error), remedy_for(error));
     }
-    buf_release(&place);
     return error;
 }

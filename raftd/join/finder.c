@@ -37,7 +37,7 @@ static uint32_t next_node(const struct finder *self, const struct bus_peer **pee
 
 void finder_answer(const struct finder *self, uint64_t ticket)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
         const struct bus_link *link = bus_peer_link(peer);
         uint16_t port = 0;
@@ -52,7 +52,6 @@ void finder_answer(const struct finder *self, uint64_t ticket)
     }
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ADDRESSES, .meta = buf_span(&meta)};
     (void) bus_reply(self->bus, ticket, &out); /* the sender may be gone */
-    buf_release(&meta);
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

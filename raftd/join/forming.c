@@ -13,6 +13,7 @@
 #include "common/daemon/admission.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/join/seeds.h"
@@ -50,24 +51,21 @@ bool forming_is_needed(const char *data_dir)
 static void on_question(void *ud, uint64_t asker, struct span question)
 {
     struct forming *self = ud;
-    struct buf answer = {0};
-    struct buf seed = {0};
-    if (!span_equal(pb_find_bytes(question, CLUSTER_JOIN__SECRET),
+    LOCAL_BUF(answer);
+    LOCAL_BUF(seed);
+    if (!span_equal(cluster_join_view(question).secret,
                     span_make(self->options.secret->token, CLUSTER_KEY_SIZE))) {
         pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_DENIED);
-    } else if (pb_find_bytes(question, CLUSTER_JOIN__NODE).size != 0) {
+    } else if (cluster_join_view(question).node.size != 0) {
         /* there is no cluster here yet: ask again */
         pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_NO_QUORUM);
     } else {
-        pb_append_bytes(&seed, CLUSTER_SEED__PUBLIC_KEY,
-                        span_make(self->public_key, CLUSTER_KEY_SIZE));
-        pb_append_bytes(&seed, CLUSTER_SEED__SEES,
-                        span_make(self->view.keys[0], self->view.count * CLUSTER_KEY_SIZE));
+        VIEW_WRITE(&seed, cluster_seed,
+                   WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
+                   WITH(sees, span_make(self->view.keys[0], self->view.count * CLUSTER_KEY_SIZE)));
         pb_append_bytes(&answer, CLUSTER_JOIN_OK__SEED, buf_span(&seed));
     }
     join_port_answer(self->port, asker, buf_span(&answer));
-    buf_release(&seed);
-    buf_release(&answer);
 }
 
 /* --- asking --- */
@@ -86,7 +84,7 @@ static void tell(struct forming *self, struct buf *reason)
 static int join(const struct forming *self, const struct seeds *seeds, struct buf *reason)
 {
     const struct forming_options *options = &self->options;
-    struct buf place = {0};
+    LOCAL_BUF(place);
     struct invitation invitation = {0};
     keys_derive(options->secret->port_key, invitation.public_key);
     memcpy(invitation.secret, options->secret->token, CLUSTER_KEY_SIZE);
@@ -105,14 +103,13 @@ static int join(const struct forming *self, const struct seeds *seeds, struct bu
         buf_printf(reason, "there is a cluster, but this node cannot join it: %s %s",
                    buf_text(&place), admission_reason(error));
     }
-    buf_release(&place);
     return error;
 }
 
 static void on_seeds(void *ud, const struct seeds *seeds)
 {
     struct forming *self = ud;
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     self->round = NULL;
     seeds_see(seeds, self->public_key, &self->view);
     enum seeds_advice advice = seeds_advise(seeds, self->public_key, self->options.expect, &reason);
@@ -126,7 +123,6 @@ static void on_seeds(void *ud, const struct seeds *seeds)
         return;
     }
     tell(self, &reason);
-    buf_release(&reason);
     loop_timer_start(self->options.loop, &self->timer, PAUSE_MS + seeds->count * PAUSE_SEED_MS);
 }
 

@@ -48,7 +48,7 @@ static void derive(const char *purpose, struct span secret, uint8_t ret_key[CLUS
 
 int secret_read(const char *path, struct secret *ret_secret)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     *ret_secret = (struct secret){0};
     if (path[0] == '\0') {
         return 0;
@@ -76,6 +76,5 @@ int secret_read(const char *path, struct secret *ret_secret)
         ret_secret->is_set = true;
         explicit_bzero(text.data, text.size);
     }
-    buf_release(&text);
     return error != 0 ? ERR_BAD_CONFIG : 0;
 }

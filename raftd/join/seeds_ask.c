@@ -51,7 +51,7 @@ static int read_seed(const Railgun__ClusterSeed *message, struct seed *seed)
 
 static const char *read_answer(struct span text, struct seed *seed)
 {
-    Railgun__ClusterJoinOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterJoinOk, answer);
     const char *problem = "";
     if (SCAN_UNPACK(text, railgun__cluster_join_ok, &answer) != 0 ||
         (answer->error == 0 && (answer->seed == NULL || read_seed(answer->seed, seed) != 0))) {
@@ -59,7 +59,6 @@ static const char *read_answer(struct span text, struct seed *seed)
     } else if (answer->error != 0) {
         problem = "refuses this node";
     }
-    SCAN_FREE(&answer);
     return problem;
 }
 
@@ -69,8 +68,8 @@ static void ask(const struct secret *secret, struct seed *seed)
     char ours[CLUSTER_HOST_SIZE];
     uint8_t port_public[CLUSTER_KEY_SIZE];
     uint16_t port = (uint16_t) (seed->port + CLUSTER_JOINING_PORT);
-    struct buf question = {0};
-    struct buf text = {0};
+    LOCAL_BUF(question);
+    LOCAL_BUF(text);
     const char *problem = "";
     int way = admission_reach(seed->host, port, ours);
     if (way != 0) {
@@ -85,8 +84,6 @@ static void ask(const struct secret *secret, struct seed *seed)
                 : read_answer(buf_span(&text), seed);
     }
     (void) snprintf(seed->problem, sizeof(seed->problem), "%s", problem);
-    buf_release(&text);
-    buf_release(&question);
 }
 
 /* Replace SRV records by the hosts that they name now. @thread its own */

@@ -72,7 +72,7 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
     uint32_t before[CATALOG_REPLICAS_MAX];
     Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     const struct catalog_stream *known =
         catalog_find_log_group(raftd_catalog(self->raftd), stream->log_group);
     for (unsigned i = 0; i < stream->count; i++) {
@@ -91,7 +91,6 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
         log_info("a stream gets another placement", "stream=%s nodes=%s why=%s", known->key,
                  buf_text(&text), stream->is_settled ? "leader" : plan_why(plan, stream));
     }
-    buf_release(&text);
 }
 
 static void propose_down(struct reconciler *self)
@@ -122,16 +121,14 @@ static void propose_down(struct reconciler *self)
 static bool may_forget(struct reconciler *self, const struct plan_node *node)
 {
     struct raftd *raftd = self->raftd;
-    struct buf reason = {0};
-    bool may = plan_forgets(&self->plan, node) && !is_asked(self, node->number) &&
-               node->number != catalog_node(raftd_catalog(raftd)) &&
-               (node->is_removing || !raftd_votes(raftd, node->number)) &&
-               !raftd_is_pending(raftd, span_of(NODES_KEY)) &&
-               quorum_can_spare(raftd_quorum(raftd), node->number) &&
-               spare_node(raftd_catalog(raftd), survey_reports(raftd_survey(raftd)), node->number,
-                          true, &reason) == SPARE_YES;
-    buf_release(&reason);
-    return may;
+    LOCAL_BUF(reason);
+    return plan_forgets(&self->plan, node) && !is_asked(self, node->number) &&
+           node->number != catalog_node(raftd_catalog(raftd)) &&
+           (node->is_removing || !raftd_votes(raftd, node->number)) &&
+           !raftd_is_pending(raftd, span_of(NODES_KEY)) &&
+           quorum_can_spare(raftd_quorum(raftd), node->number) &&
+           spare_node(raftd_catalog(raftd), survey_reports(raftd_survey(raftd)), node->number, true,
+                      &reason) == SPARE_YES;
 }
 
 static void propose_removal(struct reconciler *self)

@@ -3,8 +3,10 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 
 enum {
     NEW_US = 10 * 1000 * 1000, /* a stream is in the reports after this time */
@@ -86,8 +88,8 @@ static void read_nodes(struct view *self)
                                    .is_removing = known->is_removing,
                                    .saved_down_s = known->down_s};
         if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
-            node->disk_bytes = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_BYTES);
-            node->disk_used = pb_find_varint(logd.whole, DAEMON_REPORT__DISK_USED);
+            node->disk_bytes = daemon_report_view(logd.whole).disk_bytes;
+            node->disk_used = daemon_report_view(logd.whole).disk_used;
             node->is_named = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) != 0;
         }
         /* a logd that restarts cannot tell whether it has the last copy of some records */
@@ -247,16 +249,14 @@ static void write_node(const struct plan *plan, const struct cluster_table *tabl
     if (node->zone != PLAN_NONE) {
         pb_append_bytes(out, PLAN_NODE__ZONE, span_of(table->nodes[at].zone));
     }
-    pb_append_bytes(out, PLAN_NODE__STATE,
-                    span_of(node->is_removing  ? "removing"
-                            : !node->is_up     ? "down"
-                            : node->is_drained ? "drained"
-                                               : "up"));
-    pb_append_varint(out, PLAN_NODE__DOWN_S, node->history->down_ms / 1000);
-    pb_append_varint(out, PLAN_NODE__REPLICAS, node->replicas);
-    pb_append_varint(out, PLAN_NODE__LEADS, node->leads);
-    pb_append_varint(out, PLAN_NODE__BYTES, node->bytes);
-    pb_append_varint(out, PLAN_NODE__RATE, node->rate);
+    VIEW_WRITE(out, plan_node,
+               WITH(state, span_of(node->is_removing  ? "removing"
+                                   : !node->is_up     ? "down"
+                                   : node->is_drained ? "drained"
+                                                      : "up")),
+               WITH(down_s, (uint32_t) (node->history->down_ms / 1000)),
+               WITH(replicas, node->replicas), WITH(leads, node->leads), WITH(bytes, node->bytes),
+               WITH(rate, node->rate));
     if (plan->mean_load > 0) {
         double load = 100 * plan_load(plan, node) / plan->mean_load + 0.5;
         pb_append_varint(out, PLAN_NODE__LOAD, load < UINT32_MAX ? (uint32_t) load : UINT32_MAX);
@@ -283,8 +283,8 @@ static void write_move(const struct plan *plan, const struct catalog *catalog,
         uint16_t node = stream->nodes[__builtin_ctz(joining != 0 ? joining : incoming)];
         pb_append_varint(out, PLAN_MOVE__TO, plan->nodes[node].number);
     }
-    pb_append_varint(out, PLAN_MOVE__BYTES, stream->bytes);
-    pb_append_bytes(out, PLAN_MOVE__WHY, span_of(plan_why(plan, stream)));
+    VIEW_WRITE(out, plan_move, WITH(bytes, stream->bytes),
+               WITH(why, span_of(plan_why(plan, stream))));
     pb_end(out, item);
 }
 
@@ -307,8 +307,8 @@ void view_write(const struct plan *plan, const struct catalog *catalog, struct b
             continue;
         }
         size_t item = pb_begin(out, CLUSTER_PLAN__WAITS);
-        pb_append_bytes(out, PLAN_WAIT__KIND, span_of(waits[kind].name));
-        pb_append_bytes(out, PLAN_WAIT__TEXT, span_of(waits[kind].text));
+        VIEW_WRITE(out, plan_wait, WITH(kind, span_of(waits[kind].name)),
+                   WITH(text, span_of(waits[kind].text)));
         for (unsigned i = 0; i < PLAN_NAMED_MAX && log_groups[i] != 0; i++) {
             pb_append_bytes(out, PLAN_WAIT__STREAMS,
                             span_of(catalog_find_log_group(catalog, log_groups[i])->key));
@@ -321,11 +321,12 @@ void view_write(const struct plan *plan, const struct catalog *catalog, struct b
 
 void view_write_none(struct buf *out)
 {
-    size_t item = pb_begin(out, CLUSTER_PLAN__WAITS);
-    pb_append_bytes(out, PLAN_WAIT__KIND, span_of("reports"));
-    pb_append_bytes(out, PLAN_WAIT__TEXT,
-                    span_of("the catalogue has a new leader, which asks the nodes: try again"));
-    pb_end(out, item);
+    VIEW_WRITE(
+        out, cluster_plan,
+        WITH_MESSAGE(
+            waits, plan_wait, WITH(kind, span_of("reports")),
+            WITH(text,
+                 span_of("the catalogue has a new leader, which asks the nodes: try again"))));
 }
 
 const char *view_wait_name(enum plan_wait kind)

@@ -7,9 +7,11 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/recover.pb-c.h"
+#include "common/wire/recover.view.h"
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/recover/survivors.h"
@@ -51,7 +53,7 @@ static uint32_t own_node(const struct command *self)
 static void finish(struct command *self, int error)
 {
     struct bus *bus = raftd_bus(self->raftd); /* NULL: the daemon stops */
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (error == ERR_ALREADY) {
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
     } else {
@@ -65,7 +67,6 @@ static void finish(struct command *self, int error)
         handle_refuse(self->raftd, self->ticket, error,
                       self->detail.size != 0 ? buf_text(&self->detail) : NULL);
     }
-    buf_release(&meta);
     buf_release(&self->recovery);
     buf_release(&self->detail);
     SCAN_FREE(&self->request);
@@ -85,7 +86,7 @@ static void take_answer(struct command *self, uint32_t node, int error, struct s
     }
     if (error == 0) {
         survivors->count++;
-        buf_append(&self->recovery, pb_find_bytes(said, RECOVER_STEP_OK__RECOVERY));
+        buf_append(&self->recovery, recover_step_ok_view(said).recovery);
     } else if (self->error == 0) {
         self->error = error;
         buf_append(&self->detail, said);
@@ -100,7 +101,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct command *self = call->command;
     if (outcome == BUS_OK && reply->status != ERR_GOING_AWAY) { /* otherwise the node is silent */
         take_answer(self, call->node, reply->status,
-                    reply->status == 0 ? reply->meta : pb_find_bytes(reply->meta, ERROR__DETAIL));
+                    reply->status == 0 ? reply->meta : error_view(reply->meta).detail);
     }
     if (--self->open_count == 0) {
         proceed(self);
@@ -110,25 +111,22 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 static void write_step(const struct command *self, struct buf *out)
 {
     const struct catalog_known *known = &self->loss.known;
-    pb_append_varint(out, RECOVER_STEP__STEP, (uint64_t) self->step);
-    pb_append_varint(out, RECOVER_STEP__GENERATION, self->loss.generation);
+    VIEW_WRITE(out, recover_step, WITH(step, (uint32_t) self->step),
+               WITH(generation, self->loss.generation));
     for (size_t i = 0; i < self->loss.node_count; i++) {
         pb_append_varint(out, RECOVER_STEP__LOST, self->loss.nodes[i]);
     }
-    size_t part = pb_begin(out, RECOVER_STEP__KNOWN);
-    pb_append_varint(out, RECOVER_KNOWN__REVISION, known->revision);
-    pb_append_varint(out, RECOVER_KNOWN__TERM, known->term);
-    pb_append_varint(out, RECOVER_KNOWN__LOG_GROUP, known->log_group);
-    pb_append_varint(out, RECOVER_KNOWN__GROUP_ID, known->group_id);
-    pb_append_varint(out, RECOVER_KNOWN__NODE, known->node);
-    pb_end(out, part);
+    VIEW_WRITE(out, recover_step,
+               WITH_MESSAGE(known, recover_known, WITH(revision, known->revision),
+                            WITH(term, known->term), WITH(log_group, known->log_group),
+                            WITH(group_id, known->group_id), WITH(node, known->node)));
 }
 
 /* Let self->nodes do self->step. This node goes first, so its refusal spares the others. */
 static void start_step(struct command *self)
 {
-    struct buf step = {0};
-    struct buf said = {0};
+    LOCAL_BUF(step);
+    LOCAL_BUF(said);
     write_step(self, &step);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_RECOVER_STEP,
                                .meta = buf_span(&step)};
@@ -145,8 +143,6 @@ static void start_step(struct command *self)
             self->open_count++;
         }
     }
-    buf_release(&said);
-    buf_release(&step);
 }
 
 /* --- the order of the steps --- */
@@ -245,7 +241,7 @@ static bool only_reads(uint64_t op)
 
 bool recover_answer_here(struct raftd *raftd, const struct bus_message *message)
 {
-    uint64_t op = pb_find_varint(message->meta, CLUSTER__OP);
+    uint64_t op = cluster_view(message->meta).op;
     bool reads_here = only_reads(op) && generation_leader(raftd_generation(raftd)) == 0;
     if (op == RAILGUN__CLUSTER__OP__RECOVER) {
         begin_command(raftd, message);

@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/recover.pb-c.h"
+#include "common/wire/recover.view.h"
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/cluster/generation.h"
@@ -60,17 +61,15 @@ static void describe(struct raftd *raftd, const struct catalog *whole, struct bu
     struct catalog_known mentioned = generation_known(generation);
     /* A log that ends before the catalogue says nothing about it. */
     bool has_log = catalog_log_last_index(log) >= catalog_revision(own);
-    pb_append_varint(out, RECOVER_STEP_OK__LEADER, generation_leader(raftd_generation(raftd)));
-    pb_append_varint(out, RECOVER_STEP_OK__REVISION, catalog_revision(own));
-    pb_append_varint(out, RECOVER_STEP_OK__LAST_TERM, has_log ? catalog_log_last_term(log) : 0);
-    pb_append_varint(out, RECOVER_STEP_OK__LAST_INDEX, known.revision);
+    VIEW_WRITE(out, recover_step_ok, WITH(leader, generation_leader(raftd_generation(raftd))),
+               WITH(revision, catalog_revision(own)),
+               WITH(last_term, has_log ? catalog_log_last_term(log) : 0),
+               WITH(last_index, known.revision));
     catalog_known_add(&known, &mentioned);
     size_t part = pb_begin(out, RECOVER_STEP_OK__KNOWN);
-    pb_append_varint(out, RECOVER_KNOWN__REVISION, known.revision);
-    pb_append_varint(out, RECOVER_KNOWN__TERM, catalog_log_last_term(log));
-    pb_append_varint(out, RECOVER_KNOWN__LOG_GROUP, known.log_group);
-    pb_append_varint(out, RECOVER_KNOWN__GROUP_ID, known.group_id);
-    pb_append_varint(out, RECOVER_KNOWN__NODE, known.node);
+    VIEW_WRITE(out, recover_known, WITH(revision, known.revision),
+               WITH(term, catalog_log_last_term(log)), WITH(log_group, known.log_group),
+               WITH(group_id, known.group_id), WITH(node, known.node));
     pb_end(out, part);
     for (size_t i = 0; nodes != NULL && i < nodes->node_count; i++) {
         pb_append_varint(out, RECOVER_STEP_OK__NODES, nodes->nodes[i].node);
@@ -84,7 +83,7 @@ static void describe(struct raftd *raftd, const struct catalog *whole, struct bu
 static int begin(struct raftd *raftd, struct catalog *whole, const struct catalog_loss *loss)
 {
     uint8_t packed[REPLICA_HARD_BYTES_MAX];
-    struct buf copy = {0};
+    LOCAL_BUF(copy);
     catalog_begin_generation(whole, loss);
     struct replica_hard base = {
         .id = {own_node(raftd), (uint32_t) entropy_u64() | 1},
@@ -96,9 +95,7 @@ static int begin(struct raftd *raftd, struct catalog *whole, const struct catalo
     (void) raft_members_put(&base.members, base.id, RAFT_VOTER, 1); /* there is room for one */
     catalog_write_copy(whole, span_make(packed, replica_hard_encode(&base, packed)), &copy);
     pb_append_varint(&copy, CATALOG_COPY__BEGINS, 1);
-    int error = generation_restart_with(raftd_generation(raftd), buf_span(&copy));
-    buf_release(&copy);
-    return error;
+    return generation_restart_with(raftd_generation(raftd), buf_span(&copy));
 }
 
 /* May this node do the step? */
@@ -150,7 +147,7 @@ static int do_step(struct raftd *raftd, const Railgun__RecoverStep *step,
 
 int recover_step(struct raftd *raftd, struct span bytes, struct buf *out)
 {
-    Railgun__RecoverStep *step = NULL;
+    LOCAL_MESSAGE(Railgun__RecoverStep, step);
     int error = SCAN_UNPACK(bytes, railgun__recover_step, &step);
     if (error != 0) {
         return error;
@@ -170,13 +167,12 @@ int recover_step(struct raftd *raftd, struct span bytes, struct buf *out)
     error = error != 0 ? error : check_step(raftd, step, whole, out);
     error = error != 0 ? error : do_step(raftd, step, &loss, whole, out);
     catalog_destroy(&whole);
-    SCAN_FREE(&step);
     return error;
 }
 
 void recover_on_step(struct raftd *raftd, const struct bus_message *message)
 {
-    struct buf out = {0};
+    LOCAL_BUF(out);
     int error = recover_step(raftd, message->meta, &out);
     if (error != 0) {
         handle_refuse(raftd, message->ticket, error, out.size != 0 ? buf_text(&out) : NULL);
@@ -184,5 +180,4 @@ void recover_on_step(struct raftd *raftd, const struct bus_message *message)
         struct bus_outgoing reply = {.type = message->type, .meta = buf_span(&out)};
         (void) bus_reply(raftd_bus(raftd), message->ticket, &reply); /* the sender may be gone */
     }
-    buf_release(&out);
 }

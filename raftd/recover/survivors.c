@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/recover.view.h"
 
 int survivor_read(struct span message, uint32_t node, struct survivor *ret_survivor)
 {
@@ -17,14 +18,14 @@ int survivor_read(struct span message, uint32_t node, struct survivor *ret_survi
                         PB_TO(RECOVER_STEP_OK__REVISION, &one.revision),
                         PB_TO(RECOVER_STEP_OK__LAST_TERM, &one.last_term),
                         PB_TO(RECOVER_STEP_OK__LAST_INDEX, &one.last_index));
-    int known_error = PB_READ(pb_find_bytes(message, RECOVER_STEP_OK__KNOWN),
+    int known_error = PB_READ(recover_step_ok_view(message).known,
                               PB_TO(RECOVER_KNOWN__REVISION, &one.known.revision),
                               PB_TO(RECOVER_KNOWN__TERM, &one.known.term),
                               PB_TO(RECOVER_KNOWN__LOG_GROUP, &one.known.log_group),
                               PB_TO(RECOVER_KNOWN__GROUP_ID, &one.known.group_id),
                               PB_TO(RECOVER_KNOWN__NODE, &one.known.node));
     if (error != 0 || known_error != 0 ||
-        cluster_mode_read(pb_find_bytes(message, RECOVER_STEP_OK__MODE), &mode) != 0) {
+        cluster_mode_read(recover_step_ok_view(message).mode, &mode) != 0) {
         return ERR_BAD_FORMAT;
     }
     while (pb_next(&message, &field) == 1) {

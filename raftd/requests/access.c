@@ -17,7 +17,7 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
 {
     const struct users *users = catalog_users(raftd_catalog(self));
     uint64_t now_us = timesource_real_us(timesource_system());
-    struct buf change = {0};
+    LOCAL_BUF(change);
     const char *detail = NULL;
     uint32_t level = catalog_level(raftd_catalog(self));
     uint32_t next = level == CLUSTER_LEVEL_OLDEST ? CLUSTER_LEVEL_GROUPS : level;
@@ -28,14 +28,13 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
                users_decide(users, request, now_us, level, &change, &detail) != 0) {
         error = level_need(self, CLUSTER_LEVEL_GROUPS, detail, problem);
     }
-    buf_release(&change);
     return error;
 }
 
 void handle_access(struct raftd *self, const struct bus_message *message)
 {
     Railgun__Access *change = NULL;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = SCAN_UNPACK(message->meta, railgun__access, &change);
     if (error == 0 && !raftd_is_pending(self, span_of(KEY))) {
         error = access_try(self, change, &problem);
@@ -48,7 +47,6 @@ void handle_access(struct raftd *self, const struct bus_message *message)
     } else {
         handle_refuse(self, message->ticket, error, problem.size != 0 ? buf_text(&problem) : NULL);
     }
-    buf_release(&problem);
     SCAN_FREE(&change);
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -33,24 +34,19 @@ static void tokens_answer(struct raftd *self, uint64_t ticket)
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
     uint64_t now_us = timesource_real_us(timesource_system());
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     for (size_t i = 0; table != NULL && i < table->token_count; i++) {
         const struct cluster_token *token = &table->tokens[i];
-        struct buf info = {0};
+        LOCAL_BUF(info);
         if (token->expires_us <= now_us) {
             continue;
         }
-        pb_append_fixed64(&info, CLUSTER_TOKEN_INFO__TOKEN_ID, token->id);
-        pb_append_fixed64(&info, CLUSTER_TOKEN_INFO__CREATED_US, token->created_us);
-        pb_append_fixed64(&info, CLUSTER_TOKEN_INFO__EXPIRES_US, token->expires_us);
-        if (token->uses_left != 0) {
-            pb_append_varint(&info, CLUSTER_TOKEN_INFO__USES_LEFT, token->uses_left);
-        }
+        VIEW_WRITE(&info, cluster_token_info, WITH(token_id, token->id),
+                   WITH(created_us, token->created_us), WITH(expires_us, token->expires_us),
+                   .uses_left = token->uses_left);
         pb_append_bytes(&meta, CLUSTER_OK__TOKENS, buf_span(&info));
-        buf_release(&info);
     }
     handle_cluster_answer(self, ticket, buf_span(&meta));
-    buf_release(&meta);
 }
 
 static int invite(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
@@ -70,14 +66,13 @@ static int invite(struct raftd *self, const Railgun__Cluster *request, uint64_t 
 
 static void plan_answer(struct raftd *self, uint64_t ticket)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     size_t plan = pb_begin(&meta, CLUSTER_OK__PLAN);
     reconciler_write_plan(raftd_reconciler(self), &meta);
     pb_end(&meta, plan);
     cluster_settings_write(&catalog_mode(raftd_catalog(self))->settings, CLUSTER_OK__SETTINGS,
                            &meta);
     handle_cluster_answer(self, ticket, buf_span(&meta));
-    buf_release(&meta);
 }
 
 static int settings_change(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
@@ -86,7 +81,7 @@ static int settings_change(struct raftd *self, const Railgun__Cluster *request, 
     Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     struct cluster_settings settings = {0};
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     if (request->settings == NULL ||
         protobuf_c_message_get_packed_size(&request->settings->base) == 0) {
         level_reply(self, ticket);
@@ -94,7 +89,6 @@ static int settings_change(struct raftd *self, const Railgun__Cluster *request, 
     }
     scan_pack(&packed, &request->settings->base);
     const char *problem = cluster_settings_change(&settings, buf_span(&packed));
-    buf_release(&packed);
     if (problem != NULL) {
         buf_append_text(detail, problem);
         return ERR_BAD_CONFIG;
@@ -141,8 +135,8 @@ static int revoke_token(struct raftd *self, const Railgun__Cluster *request, uin
 void handle_cluster_reply(struct raftd *self, uint64_t ticket,
                           const struct catalog_outcome *outcome)
 {
-    struct buf token = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(token);
+    LOCAL_BUF(meta);
     bool is_invitation = joining_token(raftd_joining(self), ticket, &token);
     if (outcome->error != 0) {
         const char *detail = outcome->error == ERR_QUOTA       ? "there are 64 tokens: revoke some"
@@ -158,14 +152,12 @@ void handle_cluster_reply(struct raftd *self, uint64_t ticket,
         }
         handle_cluster_answer(self, ticket, buf_span(&meta));
     }
-    buf_release(&meta);
-    buf_release(&token);
 }
 
 void handle_cluster(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__Cluster *request = NULL;
-    struct buf detail = {0};
+    LOCAL_MESSAGE(Railgun__Cluster, request);
+    LOCAL_BUF(detail);
     int error = SCAN_UNPACK(message->meta, railgun__cluster, &request);
     if (error == 0) {
         switch ((int) request->op) {
@@ -229,6 +221,4 @@ void handle_cluster(struct raftd *self, const struct bus_message *message)
     if (error != 0) {
         handle_refuse(self, message->ticket, error, detail.size != 0 ? buf_text(&detail) : NULL);
     }
-    buf_release(&detail);
-    SCAN_FREE(&request);
 }

@@ -57,7 +57,7 @@ static bool handle_delete_exists(const struct raftd *self, enum spec_kind kind,
                                  const Railgun__Delete *what, struct span key)
 {
     const struct catalog *catalog = raftd_catalog(self);
-    struct buf group_key = {0};
+    LOCAL_BUF(group_key);
     bool exists = false;
     switch (kind) {
     case SPEC_STREAM: /* with `now`, the command also finds and removes a deleted stream */
@@ -71,13 +71,12 @@ static bool handle_delete_exists(const struct raftd *self, enum spec_kind kind,
         exists = catalog_find_exchange(catalog, key) != NULL;
         break;
     }
-    buf_release(&group_key);
     return exists;
 }
 
 void handle_delete(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__CatalogDelete *request = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogDelete, request);
     enum spec_kind kind = SPEC_STREAM;
     const char *namespace_ = NULL;
     const char *problem = NULL;
@@ -87,10 +86,9 @@ void handle_delete(struct raftd *self, const struct bus_message *message)
     }
     if (error != 0) {
         handle_refuse(self, message->ticket, error, problem);
-        SCAN_FREE(&request);
         return;
     }
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));
     if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
         raftd_is_pending(self, buf_span(&key))) {
@@ -114,6 +112,4 @@ void handle_delete(struct raftd *self, const struct bus_message *message)
                               : ERR_NOT_FOUND;
         handle_delete_reply(self, message->ticket, &(struct catalog_outcome){.error = error});
     }
-    buf_release(&key);
-    SCAN_FREE(&request);
 }

@@ -10,6 +10,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -42,11 +43,9 @@ static bool is_removing(struct raftd *self, uint32_t number)
 
 static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reason, bool goes_on)
 {
-    struct buf meta = {0};
-    pb_append_bytes(&meta, CLUSTER_OK__WAITING, reason);
-    pb_append_varint(&meta, CLUSTER_OK__REMOVING, goes_on);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, cluster_ok, WITH(waiting, reason), WITH(removing, goes_on));
     handle_cluster_answer(self, ticket, buf_span(&meta));
-    buf_release(&meta);
 }
 
 static void propose(struct raftd *self, Railgun__ClusterCommand *change, uint64_t ticket)
@@ -89,12 +88,11 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
     Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
     bool is_drain = request->op == RAILGUN__CLUSTER__OP__DRAIN_NODE;
     if (catalog_nodes(raftd_catalog(self)) == NULL) {
-        struct buf meta = {0}; /* this node is alone, so it has nothing to hand over */
+        LOCAL_BUF(meta); /* this node is alone, so it has nothing to hand over */
         if (is_drain) {
             drain_put_needed_by(self, request->node, &meta);
         }
         handle_cluster_answer(self, ticket, buf_span(&meta));
-        buf_release(&meta);
         return 0;
     }
     change.has_drain_node = 1;
@@ -162,12 +160,11 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         propose(self, &change, 0);
     }
     if (left != 0) {
-        struct buf text = {0};
+        LOCAL_BUF(text);
         buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s %s", node,
                    left, left == 1 ? "" : "s",
                    has_moved ? "with records to find in the object store first" : "left to move");
         answer_waiting(self, ticket, buf_span(&text), is_saved);
-        buf_release(&text);
     }
     return left != 0;
 }
@@ -268,8 +265,8 @@ static void on_reports(void *ud, const struct reports *reports)
 {
     struct asker *asker = ud;
     struct raftd *self = asker->raftd;
-    Railgun__Cluster *request = NULL;
-    struct buf detail = {0};
+    LOCAL_MESSAGE(Railgun__Cluster, request);
+    LOCAL_BUF(detail);
     int error = 0;
     if (reports != NULL && raftd_leads(self) && raftd_is_pending(self, span_of(KEY))) {
         survey_ask(raftd_survey(self), on_reports, asker);
@@ -285,8 +282,6 @@ static void on_reports(void *ud, const struct reports *reports)
         handle_refuse(self, asker->message.ticket, error,
                       detail.size != 0 ? buf_text(&detail) : NULL);
     }
-    SCAN_FREE(&request);
-    buf_release(&detail);
     buf_release(&asker->meta);
     mem_free(asker);
 }
@@ -312,10 +307,9 @@ int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t
     if (request->op == RAILGUN__CLUSTER__OP__KEEP_NODE && !is_removing(self, request->node) &&
         catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN &&
         !raftd_is_pending(self, span_of(KEY))) {
-        struct buf meta = {0}; /* a node that is only drained stays so */
+        LOCAL_BUF(meta); /* a node that is only drained stays so */
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
         handle_cluster_answer(self, ticket, buf_span(&meta));
-        buf_release(&meta);
         return 0;
     }
     return drain(self, request, ticket, detail);
@@ -324,7 +318,7 @@ int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t
 bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
                          const struct bus_message *message)
 {
-    uint64_t op = pb_find_varint(message->meta, CLUSTER__OP);
+    uint64_t op = cluster_view(message->meta).op;
     if (bus_link_node(link) != 0 || raftd_leads(self)) {
         return false;
     }

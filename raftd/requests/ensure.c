@@ -185,10 +185,9 @@ static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *en
 static bool has_replicas(const struct catalog *catalog, const struct ensure_request *request,
                          uint64_t count)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, request->namespace_, request->name);
     const struct catalog_stream *stream = catalog_find_stream(catalog, buf_span(&key));
-    buf_release(&key);
     return stream != NULL && stream->spec.numbers[SPEC_STREAM_REPLICAS] == count;
 }
 
@@ -223,7 +222,7 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
 {
     struct founding founding = {0};
     int error = 0;
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, request->namespace_, request->name);
     struct ensure_decision decision;
     catalog_decide(raftd_catalog(self), request, &decision);
@@ -267,7 +266,6 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         }
     }
     ensure_decision_release(&decision);
-    buf_release(&key);
     return error;
 }
 
@@ -289,14 +287,14 @@ static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensu
 
 void handle_ensure(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__CatalogEnsure *ensure = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogEnsure, ensure);
     int error = SCAN_UNPACK(message->meta, railgun__catalog_ensure, &ensure);
     if (error != 0) {
         handle_refuse(self, message->ticket, error, NULL);
         return;
     }
     struct ensure_request request;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     handle_ensure_limit_to_level(self, ensure->ensure);
     error = ensure_read(ensure->namespace_, ensure->ensure, &request, &problem);
     if (error == 0 && request.kind != SPEC_EXCHANGE && ensure->ensure->exchange != NULL) {
@@ -323,6 +321,4 @@ void handle_ensure(struct raftd *self, const struct bus_message *message)
     if (error != 0) {
         handle_refuse(self, message->ticket, error, buf_text(&problem));
     }
-    buf_release(&problem);
-    SCAN_FREE(&ensure);
 }

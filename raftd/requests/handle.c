@@ -14,12 +14,10 @@ void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *d
 bool handle_answer(struct raftd *self, uint64_t ticket, Railgun__BusType type, int status,
                    const ProtobufCMessage *message)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     scan_pack(&meta, message);
     struct bus_outgoing out = {.type = (uint16_t) type, .status = status, .meta = buf_span(&meta)};
-    bool is_sent = bus_reply(raftd_bus(self), ticket, &out) == 0;
-    buf_release(&meta);
-    return is_sent;
+    return bus_reply(raftd_bus(self), ticket, &out) == 0;
 }
 
 void handle_request(struct raftd *self, const struct bus_message *message)

@@ -7,8 +7,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "raftd/requests/handle.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
@@ -77,14 +77,13 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
 
 static void answer(struct raftd *raftd, uint64_t ticket, bool is_unchanged)
 {
-    struct buf meta = {0};
-    pb_append_varint(&meta, CLUSTER_OK__LEVEL, catalog_level(raftd_catalog(raftd)));
-    pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, is_unchanged);
-    pb_append_varint(&meta, CLUSTER_OK__REVISION, catalog_revision(raftd_catalog(raftd)));
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, cluster_ok, WITH(level, catalog_level(raftd_catalog(raftd))),
+               WITH(unchanged, is_unchanged),
+               WITH(revision, catalog_revision(raftd_catalog(raftd))));
     cluster_settings_write(&catalog_mode(raftd_catalog(raftd))->settings, CLUSTER_OK__SETTINGS,
                            &meta);
     handle_cluster_answer(raftd, ticket, buf_span(&meta));
-    buf_release(&meta);
 }
 
 void level_reply(struct raftd *raftd, uint64_t ticket)
@@ -139,7 +138,7 @@ struct upgrade {
 static void on_reports(void *ud, const struct reports *reports)
 {
     struct upgrade *upgrade = ud;
-    struct buf detail = {0};
+    LOCAL_BUF(detail);
     int error = 0;
     for (size_t i = 0; reports != NULL && error == 0 && i < reports->count; i++) {
         error = check_node(&reports->nodes[i], &detail);
@@ -149,7 +148,6 @@ static void on_reports(void *ud, const struct reports *reports)
     } else if (reports != NULL) {
         propose(upgrade->raftd, false, upgrade->ticket);
     }
-    buf_release(&detail);
     mem_free(upgrade);
 }
 

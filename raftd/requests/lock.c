@@ -63,10 +63,9 @@ static void handle_lock_look(const struct raftd *self, const Railgun__Lock *what
     const struct catalog_group *group = NULL;
     outcome->kind = kind;
     if (kind == SPEC_GROUP) {
-        struct buf group_key = {0};
+        LOCAL_BUF(group_key);
         catalog_group_key(&group_key, key, span_of(what->group));
         group = catalog_find_group(raftd_catalog(self), buf_span(&group_key));
-        buf_release(&group_key);
     }
     if (stream == NULL) {
         outcome->error =
@@ -81,7 +80,7 @@ static void handle_lock_look(const struct raftd *self, const Railgun__Lock *what
 static void handle_lock_decide(struct raftd *self, Railgun__Lock *what, enum spec_kind kind,
                                const char *namespace_, uint64_t ticket)
 {
-    struct buf key = {0};
+    LOCAL_BUF(key);
     struct catalog_outcome now = {.command = CATALOG_LOCK};
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
     handle_lock_look(self, what, kind, namespace_, buf_span(&key), &now);
@@ -95,15 +94,14 @@ static void handle_lock_decide(struct raftd *self, Railgun__Lock *what, enum spe
     } else {
         handle_lock_reply(self, ticket, &now);
     }
-    buf_release(&key);
 }
 
 void handle_lock(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__CatalogLock *request = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogLock, request);
     enum spec_kind kind = SPEC_STREAM;
     const char *namespace_ = NULL;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     int error = SCAN_UNPACK(message->meta, railgun__catalog_lock, &request);
     if (error == 0) {
         error = handle_lock_read(self, request, &kind, &namespace_, &problem);
@@ -113,6 +111,4 @@ void handle_lock(struct raftd *self, const struct bus_message *message)
     } else {
         handle_refuse(self, message->ticket, error, buf_text(&problem));
     }
-    buf_release(&problem);
-    SCAN_FREE(&request);
 }

@@ -41,12 +41,11 @@ static const char *handle_register_problem(const Railgun__CatalogRegister *reque
 
 void handle_register(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__CatalogRegister *request = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogRegister, request);
     int error = SCAN_UNPACK(message->meta, railgun__catalog_register, &request);
     const char *problem = error == 0 ? handle_register_problem(request) : NULL;
     if (error != 0 || problem != NULL) {
         handle_refuse(self, message->ticket, error != 0 ? error : ERR_BAD_REQUEST, problem);
-        SCAN_FREE(&request);
         return;
     }
     Railgun__CatalogEndpoint wanted = RAILGUN__CATALOG_ENDPOINT__INIT;
@@ -54,7 +53,7 @@ void handle_register(struct raftd *self, const struct bus_message *message)
     wanted.node = catalog_node(raftd_catalog(self));
     wanted.daemon = request->daemon;
     wanted.endpoint = request->endpoint;
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_endpoint_key(&key, wanted.node, wanted.daemon);
     const struct catalog_endpoint *known =
         catalog_find_endpoint(raftd_catalog(self), buf_span(&key));
@@ -66,6 +65,4 @@ void handle_register(struct raftd *self, const struct bus_message *message)
         command.endpoint = &wanted;
         raftd_propose(self, &command, message->ticket, buf_span(&key));
     }
-    buf_release(&key);
-    SCAN_FREE(&request);
 }

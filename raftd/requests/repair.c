@@ -11,6 +11,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
+#include "common/wire/repair.view.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/repair.h"
 #include "raftd/requests/level.h"
@@ -60,7 +61,7 @@ static void put_nodes(struct buf *out, const struct catalog *catalog)
 static void answer(struct raftd *self, const Railgun__Repair *repair, uint64_t ticket)
 {
     const struct catalog *catalog = raftd_catalog(self);
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     size_t ok = pb_begin(&meta, CLUSTER_OK__REPAIR);
     if (repair->step == RAILGUN__REPAIR__STEP__LIST) {
         put_nodes(&meta, catalog);
@@ -75,13 +76,12 @@ static void answer(struct raftd *self, const Railgun__Repair *repair, uint64_t t
             }
         }
     }
-    pb_append_varint(&meta, REPAIR_OK__REVISION, catalog_revision(catalog));
-    pb_append_varint(&meta, REPAIR_OK__ON_HOLD, catalog_is_on_hold(catalog));
+    VIEW_WRITE(&meta, repair_ok, WITH(revision, catalog_revision(catalog)),
+               WITH(on_hold, catalog_is_on_hold(catalog)));
     pb_end(&meta, ok);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
                                .meta = buf_span(&meta)};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
-    buf_release(&meta);
 }
 
 static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, uint64_t ticket)
@@ -109,7 +109,7 @@ static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, uint64_t
 int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
                   struct buf *detail)
 {
-    Railgun__Repair *repair = NULL;
+    LOCAL_MESSAGE(Railgun__Repair, repair);
     if (SCAN_UNPACK(span_make(request->repair.data, request->repair.len), railgun__repair,
                     &repair) != 0) {
         return ERR_BAD_REQUEST;
@@ -124,6 +124,5 @@ int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t 
     } else if (error == 0) {
         answer(self, repair, ticket);
     }
-    SCAN_FREE(&repair);
     return error;
 }

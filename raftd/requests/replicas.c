@@ -167,10 +167,9 @@ int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ti
         return error;
     }
     if (request->automatic && (stream->placement == NULL || !stream->placement->is_manual)) {
-        struct buf meta = {0};
+        LOCAL_BUF(meta);
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
         handle_cluster_answer(self, ticket, buf_span(&meta));
-        buf_release(&meta);
         return 0;
     }
     replicas.has_log_group = 1;

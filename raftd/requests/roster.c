@@ -3,15 +3,14 @@
 #include "raftd/requests/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 #include "raftd/base/raftd.h"
 
 void handle_roster(struct raftd *self, const struct bus_message *message)
 {
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     if (catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_JOBS ||
-        pb_find_bytes(message->meta, CATALOG_ROSTER__KEY).size == 0) {
+        catalog_roster_view(message->meta).key.size == 0) {
         handle_refuse(self, message->ticket, ERR_BAD_REQUEST, NULL);
         return;
     }

@@ -5,8 +5,10 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "raftd/join/hosts.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
@@ -50,26 +52,16 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
         node = &alone;
     }
     size_t info = pb_begin(out, CLUSTER_OK__NODES);
-    pb_append_varint(out, CLUSTER_NODE_INFO__NODE, report->node);
-    pb_append_bytes(out, CLUSTER_NODE_INFO__NAME, span_of(node->name));
-    pb_append_bytes(out, CLUSTER_NODE_INFO__STATE, span_of(state_of(raftd, reports, report)));
+    VIEW_WRITE(out, cluster_node_info, WITH(node, report->node), WITH(name, span_of(node->name)),
+               WITH(state, span_of(state_of(raftd, reports, report))));
     if (node->port != 0) {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__HOST, span_of(node->host));
-        pb_append_varint(out, CLUSTER_NODE_INFO__CLUSTER_PORT, node->port);
-        pb_append_fixed64(out, CLUSTER_NODE_INFO__JOINED_US, node->joined_us);
+        VIEW_WRITE(out, cluster_node_info, WITH(host, span_of(node->host)),
+                   WITH(cluster_port, node->port), WITH(joined_us, node->joined_us));
     }
-    if (raftd_votes(raftd, report->node)) {
-        pb_append_varint(out, CLUSTER_NODE_INFO__VOTES, 1);
-    }
-    if (report->node == reports->leader && health_has_catalog_leader(reports)) {
-        pb_append_varint(out, CLUSTER_NODE_INFO__LEADS_CATALOG, 1);
-    }
-    if (report->is_drained) {
-        pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, 1);
-    }
-    if (node->is_removing) {
-        pb_append_varint(out, CLUSTER_NODE_INFO__REMOVING, 1);
-    }
+    VIEW_WRITE(out, cluster_node_info, .votes = raftd_votes(raftd, report->node),
+               .leads_catalog =
+                   report->node == reports->leader && health_has_catalog_leader(reports),
+               .drained = report->is_drained, .removing = node->is_removing);
     if (node->zone[0] != '\0') {
         pb_append_bytes(out, CLUSTER_NODE_INFO__ZONE, span_of(node->zone));
     }
@@ -100,10 +92,9 @@ static void put_leads(const struct reports *reports, struct buf *out)
         }
     }
     for (size_t i = 0; i < reports->count; i++) {
-        size_t item = pb_begin(out, CLUSTER_OK__LEADS);
-        pb_append_varint(out, CLUSTER_LEADS__NODE, reports->nodes[i].node);
-        pb_append_varint(out, CLUSTER_LEADS__STREAMS, counts[i]);
-        pb_end(out, item);
+        VIEW_WRITE(out, cluster_ok,
+                   WITH_MESSAGE(leads, cluster_leads, WITH(node, reports->nodes[i].node),
+                                WITH(streams, (uint32_t) counts[i])));
     }
     mem_free(counts);
 }
@@ -111,7 +102,7 @@ static void put_leads(const struct reports *reports, struct buf *out)
 static void on_reports(void *ud, const struct reports *reports)
 {
     struct asker *self = ud;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (reports != NULL) {
         for (size_t i = 0; i < reports->count; i++) {
             put_node(self->raftd, reports, &reports->nodes[i], &meta);
@@ -119,23 +110,19 @@ static void on_reports(void *ud, const struct reports *reports)
         if (reports->is_large) {
             put_leads(reports, &meta);
         }
-        if (!health_has_catalog_leader(reports)) {
-            pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
-        }
-        pb_append_varint(&meta, CLUSTER_OK__LEVEL, catalog_level(raftd_catalog(self->raftd)));
+        VIEW_WRITE(&meta, cluster_ok, .no_quorum = !health_has_catalog_leader(reports),
+                   WITH(level, catalog_level(raftd_catalog(self->raftd))));
         pb_append_bytes(&meta, CLUSTER_OK__HEALTH,
-                        pb_find_bytes(survey_verdict(raftd_survey(self->raftd)), VERDICT__HEALTH));
+                        verdict_view(survey_verdict(raftd_survey(self->raftd))).health);
         asker_answer(self, buf_span(&meta));
     }
-    buf_release(&meta);
     mem_free(self);
 }
 
 static void on_leader(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct asker *self = ud;
-    if (outcome == BUS_OK && reply->status == 0 &&
-        pb_find_bytes(reply->meta, CLUSTER_OK__HEALTH).size != 0) {
+    if (outcome == BUS_OK && reply->status == 0 && cluster_ok_view(reply->meta).health.size != 0) {
         asker_answer(self, reply->meta);
         mem_free(self);
     } else {

@@ -8,9 +8,11 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/stream_head.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "common/wire/tier.view.h"
 #include "raftd/store/claim.h"
 #include "raftd/store/master_keys.h"
 #include "raftd/store/object_store.h"
@@ -40,7 +42,7 @@ static void check_free(struct check *check)
 static void answer(struct raftd *self, uint64_t ticket, bool with_key)
 {
     struct buf meta = {0};
-    struct buf nodes = {0};
+    LOCAL_BUF(nodes);
     struct object_store *store = claim_store(raftd_claim(self));
     if (object_store_has_old_keys(store)) {
         claim_old_keys_for(raftd_claim(self), &nodes);
@@ -54,7 +56,6 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
                                .meta = buf_span(&meta)};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
     buf_erase(&meta);
-    buf_release(&nodes);
 }
 
 static const char NO_STORE[] = "a cache needs a store: `adminctl store set URL` first";
@@ -125,7 +126,7 @@ static void leave_old(struct check *check)
     const struct catalog *catalog = raftd_catalog(check->raftd);
     const Railgun__StoreAddress *old = object_store_address(store);
     struct owner_marks marks = {0};
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_LIST};
     object_store_marks(store, &marks);
     bool is_same = old != NULL && strcmp(old->address, check->address->address) == 0;
@@ -134,14 +135,12 @@ static void leave_old(struct check *check)
         save(check, true);
         return;
     }
-    pb_append_bytes(&meta, TIER_LIST__PREFIX, span_of("s/"));
-    pb_append_varint(&meta, TIER_LIST__LIMIT, 1);
+    VIEW_WRITE(&meta, tier_list, WITH(prefix, span_of("s/")), .limit = 1);
     out.meta = buf_span(&meta);
     check->is_waiting = old != NULL && object_store_ask(store, &out, on_old_listed, check) == 0;
     if (!check->is_waiting) {
         refuse_empty(check);
     }
-    buf_release(&meta);
 }
 
 /* Does one of these master keys open a stream in the store, or are there none? */
@@ -163,7 +162,7 @@ static void use(struct check *check, struct span checked)
 {
     struct claim *claim = raftd_claim(check->raftd);
     struct span key = buf_span(&check->master_keys);
-    struct span owner = pb_find_bytes(checked, STORE_CHECKED__OWNER);
+    struct span owner = store_checked_view(checked).owner;
     if (check->address->address == NULL) { /* only a cache */
         answer_set(check->raftd, check->ticket,
                    object_store_set(claim_store(claim), check->address, (struct span){0}));
@@ -203,7 +202,7 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
         handle_refuse(check->raftd, check->ticket, ERR_TIER_UNAVAILABLE,
                       "tierd did not finish the test");
     } else if (reply->status != 0) {
-        struct span text = pb_find_bytes(reply->meta, ERROR__DETAIL);
+        struct span text = error_view(reply->meta).detail;
         (void) str_copy(detail, sizeof(detail), text); /* empty if it is too long */
         handle_refuse(check->raftd, check->ticket, reply->status, detail);
     } else if (check->address != NULL) {
@@ -258,19 +257,19 @@ static void put_names(struct span list, struct buf *out)
 {
     struct span item;
     while (pb_next_bytes(&list, TIER_LIST_OK__OBJECTS, &item)) {
-        pb_append_bytes(out, CLUSTER_OK__OBJECTS, pb_find_bytes(item, TIER_OBJECT__NAME));
+        pb_append_bytes(out, CLUSTER_OK__OBJECTS, tier_object_view(item).name);
     }
 }
 
 static void on_looked(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct look *look = ud;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     char detail[600];
     if (outcome != BUS_OK) {
         handle_refuse(look->raftd, look->ticket, ERR_TIER_UNAVAILABLE, "tierd did not answer");
     } else if (reply->status != 0) {
-        struct span text = pb_find_bytes(reply->meta, ERROR__DETAIL);
+        struct span text = error_view(reply->meta).detail;
         (void) str_copy(detail, sizeof(detail), text); /* empty if it is too long */
         handle_refuse(look->raftd, look->ticket, reply->status, detail);
     } else {
@@ -280,31 +279,27 @@ static void on_looked(void *ud, enum bus_outcome outcome, const struct bus_messa
                                          .meta = buf_span(&meta)};
         (void) bus_reply(raftd_bus(look->raftd), look->ticket, &out); /* the sender may be gone */
     }
-    buf_release(&meta);
     mem_free(look);
 }
 
 static int look_at(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
                    struct buf *detail)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_LIST};
     struct look *look = MEM_NEW(struct look);
     struct span object = span_of(request->object != NULL ? request->object : "");
     *look = (struct look){self, ticket};
     if (request->op == RAILGUN__CLUSTER__OP__STORE_LIST) {
-        pb_append_bytes(&meta, TIER_LIST__PREFIX, object);
-        pb_append_bytes(&meta, TIER_LIST__AFTER,
-                        span_of(request->after != NULL ? request->after : ""));
+        VIEW_WRITE(&meta, tier_list, WITH(prefix, object),
+                   WITH(after, span_of(request->after != NULL ? request->after : "")));
     } else {
         out.type = RAILGUN__BUS_TYPE__BUS_TIER_GET;
-        pb_append_bytes(&meta, TIER_GET__NAME, object);
-        pb_append_varint(&meta, TIER_GET__POSITION, request->position);
-        pb_append_varint(&meta, TIER_GET__SIZE, READ_BYTES);
+        VIEW_WRITE(&meta, tier_get, WITH(name, object), WITH(position, request->position),
+                   WITH(size, READ_BYTES));
     }
     out.meta = buf_span(&meta);
     int error = object_store_ask(claim_store(raftd_claim(self)), &out, on_looked, look);
-    buf_release(&meta);
     if (error != 0) {
         buf_append_text(detail,
                         "tierd does not run on the node that leads the catalogue: start it");

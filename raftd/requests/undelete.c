@@ -39,7 +39,7 @@ static int handle_undelete_read(const Railgun__CatalogUndelete *request, const c
 
 void handle_undelete(struct raftd *self, const struct bus_message *message)
 {
-    Railgun__CatalogUndelete *request = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogUndelete, request);
     const char *namespace_ = NULL;
     const char *problem = NULL;
     int error = SCAN_UNPACK(message->meta, railgun__catalog_undelete, &request);
@@ -48,10 +48,9 @@ void handle_undelete(struct raftd *self, const struct bus_message *message)
     }
     if (error != 0) {
         handle_refuse(self, message->ticket, error, problem);
-        SCAN_FREE(&request);
         return;
     }
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(request->undelete->name));
     Railgun__CatalogUndelete undelete = RAILGUN__CATALOG_UNDELETE__INIT;
     undelete.namespace_ = (char *) (uintptr_t) namespace_; /* protobuf-c has no const */
@@ -59,6 +58,4 @@ void handle_undelete(struct raftd *self, const struct bus_message *message)
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     command.undelete = &undelete;
     raftd_propose(self, &command, message->ticket, buf_span(&key));
-    buf_release(&key);
-    SCAN_FREE(&request);
 }

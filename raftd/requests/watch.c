@@ -52,7 +52,7 @@ void handle_revision(struct raftd *self, uint64_t ticket)
 
 void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message)
 {
-    Railgun__CatalogWatch *request = NULL;
+    LOCAL_MESSAGE(Railgun__CatalogWatch, request);
     int error = SCAN_UNPACK(message->meta, railgun__catalog_watch, &request);
     if (error == 0 && handle_watch_is_foreign(self, request)) {
         error = ERR_WRONG_CLUSTER;
@@ -80,7 +80,6 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     }
     if (error != 0) {
         handle_refuse(self, message->ticket, error, NULL);
-        SCAN_FREE(&request);
         return;
     }
     struct uuid cluster = *catalog_cluster(raftd_catalog(self));
@@ -99,5 +98,4 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
                   request->has_after_revision ? request->after_revision : 0);
     }
     SCAN_FREE(&ok.disks);
-    SCAN_FREE(&request);
 }

@@ -173,10 +173,9 @@ static const char ENSURE_CLASS_LOCKED[] = "locked";
 
 static char *ensure_value(const struct spec *spec, unsigned field)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     spec_format(spec, field, &text);
     char *copy = mem_strdup(buf_text(&text));
-    buf_release(&text);
     return copy;
 }
 

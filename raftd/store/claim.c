@@ -13,8 +13,7 @@
 #include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/store/object_store.h"
 #include "raftd/base/raftd.h"
@@ -118,11 +117,10 @@ static void on_written(void *ud, enum bus_outcome outcome, const struct bus_mess
 
 static void tell_others(const struct claim *self)
 {
-    struct buf meta = {0};
-    pb_append_bytes(&meta, STORE_OWNER__TEXT, span_of(self->owner.written));
-    pb_append_varint(&meta, STORE_OWNER__MAY_CHANGE, may_change(self));
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, store_owner, WITH(text, span_of(self->owner.written)),
+               WITH(may_change, may_change(self)));
     leader_tell(raftd_leader(self->raftd), RAILGUN__BUS_TYPE__BUS_TIER_OWNER, buf_span(&meta));
-    buf_release(&meta);
 }
 
 static void write_owner(struct claim *self)
@@ -136,16 +134,15 @@ static void write_owner(struct claim *self)
 /* Else a node that is restarted often would never upload. */
 static void save_wait(const struct claim *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     buf_printf(&text, "%u %s", self->owner.looks, self->owner.seen);
     /* without the file, the next process waits longer */
     (void) fs_save(self->data_dir, WAIT_FILE, buf_span(&text));
-    buf_release(&text);
 }
 
 static void resume_wait(struct claim *self)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     uint64_t looks = 0;
     (void) fs_load(self->data_dir, WAIT_FILE, (size_t) 2 * OWNER_TEXT, &text); /* or it is empty */
     struct span rest = buf_span(&text);
@@ -154,7 +151,6 @@ static void resume_wait(struct claim *self)
         /* the process before this one may have looked more often */
         self->owner.resumed_looks = looks < OWNER_LOOKS ? (unsigned) looks : OWNER_LOOKS - 1;
     }
-    buf_release(&text);
 }
 
 /* --- looking --- */
@@ -252,7 +248,7 @@ void claim_old_keys_for(const struct claim *self, struct buf *out)
 
 void claim_drop_old_keys(struct claim *self)
 {
-    struct buf nodes = {0};
+    LOCAL_BUF(nodes);
     if (object_store_has_old_keys(self->store) && raftd_leads(self->raftd)) {
         if (!store_copy_has_key(self->copy)) {
             store_copy_write(self->copy);
@@ -262,7 +258,6 @@ void claim_drop_old_keys(struct claim *self)
             object_store_drop_old_keys(self->store);
         }
     }
-    buf_release(&nodes);
 }
 
 /* --- from others --- */
@@ -306,7 +301,7 @@ static void follow(struct claim *self, struct span message)
 {
     char text[OWNER_TEXT];
     if (raftd_leads(self->raftd) ||
-        str_copy(text, sizeof(text), pb_find_bytes(message, STORE_OWNER__TEXT)) != 0) {
+        str_copy(text, sizeof(text), store_owner_view(message).text) != 0) {
         return;
     }
     self->owner.state = OWNER_UNKNOWN;
@@ -316,7 +311,7 @@ static void follow(struct claim *self, struct span message)
     store_copy_forget(self->copy);
     owner_follow(&self->owner, text);
     self->told_ms =
-        pb_find_varint(message, STORE_OWNER__MAY_CHANGE) != 0
+        store_owner_view(message).may_change
             ? loop_now_ms(self->loop) + OWNER_TERM * owner_interval_ms(&self->owner, text)
             : 0;
     if (self->told_ms != 0) {

@@ -20,6 +20,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "common/wire/tier.view.h"
 #include "raftd/catalog/items.h"
 #include "raftd/store/claim.h"
 #include "raftd/store/object_store.h"
@@ -124,7 +125,7 @@ static uint64_t hash_settings(const struct store_copy *self)
     struct span master = object_store_master_key(self->store);
     const Railgun__StoreRestored *restored = object_store_restored(self->store);
     uint8_t name[CHUNK_MASTER_NAME_BYTES] = {0};
-    struct buf facts = {0};
+    LOCAL_BUF(facts);
     if (master.size != 0) {
         chunk_master_name(master.data, name);
     }
@@ -133,7 +134,6 @@ static uint64_t hash_settings(const struct store_copy *self)
         scan_pack(&facts, &restored->base);
     }
     uint64_t hash = hash_bytes(buf_span(&facts), self->seed);
-    buf_release(&facts);
     return hash;
 }
 
@@ -205,7 +205,7 @@ static void put(struct store_copy *self)
 
 static void write_copy(struct store_copy *self)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     struct version version = make(self, &content);
     self->is_stored = self->is_stored && version.content == self->version.content &&
                       version.settings == self->version.settings;
@@ -225,7 +225,6 @@ static void write_copy(struct store_copy *self)
     } else {
         buf_release(&self->object);
     }
-    buf_release(&content);
 }
 
 /* --- checking --- */
@@ -248,14 +247,12 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
 static void check(struct store_copy *self)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_GET};
     stream_head_copy_name(catalog_cluster(raftd_catalog(self->raftd)), self->name, name);
-    pb_append_bytes(&meta, TIER_GET__NAME, span_of(name));
-    pb_append_varint(&meta, TIER_GET__POSITION, self->size - END_BYTES);
+    VIEW_WRITE(&meta, tier_get, WITH(name, span_of(name)), WITH(position, self->size - END_BYTES));
     out.meta = buf_span(&meta);
     self->is_busy = object_store_ask(self->store, &out, on_checked, self) == 0;
-    buf_release(&meta);
 }
 
 /* --- when --- */

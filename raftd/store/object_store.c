@@ -23,6 +23,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "common/wire/tier.pb-c.h"
+#include "common/wire/tier.view.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/store/master_keys.h"
 
@@ -214,8 +215,8 @@ void object_store_on_up(struct object_store *self, struct bus_link *link)
 
 static void take_state(struct object_store *self, struct span state)
 {
-    struct span problem = pb_find_bytes(state, TIER_STATE__PROBLEM);
-    struct span cache_problem = pb_find_bytes(state, TIER_STATE__CACHE_PROBLEM);
+    struct span problem = tier_state_view(state).problem;
+    struct span cache_problem = tier_state_view(state).cache_problem;
     self->is_known = true;
     (void) snprintf(self->problem, sizeof(self->problem), "%.*s", (int) problem.size,
                     problem.size != 0 ? (const char *) problem.data : "");
@@ -227,7 +228,7 @@ static void take_state(struct object_store *self, struct span state)
  * the two contradict each other, unless that node has the support of a third one. */
 static int join(struct object_store *self, uint32_t node, struct span message, struct buf *out)
 {
-    Railgun__StoreSettings *theirs = NULL;
+    LOCAL_MESSAGE(Railgun__StoreSettings, theirs);
     struct buf old = {0};
     int error = SCAN_UNPACK(message, railgun__store_settings, &theirs);
     if (error != 0) {
@@ -241,7 +242,6 @@ static int join(struct object_store *self, uint32_t node, struct span message, s
     unsigned other = 0;
     count_votes(self, &key, &same, &other);
     if (contradicts && same <= other + 1) {
-        SCAN_FREE(&theirs);
         return ERR_AGAIN;
     }
     if (contradicts) {
@@ -258,7 +258,6 @@ static int join(struct object_store *self, uint32_t node, struct span message, s
     joined.has_done_us = 0;
     scan_pack(out, &joined.base);
     buf_erase(&old);
-    SCAN_FREE(&theirs);
     return 0;
 }
 
@@ -547,7 +546,7 @@ void object_store_allow(struct object_store *self, bool may_change, bool waits, 
 int object_store_put(struct object_store *self, const char *name, struct span content,
                      bus_done_fn *done, void *ud)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_PUT};
     pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(name));
     out.meta = buf_span(&meta);
@@ -557,22 +556,19 @@ int object_store_put(struct object_store *self, const char *name, struct span co
                     ? ERR_NO_MEMORY
                     : bus_request(find_tierd(self), &out, PUT_MS_MAX, done, ud, NULL);
     slice_release(&out.body);
-    buf_release(&meta);
     return error;
 }
 
 int object_store_ask_owner(struct object_store *self, const char *text, bus_done_fn *done, void *ud)
 {
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_GET};
     if (text != NULL) {
         return object_store_put(self, OWNER_NAME, span_of(text), done, ud);
     }
     pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(OWNER_NAME));
     out.meta = buf_span(&meta);
-    int error = bus_request(find_tierd(self), &out, PUT_MS_MAX, done, ud, NULL);
-    buf_release(&meta);
-    return error;
+    return bus_request(find_tierd(self), &out, PUT_MS_MAX, done, ud, NULL);
 }
 
 struct span object_store_master_key(const struct object_store *self)

@@ -298,7 +298,7 @@ int cache_get(struct cache *self, const struct cache_part *part, struct buf *out
 int cache_check(struct cache *self)
 {
     char name[32];
-    struct buf out = {0};
+    LOCAL_BUF(out);
     uint64_t size = 0;
     (void) snprintf(name, sizeof(name), "check/%016" PRIx64, entropy_u64());
     const struct cache_part part = {.name = name, .size = 4};
@@ -307,6 +307,5 @@ int cache_check(struct cache *self)
     if (error == ERR_NOT_FOUND) {
         buf_append_text(&self->problem, "it does not have what was just stored");
     }
-    buf_release(&out);
     return error != 0 ? ERR_TIER_UNAVAILABLE : 0;
 }

@@ -37,7 +37,7 @@ static int memcached_login(struct link *link, const struct cache_login *login, s
 
 static int memcached_put(struct link *link, const char *key, struct span value, struct buf *problem)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     struct span line;
     buf_printf(&text, "set %s 0 %d %zu\r\n", key, CACHE_TTL_S, value.size);
     buf_append(&text, value);
@@ -48,7 +48,6 @@ static int memcached_put(struct link *link, const char *key, struct span value, 
     if (error == 0 && !span_is(line, "STORED")) {
         error = cache_refused(line, problem);
     }
-    buf_release(&text);
     return error;
 }
 
@@ -79,7 +78,7 @@ static int read_value(struct link *link, struct span line, struct buf *in, struc
 
 static int memcached_get(struct link *link, const char *key, struct buf *out, struct buf *problem)
 {
-    struct buf text = {0};
+    LOCAL_BUF(text);
     struct span line;
     buf_printf(&text, "get %s\r\n", key);
     int error = link_send(link, buf_span(&text));
@@ -92,7 +91,6 @@ static int memcached_get(struct link *link, const char *key, struct buf *out, st
     } else if (error == 0) {
         error = cache_refused(line, problem);
     }
-    buf_release(&text);
     return error;
 }
 

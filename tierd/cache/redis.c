@@ -33,7 +33,7 @@ static int send_command(struct link *link, const struct span *arguments, int cou
 static int read_reply(struct link *link, redisReply **ret_reply, struct buf *problem)
 {
     redisReader *reader = redisReaderCreate();
-    struct buf in = {0};
+    LOCAL_BUF(in);
     size_t received = 0;
     void *reply = NULL;
     int error = 0;
@@ -51,7 +51,6 @@ static int read_reply(struct link *link, redisReply **ret_reply, struct buf *pro
         }
     }
     redisReaderFree(reader);
-    buf_release(&in);
     *ret_reply = reply;
     return error;
 }

@@ -23,7 +23,7 @@ static void count_name(void *ud, const char *name, uint64_t size)
 static int read_back(struct store *store, const char *name, struct span content)
 {
     enum { PART_AT = 2, PART_BYTES = 3 };
-    struct buf out = {0};
+    LOCAL_BUF(out);
     uint64_t size = 0;
     int error = store_get(store, name, 0, 0, &out, &size);
     bool is_right = span_equal(buf_span(&out), content);
@@ -34,7 +34,6 @@ static int read_back(struct store *store, const char *name, struct span content)
     if (error == 0 && !is_right) {
         error = ERR_CORRUPT;
     }
-    buf_release(&out);
     return error;
 }
 
@@ -82,13 +81,12 @@ static int try_all(struct store *store, struct buf *problem)
 /* Which cluster uses the store? */
 static int read_owner(struct store *store, struct buf *out, struct buf *problem)
 {
-    struct buf owner = {0};
+    LOCAL_BUF(owner);
     uint64_t size = 0;
     int error = store_get(store, "owner", 0, 0, &owner, &size);
     if (error == 0) {
         pb_append_bytes(out, STORE_CHECKED__OWNER, buf_span(&owner));
     }
-    buf_release(&owner);
     return error == 0 || error == ERR_NOT_FOUND ? 0 : explain(store, "read", error, problem);
 }
 
@@ -125,7 +123,7 @@ static int read_heads(struct store *store, struct buf *out, struct buf *problem)
         .prefix = "h/", .after = "", .limit = STORE_LIST_MAX, .visit = note_head, .ud = &heads};
     int error = store_list(store, &query, &has_more);
     for (size_t i = 0; error == 0 && i < heads.count; i++) {
-        struct buf head = {0};
+        LOCAL_BUF(head);
         uint64_t size = 0;
         int refusal = store_get(store, heads.names[i], 0, HEAD_KEY_BYTES, &head, &size);
         if (refusal != 0) {
@@ -134,7 +132,6 @@ static int read_heads(struct store *store, struct buf *out, struct buf *problem)
         if (refusal != ERR_NOT_FOUND) { /* else it was just deleted */
             pb_append_bytes(out, STORE_CHECKED__HEADS, buf_span(&head));
         }
-        buf_release(&head);
     }
     return error != 0 ? explain(store, "list", error, problem) : 0;
 }

@@ -100,13 +100,12 @@ static const struct words known[] = {
 
 static void tell(struct s3 *self, const char *text)
 {
-    struct buf host = {0};
+    LOCAL_BUF(host);
     s3_address_host(&self->address, self->region, &host);
     buf_reset(&self->base.problem);
     buf_printf(&self->base.problem, "%s://%s%s%s, bucket %s: %s", self->address.scheme,
                buf_text(&host), self->answer.proxy[0] != '\0' ? " through the proxy " : "",
                self->answer.proxy, self->address.bucket, text);
-    buf_release(&host);
 }
 
 static struct span code_of(const struct s3 *self)
@@ -119,7 +118,7 @@ static void add_reason(const struct s3 *self, struct buf *out)
 {
     struct span document = buf_span(&self->answer.error);
     struct span code = code_of(self);
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     xml_append_plain(&reason, code.size != 0 ? xml_find(document, "Message") : document,
                      code.size != 0 ? REASON_SIZE_MAX : REASON_SIZE_MAX / 2);
     buf_printf(out, "HTTP status %u%s", self->answer.status, code.size != 0 ? ", " : "");
@@ -127,14 +126,13 @@ static void add_reason(const struct s3 *self, struct buf *out)
     if (reason.size != 0) {
         buf_printf(out, " (%s)", buf_text(&reason));
     }
-    buf_release(&reason);
 }
 
 /* The store's own words come first, because the end of a long text is cut off on its way. */
 static void tell_answer(struct s3 *self)
 {
     char shown[300];
-    struct buf text = {0};
+    LOCAL_BUF(text);
     const struct s3_answer *answer = &self->answer;
     struct span code = code_of(self);
     size_t i = 0;
@@ -153,7 +151,6 @@ static void tell_answer(struct s3 *self)
                                    : ": is this the address of an S3 service?");
     }
     tell(self, buf_text(&text));
-    buf_release(&text);
 }
 
 static void tell_failure(struct s3 *self)
@@ -182,9 +179,9 @@ static uint64_t store_now_s(const struct s3 *self)
 
 static void send_request(struct s3 *self, const struct request *request)
 {
-    struct buf host = {0};
-    struct buf path = {0};
-    struct buf url = {0};
+    LOCAL_BUF(host);
+    LOCAL_BUF(path);
+    LOCAL_BUF(url);
     struct buf headers = {0};
     char hash[S3_HASH_SIZE];
     s3_address_host(&self->address, self->region, &host);
@@ -213,9 +210,6 @@ static void send_request(struct s3 *self, const struct request *request)
     };
     s3_exchange_run(self->exchange, &call, &self->answer);
     buf_erase(&headers);
-    buf_release(&url);
-    buf_release(&path);
-    buf_release(&host);
 }
 
 /* Does the store name another region for the bucket? Then use that one. */
@@ -251,14 +245,13 @@ static bool correct_clock(struct s3 *self)
 static bool correct_credentials(struct s3 *self)
 {
     struct credentials found = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     bool is_new = self->finds_credentials && credentials_find(&found, &problem) == 0 &&
                   !credentials_equal(&found, &self->credentials);
     if (is_new) {
         self->credentials = found;
     }
     credentials_clear(&found);
-    buf_release(&problem);
     return is_new;
 }
 
@@ -351,7 +344,7 @@ static int ask(struct s3 *self, const struct request *request)
 
 static int s3_put(struct store_base *base, const char *name, struct span content)
 {
-    struct buf nothing = {0};
+    LOCAL_BUF(nothing);
     char md5[S3_MD5_SIZE]; /* a bucket that locks objects requires it */
     s3_md5(content, md5);
     const struct request request = {.method = "PUT",
@@ -363,7 +356,6 @@ static int s3_put(struct store_base *base, const char *name, struct span content
                                     .out = &nothing,
                                     .out_max = 1 << 16};
     int error = ask(s3_of(base), &request);
-    buf_release(&nothing);
     return error == 0 ? 0 : ERR_TIER_UNAVAILABLE;
 }
 
@@ -400,7 +392,7 @@ static int s3_get(struct store_base *base, const char *name, uint64_t position, 
 
 static int s3_remove(struct store_base *base, const char *name)
 {
-    struct buf nothing = {0};
+    LOCAL_BUF(nothing);
     const struct request request = {.method = "DELETE",
                                     .name = name,
                                     .query = "",
@@ -409,7 +401,6 @@ static int s3_remove(struct store_base *base, const char *name)
                                     .out = &nothing,
                                     .out_max = 1 << 16};
     int error = ask(s3_of(base), &request);
-    buf_release(&nothing);
     return error == ERR_NOT_FOUND ? 0 : error;
 }
 
@@ -417,8 +408,8 @@ static int s3_remove(struct store_base *base, const char *name)
 static int list_page(struct s3 *self, const struct store_query *query, size_t keys_max,
                      struct s3_page *page)
 {
-    struct buf text = {0};
-    struct buf document = {0};
+    LOCAL_BUF(text);
+    LOCAL_BUF(document);
     if (page->token.size != 0) {
         buf_append_text(&text, "continuation-token=");
         s3_url_encode(&text, buf_span(&page->token), false);
@@ -444,8 +435,6 @@ static int list_page(struct s3 *self, const struct store_query *query, size_t ke
                    "service?");
         error = ERR_TIER_UNAVAILABLE;
     }
-    buf_release(&document);
-    buf_release(&text);
     return error == 0 ? 0 : ERR_TIER_UNAVAILABLE;
 }
 
@@ -475,8 +464,8 @@ static int s3_list(struct store_base *base, const struct store_query *query, boo
  * credentials there. */
 static int take_address(struct s3 *self, const char *address, struct buf *problem)
 {
-    struct buf complete = {0};
-    struct buf sources = {0};
+    LOCAL_BUF(complete);
+    LOCAL_BUF(sources);
     int error = s3_address_parse(address, &self->address, problem);
     if (error == 0) {
         bool reads_files = self->finds_credentials && aws_variable("AWS_ACCESS_KEY_ID").size == 0;
@@ -487,8 +476,6 @@ static int take_address(struct s3 *self, const char *address, struct buf *proble
     if (error != 0 && sources.size != 0) {
         buf_printf(problem, " (tierd has taken %s)", buf_text(&sources));
     }
-    buf_release(&complete);
-    buf_release(&sources);
     return error;
 }
 

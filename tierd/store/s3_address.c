@@ -129,7 +129,7 @@ static int take_option(struct s3_address *self, struct span name, struct span va
 
 static int take_options(struct s3_address *self, struct span rest, struct buf *problem)
 {
-    struct buf value = {0};
+    LOCAL_BUF(value);
     int error = 0;
     while (rest.size != 0 && error == 0) {
         struct span text = str_take(&rest, '&');
@@ -139,7 +139,6 @@ static int take_options(struct s3_address *self, struct span rest, struct buf *p
                     ? refuse(problem, "invalid option", name, "write % as %25")
                     : take_option(self, name, buf_span(&value), problem);
     }
-    buf_release(&value);
     return error;
 }
 

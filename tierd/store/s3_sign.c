@@ -68,7 +68,7 @@ void s3_sign(const struct s3_request *request, const struct credentials *credent
     char day[16];
     char hash[S3_HASH_SIZE];
     struct tm parts;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     time_t now = (time_t) now_s;
     const char *token = credentials->session_token;
     const char *token_name = token[0] != '\0' ? ";x-amz-security-token" : "";
@@ -93,7 +93,6 @@ void s3_sign(const struct s3_request *request, const struct credentials *credent
     buf_reset(&text);
     buf_printf(&text, "AWS4-HMAC-SHA256\n%s\n%s/%s/s3/aws4_request\n%s", date, day, region, hash);
     make_signature(credentials, day, region, buf_text(&text), hash);
-    buf_release(&text);
 
     buf_printf(ret_headers, "x-amz-date: %s\nx-amz-content-sha256: %s\n", date, request->hash);
     if (token[0] != '\0') {
