@@ -175,36 +175,6 @@ static void freshness_changed(void *ud)
 
 /* --- metrics --- */
 
-static uint64_t read_connections(void *ud)
-{
-    const struct frontd *self = ud;
-    return conn_set_count(self->conns);
-}
-
-static uint64_t read_outbound_bytes(void *ud)
-{
-    const struct frontd *self = ud;
-    return conn_set_outbound_bytes(self->conns);
-}
-
-static uint64_t read_inbound_bytes(void *ud)
-{
-    const struct frontd *self = ud;
-    return conn_set_inbound_bytes(self->conns);
-}
-
-static uint64_t read_blocked(void *ud)
-{
-    const struct frontd *self = ud;
-    return conn_set_blocked_count(self->conns);
-}
-
-static uint64_t read_consumers(void *ud)
-{
-    const struct frontd *self = ud;
-    return channels_count(self->channels);
-}
-
 static uint64_t read_parked(void *ud)
 {
     const struct frontd *self = ud;
@@ -227,42 +197,57 @@ static uint64_t read_unknown(void *ud)
     return count + upstream_unknown_count(to_raftd_upstream(self->raftd));
 }
 
-#define READ_COUNT(field)                                                                          \
-    static uint64_t read_##field(void *ud)                                                         \
-    {                                                                                              \
-        const struct frontd *self = ud;                                                            \
-        return conn_set_counts(self->conns)->field;                                                \
-    }
-READ_COUNT(frames_in)
-READ_COUNT(bytes_in)
-READ_COUNT(bytes_out)
-READ_COUNT(protocol_errors)
-READ_COUNT(overloaded)
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    const struct frontd *self = ud;
+    metrics_put(out, "railgun_connections", conn_set_count(self->conns),
+                "Open client connections.");
+    metrics_put(out, "railgun_consumers", channels_count(self->channels),
+                "Open consumers of persistent streams.");
+    metrics_put(out, "railgun_frames_in_total", conn_set_counts(self->conns)->frames_in,
+                "Frames received from clients.");
+    metrics_put(out, "railgun_bytes_in_total", conn_set_counts(self->conns)->bytes_in,
+                "Bytes received from clients.");
+    metrics_put(out, "railgun_bytes_out_total", conn_set_counts(self->conns)->bytes_out,
+                "Bytes sent to clients.");
+    metrics_put(out, "railgun_protocol_errors_total", conn_set_counts(self->conns)->protocol_errors,
+                "Client connections closed, because of an invalid frame.");
+    metrics_put(out, "railgun_overloaded_total", conn_set_counts(self->conns)->overloaded,
+                "In frontd: connections closed, because clients read too slowly. In logd: requests "
+                "refused, because too many waited.");
+    metrics_put(out, "railgun_inbound_bytes", conn_set_inbound_bytes(self->conns),
+                "Memory for frames of clients that are incomplete or wait to be passed on.");
+    metrics_put(out, "railgun_outbound_bytes", conn_set_outbound_bytes(self->conns),
+                "Output that waits for slow clients.");
+    metrics_put(out, "railgun_requests_parked", read_parked(ud),
+                "Requests that wait for logd or raftd to return.");
+    metrics_put(
+        out, "railgun_connections_blocked", conn_set_blocked_count(self->conns),
+        "Client connections from which nothing is read for now, because a limit is reached.");
+    metrics_put(out, "railgun_requests_unknown_total", read_unknown(ud),
+                "Requests to logd and raftd with an unknown outcome.");
+}
 
 static void frontd_add_metrics(struct frontd *self)
 {
     struct metrics *metrics = daemon_metrics(self->context);
     self->counters = (struct frontd_counters){
-        .accepted = metrics_counter(metrics, "railgun_connections_accepted_total"),
-        .refused = metrics_counter(metrics, "railgun_connections_refused_total"),
-        .publishes = metrics_counter(metrics, "railgun_publishes_total"),
-        .publish_bytes = metrics_counter(metrics, "railgun_publish_bytes_total"),
-        .deliveries = metrics_counter(metrics, "railgun_deliveries_total"),
-        .delivered_records = metrics_counter(metrics, "railgun_delivered_records_total"),
-        .errors = metrics_counter(metrics, "railgun_request_errors_total"),
+        .accepted = metrics_counter(metrics, "railgun_connections_accepted_total",
+                                    "Client connections that were accepted."),
+        .refused = metrics_counter(metrics, "railgun_connections_refused_total",
+                                   "Client connections that were refused, because of a limit."),
+        .publishes = metrics_counter(metrics, "railgun_publishes_total",
+                                     "Batches passed on from publishers to logd."),
+        .publish_bytes = metrics_counter(metrics, "railgun_publish_bytes_total", "Bytes stored."),
+        .deliveries =
+            metrics_counter(metrics, "railgun_deliveries_total",
+                            "Deliveries sent to consumers. Each has one or more records."),
+        .delivered_records = metrics_counter(metrics, "railgun_delivered_records_total",
+                                             "Records sent to consumers."),
+        .errors = metrics_counter(metrics, "railgun_request_errors_total",
+                                  "Requests of clients that ended with an error."),
     };
-    metrics_gauge(metrics, "railgun_connections", read_connections, self);
-    metrics_gauge(metrics, "railgun_consumers", read_consumers, self);
-    metrics_gauge(metrics, "railgun_frames_in_total", read_frames_in, self);
-    metrics_gauge(metrics, "railgun_bytes_in_total", read_bytes_in, self);
-    metrics_gauge(metrics, "railgun_bytes_out_total", read_bytes_out, self);
-    metrics_gauge(metrics, "railgun_protocol_errors_total", read_protocol_errors, self);
-    metrics_gauge(metrics, "railgun_overloaded_total", read_overloaded, self);
-    metrics_gauge(metrics, "railgun_inbound_bytes", read_inbound_bytes, self);
-    metrics_gauge(metrics, "railgun_outbound_bytes", read_outbound_bytes, self);
-    metrics_gauge(metrics, "railgun_requests_parked", read_parked, self);
-    metrics_gauge(metrics, "railgun_connections_blocked", read_blocked, self);
-    metrics_gauge(metrics, "railgun_requests_unknown_total", read_unknown, self);
+    metrics_source(metrics, put_metrics, self);
     ephemeral_add_metrics(self);
 }
 

@@ -101,115 +101,86 @@ void ephemeral_nodes_changed(struct frontd *frontd)
 
 /* --- metrics --- */
 
-#define READ(name, counts_type, read_counts, field)                                                \
-    static uint64_t read_##name(void *ud)                                                          \
-    {                                                                                              \
-        const struct frontd *self = ud;                                                            \
-        counts_type counts;                                                                        \
-        read_counts(&counts);                                                                      \
-        return counts.field;                                                                       \
-    }
-#define READ_SUBSCRIPTIONS(out) subscriptions_count(self->subscriptions, (out))
-#define READ_ROUTES(out)        routes_count(self->routes, (out))
-#define READ_RESPONSES(out)     responses_count(self->responses, (out))
-
-READ(subscriptions, struct subscriptions_counts, READ_SUBSCRIPTIONS, count)
-READ(queued_messages, struct subscriptions_counts, READ_SUBSCRIPTIONS, queued_messages)
-READ(queued_memory, struct subscriptions_counts, READ_SUBSCRIPTIONS, memory_bytes)
-READ(routes_entries, struct routes_counts, READ_ROUTES, entries)
-READ(routes_bytes, struct routes_counts, READ_ROUTES, bytes)
-READ(routes_hits, struct routes_counts, READ_ROUTES, hits)
-READ(routes_misses, struct routes_counts, READ_ROUTES, misses)
-READ(routes_stale, struct routes_counts, READ_ROUTES, stale)
-READ(routes_evicted, struct routes_counts, READ_ROUTES, evicted)
-READ(requests_open, struct responses_counts, READ_RESPONSES, open)
-READ(requests_total, struct responses_counts, READ_RESPONSES, total)
-READ(requests_ok, struct responses_counts, READ_RESPONSES, ok)
-READ(requests_timeouts, struct responses_counts, READ_RESPONSES, timeouts)
-READ(requests_unanswerable, struct responses_counts, READ_RESPONSES, no_responders)
-READ(requests_lost, struct responses_counts, READ_RESPONSES, lost)
-READ(replies_closed, struct responses_counts, READ_RESPONSES, closed_replies)
-
-static uint64_t read_waiting_bytes(void *ud)
-{
-    const struct frontd *self = ud;
-    return inlets_waiting_bytes(self->inlets);
-}
-
-static uint64_t read_routers_ready(void *ud)
-{
-    const struct frontd *self = ud;
-    return routers_ready_count(self->routers);
-}
-
-static uint64_t read_unconfirmed(void *ud)
-{
-    const struct frontd *self = ud;
-    return routers_unconfirmed_count(self->routers);
-}
-
-static uint64_t read_neighbours(void *ud)
-{
-    const struct frontd *self = ud;
-    return neighbours_count(self->neighbours);
-}
-
 /* Sums over all exchanges, including those that are no longer in use. */
-#define READ_EXCHANGES(name)                                                                       \
-    static uint64_t read_es_##name(void *ud)                                                       \
-    {                                                                                              \
-        const struct frontd *self = ud;                                                            \
-        const struct exchange *exchange = NULL;                                                    \
-        uint64_t sum = exchanges_forgotten(self->exchanges)->name;                                 \
-        size_t cursor = 0;                                                                         \
-        while ((exchange = exchanges_next(self->exchanges, &cursor)) != NULL) {                    \
-            sum += exchange->counts.name;                                                          \
-        }                                                                                          \
-        return sum;                                                                                \
+static struct exchange_counts exchanges_sum(const struct frontd *self)
+{
+    struct exchange_counts sum = *exchanges_forgotten(self->exchanges);
+    const struct exchange *exchange = NULL;
+    for (size_t cursor = 0; (exchange = exchanges_next(self->exchanges, &cursor)) != NULL;) {
+        sum.published += exchange->counts.published;
+        sum.unmatched += exchange->counts.unmatched;
+        sum.refused += exchange->counts.refused;
+        sum.matched += exchange->counts.matched;
+        sum.delivered += exchange->counts.delivered;
+        sum.dropped += exchange->counts.dropped;
     }
-READ_EXCHANGES(published)
-READ_EXCHANGES(unmatched)
-READ_EXCHANGES(refused)
-READ_EXCHANGES(matched)
-READ_EXCHANGES(delivered)
-READ_EXCHANGES(dropped)
+    return sum;
+}
+
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    const struct frontd *self = ud;
+    struct exchange_counts sum = exchanges_sum(self);
+    struct subscriptions_counts subscriptions;
+    struct routes_counts routes;
+    struct responses_counts responses;
+    subscriptions_count(self->subscriptions, &subscriptions);
+    routes_count(self->routes, &routes);
+    responses_count(self->responses, &responses);
+
+    metrics_put(out, "railgun_es_published_total", sum.published, "Ephemeral messages published.");
+    metrics_put(out, "railgun_es_unmatched_total", sum.unmatched,
+                "Ephemeral messages that nobody subscribed to.");
+    metrics_put(out, "railgun_es_refused_total", sum.refused,
+                "Ephemeral messages refused: an invalid topic, a limit, or no routerd.");
+    metrics_put(
+        out, "railgun_es_matched_total", sum.matched,
+        "Subscriptions and groups that matched an ephemeral message, summed over all messages.");
+    metrics_put(out, "railgun_es_delivered_total", sum.delivered,
+                "Ephemeral messages written to subscribers.");
+    metrics_put(out, "railgun_es_dropped_total", sum.dropped,
+                "Ephemeral messages dropped for a subscriber that was too slow.");
+    metrics_put(out, "railgun_es_queued_messages", subscriptions.queued_messages,
+                "Ephemeral messages in the queues of subscriptions.");
+    metrics_put(out, "railgun_es_queued_bytes", subscriptions.memory_bytes,
+                "Memory of the queues of subscriptions.");
+    metrics_put(out, "railgun_es_waiting_bytes", inlets_waiting_bytes(self->inlets),
+                "Ephemeral messages that wait for routes or for another frontd.");
+    metrics_put(out, "railgun_subscriptions", subscriptions.count, "Ephemeral subscriptions.");
+    metrics_put(out, "railgun_subscriptions_unconfirmed", routers_unconfirmed_count(self->routers),
+                "Subscriptions that a routerd has not confirmed yet.");
+    metrics_put(out, "railgun_routes_entries", routes.entries, "Entries of the route cache.");
+    metrics_put(out, "railgun_routes_bytes", routes.bytes, "Memory of the route cache.");
+    metrics_put(out, "railgun_routes_hits_total", routes.hits,
+                "Messages whose route was in the cache.");
+    metrics_put(out, "railgun_routes_misses_total", routes.misses,
+                "Messages whose route was not in the cache.");
+    metrics_put(out, "railgun_routes_stale_total", routes.stale,
+                "Entries of the route cache that were out of date when used.");
+    metrics_put(out, "railgun_routes_evicted_total", routes.evicted,
+                "Entries that left the route cache, because it was full.");
+    metrics_put(out, "railgun_routerds_ready", routers_ready_count(self->routers),
+                "Connected routerds that answer lookups.");
+    metrics_put(out, "railgun_neighbours", neighbours_count(self->neighbours),
+                "Other frontds of the node that are connected.");
+    metrics_put(out, "railgun_requests_open", responses.open, "Requests that wait for replies.");
+    metrics_put(out, "railgun_requests_total", responses.total,
+                "Requests of clients to responders.");
+    metrics_put(out, "railgun_requests_ok_total", responses.ok,
+                "Requests that got all their replies.");
+    metrics_put(out, "railgun_requests_timeout_total", responses.timeouts,
+                "Requests that ended without enough replies in time.");
+    metrics_put(out, "railgun_requests_no_responders_total", responses.no_responders,
+                "Requests that nobody could answer.");
+    metrics_put(out, "railgun_requests_lost_total", responses.lost,
+                "Requests whose responder was lost.");
+    metrics_put(out, "railgun_replies_closed_total", responses.closed_replies,
+                "Replies that came too late.");
+}
 
 void ephemeral_add_metrics(struct frontd *frontd)
 {
-    static const struct {
-        const char *name;
-        uint64_t (*read)(void *ud);
-    } gauges[] = {
-        {"railgun_es_published_total", read_es_published},
-        {"railgun_es_unmatched_total", read_es_unmatched},
-        {"railgun_es_refused_total", read_es_refused},
-        {"railgun_es_matched_total", read_es_matched},
-        {"railgun_es_delivered_total", read_es_delivered},
-        {"railgun_es_dropped_total", read_es_dropped},
-        {"railgun_es_queued_messages", read_queued_messages},
-        {"railgun_es_queued_bytes", read_queued_memory},
-        {"railgun_es_waiting_bytes", read_waiting_bytes},
-        {"railgun_subscriptions", read_subscriptions},
-        {"railgun_subscriptions_unconfirmed", read_unconfirmed},
-        {"railgun_routes_entries", read_routes_entries},
-        {"railgun_routes_bytes", read_routes_bytes},
-        {"railgun_routes_hits_total", read_routes_hits},
-        {"railgun_routes_misses_total", read_routes_misses},
-        {"railgun_routes_stale_total", read_routes_stale},
-        {"railgun_routes_evicted_total", read_routes_evicted},
-        {"railgun_routerds_ready", read_routers_ready},
-        {"railgun_neighbours", read_neighbours},
-        {"railgun_requests_open", read_requests_open},
-        {"railgun_requests_total", read_requests_total},
-        {"railgun_requests_ok_total", read_requests_ok},
-        {"railgun_requests_timeout_total", read_requests_timeouts},
-        {"railgun_requests_no_responders_total", read_requests_unanswerable},
-        {"railgun_requests_lost_total", read_requests_lost},
-        {"railgun_replies_closed_total", read_replies_closed},
-    };
-    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
-        metrics_gauge(daemon_metrics(frontd->context), gauges[i].name, gauges[i].read, frontd);
-    }
+    metrics_source(daemon_metrics(frontd->context), put_metrics, frontd);
 }
 
 /* --- the bus --- */

@@ -186,12 +186,6 @@ static void put_pushes(const struct logd *logd, struct buf *out)
     }
 }
 
-static uint64_t read_outboxes(void *ud)
-{
-    const struct logd *logd = ud;
-    return logd->outbox_bytes;
-}
-
 void report_write(void *ud, struct span ask, struct buf *out)
 {
     struct logd *logd = ud;
@@ -238,16 +232,6 @@ static uint64_t count_replicas(const struct logd *logd, bool only_leaders)
     return count;
 }
 
-static uint64_t read_replicas(void *ud)
-{
-    return count_replicas(ud, false);
-}
-
-static uint64_t read_leaders(void *ud)
-{
-    return count_replicas(ud, true);
-}
-
 static uint64_t read_missing(void *ud)
 {
     const struct logd *logd = ud;
@@ -259,11 +243,21 @@ static uint64_t read_missing(void *ud)
     return count;
 }
 
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    const struct logd *logd = ud;
+    metrics_put(out, "railgun_ship_missing_records", read_missing(ud),
+                "Records that the object store has lost, and that were not uploaded again.");
+    metrics_put(out, "railgun_outbox_bytes", logd->outbox_bytes,
+                "Memory for outputs of transactions that wait for their targets.");
+    metrics_put(out, "railgun_outbox_stuck_streams", read_stuck(ud),
+                "Streams whose outputs a target has refused for 30 s.");
+    metrics_put(out, "railgun_replicas", count_replicas(ud, false),
+                "Replicas of streams on this node.");
+    metrics_put(out, "railgun_leaders", count_replicas(ud, true), "Streams that this node leads.");
+}
+
 void report_add_gauges(struct metrics *metrics, struct logd *logd)
 {
-    metrics_gauge(metrics, "railgun_ship_missing_records", read_missing, logd);
-    metrics_gauge(metrics, "railgun_outbox_bytes", read_outboxes, logd);
-    metrics_gauge(metrics, "railgun_outbox_stuck_streams", read_stuck, logd);
-    metrics_gauge(metrics, "railgun_replicas", read_replicas, logd);
-    metrics_gauge(metrics, "railgun_leaders", read_leaders, logd);
+    metrics_source(metrics, put_metrics, logd);
 }

@@ -401,53 +401,6 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
 
 /* --- opening and closing --- */
 
-static uint64_t gauge_streams(void *ud)
-{
-    const struct logd *self = ud;
-    return hash64_count(self->streams);
-}
-
-static uint64_t gauge_queued(void *ud)
-{
-    const struct logd *self = ud;
-    return journal_queued_bytes(self->journal);
-}
-
-static uint64_t gauge_tail(void *ud)
-{
-    const struct logd *self = ud;
-    return tail_bytes(self->tail);
-}
-
-static uint64_t gauge_chunk_files(void *ud)
-{
-    const struct logd *self = ud;
-    return chunks_files(self->chunks);
-}
-
-static uint64_t gauge_lost_records(void *ud)
-{
-    return streams_lost_records(ud);
-}
-
-static uint64_t gauge_reread_ended(void *ud)
-{
-    const struct logd *self = ud;
-    return rereader_ended_us(self->rereader) / 1000000;
-}
-
-static uint64_t gauge_chunk_bytes(void *ud)
-{
-    const struct logd *self = ud;
-    return chunks_disk_bytes(self->chunks);
-}
-
-static uint64_t gauge_full(void *ud)
-{
-    const struct logd *self = ud;
-    return journal_is_full(self->journal);
-}
-
 /* If the free space is unknown, report a large value, so that there is no false warning. */
 static uint64_t gauge_disk_free(void *ud)
 {
@@ -455,30 +408,6 @@ static uint64_t gauge_disk_free(void *ud)
     uint64_t bytes = 0;
     return fs_free_bytes(self->dir_fd, &bytes) == 0 ? bytes : UINT64_MAX;
 }
-
-static uint64_t gauge_disk_size(void *ud)
-{
-    const struct logd *self = ud;
-    return fs_total_bytes(self->options.data_dir);
-}
-
-#define GAUGE_OF_JOURNAL(field)                                                                    \
-    static uint64_t gauge_##field(void *ud)                                                        \
-    {                                                                                              \
-        const struct logd *self = ud;                                                              \
-        struct journal_stats stats;                                                                \
-        journal_stats_read(self->journal, &stats);                                                 \
-        return stats.field;                                                                        \
-    }
-GAUGE_OF_JOURNAL(rounds)
-GAUGE_OF_JOURNAL(frames)
-GAUGE_OF_JOURNAL(bytes)
-GAUGE_OF_JOURNAL(files)
-GAUGE_OF_JOURNAL(disk_bytes)
-GAUGE_OF_JOURNAL(released_bytes)
-GAUGE_OF_JOURNAL(sync_us_total)
-GAUGE_OF_JOURNAL(sync_us_max)
-GAUGE_OF_JOURNAL(write_us_total)
 
 static void read_sync_times(void *ud, struct histogram *histogram)
 {
@@ -492,54 +421,102 @@ static void logd_make_counters(struct logd *self)
 {
     struct metrics *metrics = self->options.metrics;
     self->count = (struct logd_counters){
-        .publishes = metrics_counter(metrics, "railgun_publish_batches_total"),
-        .records = metrics_counter(metrics, "railgun_publish_records_total"),
-        .bytes = metrics_counter(metrics, "railgun_publish_bytes_total"),
-        .refused = metrics_counter(metrics, "railgun_publish_refused_total"),
-        .overloaded = metrics_counter(metrics, "railgun_overloaded_total"),
-        .parked = metrics_counter(metrics, "railgun_parked_total"),
-        .waited = metrics_counter(metrics, "railgun_publish_waited_total"),
-        .reads = metrics_counter(metrics, "railgun_reads_total"),
-        .scanned = metrics_counter(metrics, "railgun_read_scanned_records_total"),
-        .tail_hits = metrics_counter(metrics, "railgun_read_tail_hits_total"),
-        .cold_reads = metrics_counter(metrics, "railgun_read_cold_total"),
-        .corrupt_ranges = metrics_counter(metrics, "railgun_corrupt_ranges"),
-        .configs = metrics_counter(metrics, "railgun_stream_configs_total"),
-        .saves = metrics_counter(metrics, "railgun_state_saves_total"),
-        .checkpoints = metrics_counter(metrics, "railgun_state_checkpoints_total"),
-        .unknown_events = metrics_counter(metrics, "railgun_unknown_events_total"),
-        .trimmed = metrics_counter(metrics, "railgun_retention_trimmed_records_total"),
-        .purged = metrics_counter(metrics, "railgun_purged_records_total"),
-        .states = metrics_counter(metrics, "railgun_stream_states_total"),
-        .clock_jumps = metrics_counter(metrics, "railgun_retention_clock_jumps_total"),
-        .publish_latency =
-            metrics_histogram(metrics, "railgun_publish_latency_seconds", NULL, NULL),
+        .publishes = metrics_counter(metrics, "railgun_publish_batches_total", "Batches stored."),
+        .records = metrics_counter(metrics, "railgun_publish_records_total", "Records stored."),
+        .bytes = metrics_counter(metrics, "railgun_publish_bytes_total", "Bytes stored."),
+        .refused =
+            metrics_counter(metrics, "railgun_publish_refused_total", "Batches that were refused."),
+        .overloaded =
+            metrics_counter(metrics, "railgun_overloaded_total",
+                            "In frontd: connections closed, because clients read too slowly. In "
+                            "logd: requests refused, because too many waited."),
+        .parked =
+            metrics_counter(metrics, "railgun_parked_total",
+                            "Requests that waited until their stream appeared in the catalogue."),
+        .waited = metrics_counter(
+            metrics, "railgun_publish_waited_total",
+            "Batches that had to wait for space in the journal or for another batch."),
+        .reads = metrics_counter(metrics, "railgun_reads_total", "Requests to read records."),
+        .scanned = metrics_counter(metrics, "railgun_read_scanned_records_total",
+                                   "Records that reads by key have looked at."),
+        .tail_hits = metrics_counter(metrics, "railgun_read_tail_hits_total",
+                                     "Reads of records that came from memory."),
+        .cold_reads = metrics_counter(metrics, "railgun_read_cold_total",
+                                      "Reads of records that came from disk."),
+        .corrupt_ranges =
+            metrics_counter(metrics, "railgun_corrupt_ranges",
+                            "Damaged ranges of records that were found since the start."),
+        .configs = metrics_counter(metrics, "railgun_stream_configs_total",
+                                   "Configurations written to the logs of streams."),
+        .saves = metrics_counter(metrics, "railgun_state_saves_total", "Writes to the database."),
+        .checkpoints = metrics_counter(metrics, "railgun_state_checkpoints_total",
+                                       "Checkpoints of the database."),
+        .unknown_events = metrics_counter(metrics, "railgun_unknown_events_total",
+                                          "Messages from other daemons that were of an unknown "
+                                          "kind, or for a consumer that has left."),
+        .trimmed = metrics_counter(metrics, "railgun_retention_trimmed_records_total",
+                                   "Records removed by the limits of their stream."),
+        .purged =
+            metrics_counter(metrics, "railgun_purged_records_total", "Records removed by purging."),
+        .states = metrics_counter(
+            metrics, "railgun_stream_states_total",
+            "Snapshots of streams, written so that journal files could be released."),
+        .clock_jumps = metrics_counter(metrics, "railgun_retention_clock_jumps_total",
+                                       "How often the wall clock was set by a minute or more."),
+        .publish_latency = metrics_histogram(
+            metrics, "railgun_publish_latency_seconds",
+            "Time from the arrival of a batch in logd until it is on stable storage.", NULL, NULL),
     };
+}
+
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    const struct logd *self = ud;
+    struct journal_stats journal;
+    journal_stats_read(self->journal, &journal);
+    metrics_put(out, "railgun_streams", hash64_count(self->streams),
+                "Streams stored here, including deleted ones.");
+    metrics_put(out, "railgun_tail_bytes", tail_bytes(self->tail),
+                "Memory for the newest records.");
+    metrics_put(out, "railgun_journal_queued_bytes", journal_queued_bytes(self->journal),
+                "Data accepted and not yet on disk.");
+    metrics_put(out, "railgun_journal_full", journal_is_full(self->journal),
+                "1 while publishes are refused because the disk is full, otherwise 0.");
+    metrics_put(out, "railgun_chunk_files", chunks_files(self->chunks),
+                "Files with older records.");
+    metrics_put(out, "railgun_chunk_bytes", chunks_disk_bytes(self->chunks),
+                "Size of the files with older records.");
+    metrics_put(out, "railgun_lost_records", streams_lost_records(ud),
+                "Damaged records of which no other copy exists.");
+    metrics_put(out, "railgun_reread_ended_seconds", rereader_ended_us(self->rereader) / 1000000,
+                "When all stored records were last read to find damage (Unix time; 0: not yet).");
+    metrics_put(out, "railgun_disk_free_bytes", gauge_disk_free(ud),
+                "Free space on the disk that has the records.");
+    metrics_put(out, "railgun_disk_size_bytes", fs_total_bytes(self->options.data_dir),
+                "Size of the disk that has the records.");
+    metrics_put(out, "railgun_journal_rounds_total", journal.rounds, "Syncs of the journal.");
+    metrics_put(out, "railgun_journal_frames_total", journal.frames,
+                "Entries written to the journal.");
+    metrics_put(out, "railgun_journal_bytes_total", journal.bytes, "Bytes written to the journal.");
+    metrics_put(out, "railgun_journal_files", journal.files, "Journal files that are needed.");
+    metrics_put(out, "railgun_journal_disk_bytes", journal.disk_bytes,
+                "Size of the journal files that are needed.");
+    metrics_put(out, "railgun_journal_released_bytes_total", journal.released_bytes,
+                "Size of the journal files that were released.");
+    metrics_put(out, "railgun_journal_sync_us_total", journal.sync_us_total,
+                "Time spent in syncs of the journal.");
+    metrics_put(out, "railgun_journal_sync_us_max", journal.sync_us_max,
+                "Longest sync of the journal since the start.");
+    metrics_put(out, "railgun_journal_write_us_total", journal.write_us_total,
+                "Time spent writing to the journal.");
 }
 
 static void logd_make_gauges(struct logd *self)
 {
     struct metrics *metrics = self->options.metrics;
-    metrics_gauge(metrics, "railgun_streams", gauge_streams, self);
-    metrics_gauge(metrics, "railgun_tail_bytes", gauge_tail, self);
-    metrics_gauge(metrics, "railgun_journal_queued_bytes", gauge_queued, self);
-    metrics_gauge(metrics, "railgun_journal_full", gauge_full, self);
-    metrics_gauge(metrics, "railgun_chunk_files", gauge_chunk_files, self);
-    metrics_gauge(metrics, "railgun_chunk_bytes", gauge_chunk_bytes, self);
-    metrics_gauge(metrics, "railgun_lost_records", gauge_lost_records, self);
-    metrics_gauge(metrics, "railgun_reread_ended_seconds", gauge_reread_ended, self);
-    metrics_gauge(metrics, "railgun_disk_free_bytes", gauge_disk_free, self);
-    metrics_gauge(metrics, "railgun_disk_size_bytes", gauge_disk_size, self);
-    metrics_gauge(metrics, "railgun_journal_rounds_total", gauge_rounds, self);
-    metrics_gauge(metrics, "railgun_journal_frames_total", gauge_frames, self);
-    metrics_gauge(metrics, "railgun_journal_bytes_total", gauge_bytes, self);
-    metrics_gauge(metrics, "railgun_journal_files", gauge_files, self);
-    metrics_gauge(metrics, "railgun_journal_disk_bytes", gauge_disk_bytes, self);
-    metrics_gauge(metrics, "railgun_journal_released_bytes_total", gauge_released_bytes, self);
-    metrics_gauge(metrics, "railgun_journal_sync_us_total", gauge_sync_us_total, self);
-    metrics_gauge(metrics, "railgun_journal_sync_us_max", gauge_sync_us_max, self);
-    metrics_gauge(metrics, "railgun_journal_write_us_total", gauge_write_us_total, self);
-    (void) metrics_histogram(metrics, "railgun_journal_sync_seconds", read_sync_times, self);
+    metrics_source(metrics, put_metrics, self);
+    (void) metrics_histogram(metrics, "railgun_journal_sync_seconds",
+                             "Duration of each sync of the journal.", read_sync_times, self);
 }
 
 static int logd_open_dir(struct logd *self)

@@ -58,23 +58,23 @@ static int pushd_check(const void *values, struct buf *problem)
     return 0;
 }
 
-static uint64_t read_active(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return push_count_active(ud);
-}
-
-static uint64_t read_failing(void *ud)
-{
-    return push_count_failing(ud);
+    metrics_put(out, "railgun_push_active", push_count_active(ud),
+                "Pushes for which this pushd is the active member.");
+    metrics_put(out, "railgun_push_failing", push_count_failing(ud),
+                "Active pushes whose last request has failed.");
 }
 
 static void pushd_add_metrics(struct push_context *context, struct metrics *metrics)
 {
-    context->requests_total = metrics_counter(metrics, "railgun_push_requests_total");
-    context->records_total = metrics_counter(metrics, "railgun_push_records_total");
-    context->failures_total = metrics_counter(metrics, "railgun_push_failures_total");
-    metrics_gauge(metrics, "railgun_push_active", read_active, context);
-    metrics_gauge(metrics, "railgun_push_failing", read_failing, context);
+    context->requests_total =
+        metrics_counter(metrics, "railgun_push_requests_total", "Requests to receivers.");
+    context->records_total = metrics_counter(metrics, "railgun_push_records_total",
+                                             "Records that receivers have taken.");
+    context->failures_total = metrics_counter(metrics, "railgun_push_failures_total",
+                                              "Requests to receivers that have failed.");
+    metrics_source(metrics, put_metrics, context);
 }
 
 static void pushd_on_problem(void *ud, const char *problem)

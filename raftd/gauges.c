@@ -14,26 +14,6 @@
 #include "raftd/leader/reconciler.h"
 #include "raftd/spec/push.h"
 
-static uint64_t read_revision(void *ud)
-{
-    return catalog_revision(raftd_catalog(ud));
-}
-
-static uint64_t read_streams(void *ud)
-{
-    return catalog_stream_count(raftd_catalog(ud));
-}
-
-static uint64_t read_deleted(void *ud)
-{
-    return catalog_deleted_count(raftd_catalog(ud));
-}
-
-static uint64_t read_groups(void *ud)
-{
-    return catalog_group_count(raftd_catalog(ud));
-}
-
 static uint64_t read_pushes(void *ud)
 {
     uint64_t count = 0;
@@ -42,16 +22,6 @@ static uint64_t read_pushes(void *ud)
         count += group->stream->deleted_us == 0 && spec_is_push(&group->spec);
     }
     return count;
-}
-
-static uint64_t read_exchanges(void *ud)
-{
-    return catalog_exchange_count(raftd_catalog(ud));
-}
-
-static uint64_t read_watchers(void *ud)
-{
-    return watch_count(raftd_watch(ud));
 }
 
 static struct span verdict_of(const struct raftd *raftd)
@@ -67,25 +37,12 @@ static uint64_t read_health(void *ud)
                                                                  : HEALTH_DEGRADED;
 }
 
-static uint64_t read_leads(void *ud)
-{
-    return raftd_leads(ud);
-}
-
-#define READ_VERDICT(name, field)                                                                  \
-    static uint64_t read_##name(void *ud)                                                          \
-    {                                                                                              \
-        return pb_find_varint(verdict_of(ud), field);                                              \
-    }
-READ_VERDICT(nodes, VERDICT__NODES)
-READ_VERDICT(nodes_up, VERDICT__NODES_UP)
-READ_VERDICT(leaderless, VERDICT__LEADERLESS)
-READ_VERDICT(incomplete, VERDICT__INCOMPLETE)
-
 void gauges_put_health(void *ud, struct buf *out)
 {
     static const char name[] = "railgun_health_reason";
-    prometheus_begin(out, name, metrics_help(name), "gauge");
+    prometheus_begin(out, name,
+                     "Reasons of this kind why the cluster is not ok; see adminctl cluster status.",
+                     "gauge");
     for (enum reason_kind kind = 0; kind < REASON_KINDS; kind++) {
         struct span rest = verdict_view(verdict_of(ud)).health;
         struct pb_field field;
@@ -99,19 +56,35 @@ void gauges_put_health(void *ud, struct buf *out)
     reconciler_put_metrics(raftd_reconciler(ud), out);
 }
 
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    struct verdict_view verdict = verdict_view(verdict_of(ud));
+    metrics_put(out, "railgun_catalog_revision", catalog_revision(raftd_catalog(ud)),
+                "Revision of the catalogue. It rises with each change.");
+    metrics_put(out, "railgun_catalog_streams", catalog_stream_count(raftd_catalog(ud)),
+                "Streams in the catalogue.");
+    metrics_put(out, "railgun_catalog_streams_deleted", catalog_deleted_count(raftd_catalog(ud)),
+                "Deleted streams that can still be undeleted.");
+    metrics_put(out, "railgun_catalog_groups", catalog_group_count(raftd_catalog(ud)),
+                "Consumer groups in the catalogue.");
+    metrics_put(out, "railgun_catalog_pushes", read_pushes(ud), "Pushes in the catalogue.");
+    metrics_put(out, "railgun_catalog_exchanges", catalog_exchange_count(raftd_catalog(ud)),
+                "Exchanges in the catalogue.");
+    metrics_put(out, "railgun_catalog_watchers", watch_count(raftd_watch(ud)),
+                "Daemons that receive changes of the catalogue.");
+    metrics_put(out, "railgun_catalog_leader", raftd_leads(ud),
+                "1 if this node leads the catalogue.");
+    metrics_put(out, "railgun_health", read_health(ud),
+                "State of the cluster: 0 ok, 1 degraded, 2 no quorum.");
+    metrics_put(out, "railgun_nodes", verdict.nodes, "Nodes of the cluster.");
+    metrics_put(out, "railgun_nodes_up", verdict.nodes_up, "Nodes whose raftd answers.");
+    metrics_put(out, "railgun_streams_without_leader", verdict.leaderless,
+                "Streams of the cluster that have no leader.");
+    metrics_put(out, "railgun_streams_lacking_replicas", verdict.incomplete,
+                "Streams of the cluster with a replica that is missing or catching up.");
+}
+
 void gauges_add(struct metrics *metrics, struct raftd *raftd)
 {
-    metrics_gauge(metrics, "railgun_catalog_revision", read_revision, raftd);
-    metrics_gauge(metrics, "railgun_catalog_streams", read_streams, raftd);
-    metrics_gauge(metrics, "railgun_catalog_streams_deleted", read_deleted, raftd);
-    metrics_gauge(metrics, "railgun_catalog_groups", read_groups, raftd);
-    metrics_gauge(metrics, "railgun_catalog_pushes", read_pushes, raftd);
-    metrics_gauge(metrics, "railgun_catalog_exchanges", read_exchanges, raftd);
-    metrics_gauge(metrics, "railgun_catalog_watchers", read_watchers, raftd);
-    metrics_gauge(metrics, "railgun_catalog_leader", read_leads, raftd);
-    metrics_gauge(metrics, "railgun_health", read_health, raftd);
-    metrics_gauge(metrics, "railgun_nodes", read_nodes, raftd);
-    metrics_gauge(metrics, "railgun_nodes_up", read_nodes_up, raftd);
-    metrics_gauge(metrics, "railgun_streams_without_leader", read_leaderless, raftd);
-    metrics_gauge(metrics, "railgun_streams_lacking_replicas", read_incomplete, raftd);
+    metrics_source(metrics, put_metrics, raftd);
 }

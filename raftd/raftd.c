@@ -256,9 +256,11 @@ static int raftd_open(struct raftd *self)
     }
     self->survey = survey_new(self, self->context);
     gauges_add(daemon_metrics(self->context), self);
-    self->ensures = metrics_counter(daemon_metrics(self->context), "railgun_catalog_ensures_total");
+    self->ensures = metrics_counter(daemon_metrics(self->context), "railgun_catalog_ensures_total",
+                                    "Requests to ensure a stream, group or exchange.");
     self->commands =
-        metrics_counter(daemon_metrics(self->context), "railgun_catalog_commands_total");
+        metrics_counter(daemon_metrics(self->context), "railgun_catalog_commands_total",
+                        "Changes written to the catalogue.");
     bus_set_cluster(raftd_bus(self), catalog_cluster(self->parts.catalog));
     /* A node that has just joined cannot serve its daemons until it has the founder's catalogue. */
     error =

@@ -62,63 +62,43 @@ struct routerd {
 
 /* --- metrics --- */
 
-#define GAUGE(field)                                                                               \
-    static uint64_t routerd_read_##field(void *ud)                                                 \
-    {                                                                                              \
-        struct router_counts counts;                                                               \
-        router_count(serve_router(((const struct routerd *) ud)->serve), &counts);                 \
-        return counts.field;                                                                       \
-    }
-GAUGE(subscriptions)
-GAUGE(matchers)
-GAUGE(groups)
-GAUGE(exchanges)
-GAUGE(names)
-GAUGE(frontds)
-GAUGE(held)
-GAUGE(held_bytes)
-GAUGE(outbound_bytes)
-GAUGE(unconfirmed)
-GAUGE(lookups)
-GAUGE(lookup_us)
-GAUGE(lookup_us_max)
-GAUGE(subscribed)
-GAUGE(unsubscribed)
-GAUGE(rejected)
-GAUGE(changes)
-GAUGE(malformed)
-GAUGE(resets)
-GAUGE(given_up)
-
-static uint64_t routerd_read_ready(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return router_is_ready(serve_router(((const struct routerd *) ud)->serve));
-}
-
-static void routerd_add_metrics(struct routerd *self)
-{
-    struct metrics *metrics = daemon_metrics(self->context);
-    metrics_gauge(metrics, "railgun_routes_ready", routerd_read_ready, self);
-    metrics_gauge(metrics, "railgun_routes_subscriptions", routerd_read_subscriptions, self);
-    metrics_gauge(metrics, "railgun_routes_matchers", routerd_read_matchers, self);
-    metrics_gauge(metrics, "railgun_routes_groups", routerd_read_groups, self);
-    metrics_gauge(metrics, "railgun_routes_exchanges", routerd_read_exchanges, self);
-    metrics_gauge(metrics, "railgun_routes_names", routerd_read_names, self);
-    metrics_gauge(metrics, "railgun_routes_frontds", routerd_read_frontds, self);
-    metrics_gauge(metrics, "railgun_routes_held", routerd_read_held, self);
-    metrics_gauge(metrics, "railgun_routes_held_bytes", routerd_read_held_bytes, self);
-    metrics_gauge(metrics, "railgun_routes_outbound_bytes", routerd_read_outbound_bytes, self);
-    metrics_gauge(metrics, "railgun_routes_unconfirmed_frontds", routerd_read_unconfirmed, self);
-    metrics_gauge(metrics, "railgun_routes_lookups_total", routerd_read_lookups, self);
-    metrics_gauge(metrics, "railgun_routes_lookup_us_total", routerd_read_lookup_us, self);
-    metrics_gauge(metrics, "railgun_routes_lookup_us_max", routerd_read_lookup_us_max, self);
-    metrics_gauge(metrics, "railgun_routes_subscribed_total", routerd_read_subscribed, self);
-    metrics_gauge(metrics, "railgun_routes_unsubscribed_total", routerd_read_unsubscribed, self);
-    metrics_gauge(metrics, "railgun_routes_rejected_total", routerd_read_rejected, self);
-    metrics_gauge(metrics, "railgun_routes_changes_total", routerd_read_changes, self);
-    metrics_gauge(metrics, "railgun_routes_malformed_total", routerd_read_malformed, self);
-    metrics_gauge(metrics, "railgun_routes_resets_total", routerd_read_resets, self);
-    metrics_gauge(metrics, "railgun_routes_given_up_total", routerd_read_given_up, self);
+    const struct routerd *self = ud;
+    struct router_counts counts;
+    router_count(serve_router(self->serve), &counts);
+    metrics_put(out, "railgun_routes_ready", router_is_ready(serve_router(self->serve)),
+                "1 if all frontds have sent their subscriptions, otherwise 0.");
+    metrics_put(out, "railgun_routes_subscriptions", counts.subscriptions, "Subscriptions.");
+    metrics_put(out, "railgun_routes_matchers", counts.matchers,
+                "Topic patterns of subscriptions.");
+    metrics_put(out, "railgun_routes_groups", counts.groups, "Groups of subscriptions.");
+    metrics_put(out, "railgun_routes_exchanges", counts.exchanges, "Exchanges with subscriptions.");
+    metrics_put(out, "railgun_routes_names", counts.names, "Named response streams.");
+    metrics_put(out, "railgun_routes_frontds", counts.frontds, "Connected frontds.");
+    metrics_put(out, "railgun_routes_held", counts.held, "Lookups that wait for their answer.");
+    metrics_put(out, "railgun_routes_held_bytes", counts.held_bytes, "Memory of waiting lookups.");
+    metrics_put(out, "railgun_routes_outbound_bytes", counts.outbound_bytes,
+                "Data that waits to be sent to frontds.");
+    metrics_put(out, "railgun_routes_unconfirmed_frontds", counts.unconfirmed,
+                "Frontds that wait for a confirmation.");
+    metrics_put(out, "railgun_routes_lookups_total", counts.lookups, "Lookups of topics.");
+    metrics_put(out, "railgun_routes_lookup_us_total", counts.lookup_us, "Time spent in lookups.");
+    metrics_put(out, "railgun_routes_lookup_us_max", counts.lookup_us_max,
+                "Longest lookup since the start.");
+    metrics_put(out, "railgun_routes_subscribed_total", counts.subscribed, "Subscriptions added.");
+    metrics_put(out, "railgun_routes_unsubscribed_total", counts.unsubscribed,
+                "Subscriptions removed.");
+    metrics_put(out, "railgun_routes_rejected_total", counts.rejected,
+                "Subscriptions that were refused.");
+    metrics_put(out, "railgun_routes_changes_total", counts.changes,
+                "Changes of routes that were sent to frontds.");
+    metrics_put(out, "railgun_routes_malformed_total", counts.malformed,
+                "Invalid messages from frontds.");
+    metrics_put(out, "railgun_routes_resets_total", counts.resets,
+                "Sessions with frontds that were started again.");
+    metrics_put(out, "railgun_routes_given_up_total", counts.given_up,
+                "Sessions that routerd ended, because a frontd did not accept messages.");
 }
 
 /* --- the daemon --- */
@@ -198,7 +178,7 @@ static int routerd_start(struct daemon_context *context, void **ret_self)
         routerd_stop(self);
         return result;
     }
-    routerd_add_metrics(self);
+    metrics_source(daemon_metrics(self->context), put_metrics, self);
     *ret_self = self;
     serve_start(self->serve);
     return 0;

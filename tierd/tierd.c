@@ -34,41 +34,34 @@ struct tierd {
 
 /* --- metrics --- */
 
-#define GAUGE(field)                                                                               \
-    static uint64_t tierd_read_##field(void *ud)                                                   \
-    {                                                                                              \
-        struct serve_counts counts;                                                                \
-        serve_count(((const struct tierd *) ud)->serve, &counts);                                  \
-        return counts.field;                                                                       \
-    }
-GAUGE(puts)
-GAUGE(gets)
-GAUGE(lists)
-GAUGE(deletes)
-GAUGE(failed)
-GAUGE(sent_bytes)
-GAUGE(received_bytes)
-GAUGE(waiting)
-GAUGE(failing)
-GAUGE(cache_hits)
-GAUGE(cache_misses)
-GAUGE(cache_failing)
-
-static void tierd_add_metrics(struct tierd *self)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    struct metrics *metrics = daemon_metrics(self->context);
-    metrics_gauge(metrics, "railgun_store_puts_total", tierd_read_puts, self);
-    metrics_gauge(metrics, "railgun_store_gets_total", tierd_read_gets, self);
-    metrics_gauge(metrics, "railgun_store_lists_total", tierd_read_lists, self);
-    metrics_gauge(metrics, "railgun_store_deletes_total", tierd_read_deletes, self);
-    metrics_gauge(metrics, "railgun_store_failed_total", tierd_read_failed, self);
-    metrics_gauge(metrics, "railgun_store_sent_bytes_total", tierd_read_sent_bytes, self);
-    metrics_gauge(metrics, "railgun_store_received_bytes_total", tierd_read_received_bytes, self);
-    metrics_gauge(metrics, "railgun_store_waiting", tierd_read_waiting, self);
-    metrics_gauge(metrics, "railgun_store_failing", tierd_read_failing, self);
-    metrics_gauge(metrics, "railgun_store_cache_hits_total", tierd_read_cache_hits, self);
-    metrics_gauge(metrics, "railgun_store_cache_misses_total", tierd_read_cache_misses, self);
-    metrics_gauge(metrics, "railgun_store_cache_failing", tierd_read_cache_failing, self);
+    const struct tierd *self = ud;
+    struct serve_counts counts;
+    serve_count(self->serve, &counts);
+    metrics_put(out, "railgun_store_puts_total", counts.puts, "Objects written to the store.");
+    metrics_put(out, "railgun_store_gets_total", counts.gets,
+                "Objects, or parts of them, read from the store.");
+    metrics_put(out, "railgun_store_lists_total", counts.lists,
+                "Lists of objects read from the store.");
+    metrics_put(out, "railgun_store_deletes_total", counts.deletes,
+                "Objects deleted from the store.");
+    metrics_put(out, "railgun_store_failed_total", counts.failed,
+                "Requests to the store that failed, after all tries.");
+    metrics_put(out, "railgun_store_sent_bytes_total", counts.sent_bytes,
+                "Bytes of objects written to the store.");
+    metrics_put(out, "railgun_store_received_bytes_total", counts.received_bytes,
+                "Bytes of objects read from the store.");
+    metrics_put(out, "railgun_store_waiting", counts.waiting,
+                "Requests to the store that are not finished.");
+    metrics_put(out, "railgun_store_failing", counts.failing,
+                "1 if the object store does not work.");
+    metrics_put(out, "railgun_store_cache_hits_total", counts.cache_hits,
+                "Parts of objects that were read from the cache.");
+    metrics_put(out, "railgun_store_cache_misses_total", counts.cache_misses,
+                "Parts of objects that the cache did not have.");
+    metrics_put(out, "railgun_store_cache_failing", counts.cache_failing,
+                "1 if the cache in front of the object store does not work.");
 }
 
 /* --- the daemon --- */
@@ -137,7 +130,7 @@ static int tierd_start(struct daemon_context *context, void **ret_self)
         tierd_stop(self);
         return error;
     }
-    tierd_add_metrics(self);
+    metrics_source(daemon_metrics(self->context), put_metrics, self);
     *ret_self = self;
     self->follow = follow_new(daemon_loop(context), bus, self->serve);
     daemon_not_ready(context, "waiting for the address of the store from raftd");

@@ -480,57 +480,41 @@ static void daemon_on_message(void *ud, struct bus_link *link, struct bus_messag
     }
 }
 
-static uint64_t daemon_read_rss(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    (void) ud;
-    return daemon_rss_bytes();
+    const struct daemon_context *self = ud;
+    struct bus_stats bus;
+    bus_stats_read(self->bus, &bus);
+    metrics_put(out, "railgun_rss_bytes", daemon_rss_bytes(), "Resident memory of the process.");
+    metrics_put(out, "railgun_start_time_seconds", self->started_real_s,
+                "When the daemon started: seconds since 1970.");
+    metrics_put(out, "railgun_ready", self->sm.state == DAEMON_READY,
+                "1 if the daemon is ready, as /readyz says; otherwise 0.");
+    metrics_put(out, "railgun_bus_sent_total", bus.sent, "Messages sent to other daemons.");
+    metrics_put(out, "railgun_bus_received_total", bus.received,
+                "Messages received from other daemons.");
+    metrics_put(out, "railgun_bus_sent_bytes_total", bus.sent_bytes,
+                "Bytes sent to other daemons.");
+    metrics_put(out, "railgun_bus_received_bytes_total", bus.received_bytes,
+                "Bytes received from other daemons.");
+    metrics_put(out, "railgun_bus_requests_total", bus.requests, "Requests sent to other daemons.");
+    metrics_put(out, "railgun_bus_unknown_total", bus.unknown,
+                "Requests to other daemons with an unknown outcome.");
+    metrics_put(
+        out, "railgun_bus_again_total", bus.again,
+        "Messages to other daemons that had to wait, because the other side accepted no more.");
+    metrics_put(out, "railgun_bus_sessions_total", bus.sessions,
+                "Sessions opened with other daemons. One more each time a daemon restarts.");
+    metrics_put(out, "railgun_bus_malformed_total", bus.malformed,
+                "Messages from other daemons that were dropped, because they were not valid.");
+    metrics_put(out, "railgun_bus_stale_total", bus.stale,
+                "Messages that were dropped, because their session had ended.");
 }
-
-static uint64_t daemon_read_start_time(void *ud)
-{
-    return ((const struct daemon_context *) ud)->started_real_s;
-}
-
-static uint64_t daemon_read_ready(void *ud)
-{
-    return ((const struct daemon_context *) ud)->sm.state == DAEMON_READY;
-}
-
-#define DAEMON_BUS_GAUGE(field)                                                                    \
-    static uint64_t daemon_read_bus_##field(void *ud)                                              \
-    {                                                                                              \
-        struct bus_stats stats;                                                                    \
-        bus_stats_read(((const struct daemon_context *) ud)->bus, &stats);                         \
-        return stats.field;                                                                        \
-    }
-DAEMON_BUS_GAUGE(sent)
-DAEMON_BUS_GAUGE(received)
-DAEMON_BUS_GAUGE(sent_bytes)
-DAEMON_BUS_GAUGE(received_bytes)
-DAEMON_BUS_GAUGE(requests)
-DAEMON_BUS_GAUGE(unknown)
-DAEMON_BUS_GAUGE(again)
-DAEMON_BUS_GAUGE(sessions)
-DAEMON_BUS_GAUGE(malformed)
-DAEMON_BUS_GAUGE(stale)
 
 static void daemon_add_gauges(struct daemon_context *self)
 {
     struct metrics *metrics = self->metrics;
-    metrics_gauge(metrics, "railgun_rss_bytes", daemon_read_rss, self);
-    metrics_gauge(metrics, "railgun_start_time_seconds", daemon_read_start_time, self);
-    metrics_gauge(metrics, "railgun_ready", daemon_read_ready, self);
-    metrics_gauge(metrics, "railgun_bus_sent_total", daemon_read_bus_sent, self);
-    metrics_gauge(metrics, "railgun_bus_received_total", daemon_read_bus_received, self);
-    metrics_gauge(metrics, "railgun_bus_sent_bytes_total", daemon_read_bus_sent_bytes, self);
-    metrics_gauge(metrics, "railgun_bus_received_bytes_total", daemon_read_bus_received_bytes,
-                  self);
-    metrics_gauge(metrics, "railgun_bus_requests_total", daemon_read_bus_requests, self);
-    metrics_gauge(metrics, "railgun_bus_unknown_total", daemon_read_bus_unknown, self);
-    metrics_gauge(metrics, "railgun_bus_again_total", daemon_read_bus_again, self);
-    metrics_gauge(metrics, "railgun_bus_sessions_total", daemon_read_bus_sessions, self);
-    metrics_gauge(metrics, "railgun_bus_malformed_total", daemon_read_bus_malformed, self);
-    metrics_gauge(metrics, "railgun_bus_stale_total", daemon_read_bus_stale, self);
+    metrics_source(metrics, put_metrics, self);
     mesh_metrics_add(metrics, self->bus, self->name);
 }
 

@@ -7,40 +7,38 @@
 #include "common/bus/nodes.h"
 #include "common/http/prometheus.h"
 
-#define READ(field)                                                                                \
-    static uint64_t read_##field(void *ud)                                                         \
-    {                                                                                              \
-        return bus_mesh_stats_read(ud).field;                                                      \
-    }
-READ(reached)
-READ(links)
-READ(sessions)
-READ(kept_bytes)
-READ(repeats)
-READ(states)
-READ(frames)
-READ(dropped)
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    struct bus_mesh_stats stats = bus_mesh_stats_read(ud);
+    metrics_put(out, "railgun_mesh_reached", stats.reached,
+                "Other nodes to which the mesh has a way.");
+    metrics_put(out, "railgun_mesh_links", stats.links, "Links of this node that work.");
+    metrics_put(out, "railgun_mesh_sessions", stats.sessions, "Relayed sessions of this daemon.");
+    metrics_put(out, "railgun_mesh_kept_bytes", stats.kept_bytes,
+                "Bytes of relayed sessions that are not acknowledged yet.");
+    metrics_put(out, "railgun_mesh_repeats_total", stats.repeats,
+                "Times that a relayed session began to repeat frames.");
+    metrics_put(out, "railgun_mesh_states_total", stats.states,
+                "New lists of a node's links and daemons that have arrived.");
+    metrics_put(out, "railgun_mesh_frames_total", stats.frames,
+                "Frames of the mesh that were given to a relay or a daemon.");
+    metrics_put(out, "railgun_mesh_dropped_total", stats.dropped,
+                "Frames of the mesh that had no way, or met a full queue.");
+}
 
 void mesh_metrics_add(struct metrics *metrics, struct bus *bus, const char *name)
 {
     if (bus_port(0, name) == 0) {
         return;
     }
-    metrics_gauge(metrics, "railgun_mesh_reached", read_reached, bus);
-    metrics_gauge(metrics, "railgun_mesh_links", read_links, bus);
-    metrics_gauge(metrics, "railgun_mesh_sessions", read_sessions, bus);
-    metrics_gauge(metrics, "railgun_mesh_kept_bytes", read_kept_bytes, bus);
-    metrics_gauge(metrics, "railgun_mesh_repeats_total", read_repeats, bus);
-    metrics_gauge(metrics, "railgun_mesh_states_total", read_states, bus);
-    metrics_gauge(metrics, "railgun_mesh_frames_total", read_frames, bus);
-    metrics_gauge(metrics, "railgun_mesh_dropped_total", read_dropped, bus);
+    metrics_source(metrics, put_metrics, bus);
 }
 
 /* Append a metric's lines, if it has any. */
-static void put_lines(struct buf *out, const char *name, struct buf *lines)
+static void put_lines(struct buf *out, const char *name, const char *help, struct buf *lines)
 {
     if (lines->size != 0) {
-        prometheus_begin(out, name, metrics_help(name), "gauge");
+        prometheus_begin(out, name, help, "gauge");
         buf_append(out, buf_span(lines));
     }
     buf_release(lines);
@@ -56,7 +54,7 @@ void mesh_metrics_put(const struct bus *bus, struct buf *out)
                        way.link_works);
         }
     }
-    put_lines(out, "railgun_mesh_link_up", &lines);
+    put_lines(out, "railgun_mesh_link_up", "1 if the link to this node works.", &lines);
     for (const struct bus_peer *peer = NULL; (peer = bus_peer_next(bus, peer)) != NULL;) {
         const struct bus_link *link = bus_peer_link(peer);
         if (link != NULL && bus_link_is_relayed(link)) {
@@ -67,5 +65,6 @@ void mesh_metrics_put(const struct bus *bus, struct buf *out)
                        bus_mesh_way(bus, bus_link_node(link)).next);
         }
     }
-    put_lines(out, "railgun_mesh_relayed", &lines);
+    put_lines(out, "railgun_mesh_relayed",
+              "1 for each relayed session that this frontd has opened.", &lines);
 }

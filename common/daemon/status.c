@@ -23,8 +23,9 @@ struct status_counters {
     Railgun__Counter *pointers[STATUS_COUNTERS_MAX];
 };
 
-static void status_visit(void *ud, const char *name, uint64_t value)
+static void status_visit(void *ud, const char *name, uint64_t value, const char *help)
 {
+    (void) help;
     struct status_counters *counters = ud;
     if (counters->count < STATUS_COUNTERS_MAX) {
         Railgun__Counter *counter = &counters->values[counters->count];
@@ -37,8 +38,10 @@ static void status_visit(void *ud, const char *name, uint64_t value)
     }
 }
 
-static void status_append_histogram(void *ud, const char *name, const struct histogram *histogram)
+static void status_append_histogram(void *ud, const char *name, const struct histogram *histogram,
+                                    const char *help)
 {
+    (void) help;
     struct buf *out = ud;
     size_t whole = pb_begin(out, DAEMON_INFO__HISTOGRAMS);
     pb_append_bytes(out, HISTOGRAM__NAME, span_of(name));

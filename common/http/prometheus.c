@@ -18,13 +18,7 @@ static void put_seconds(struct buf *out, uint64_t us)
     buf_printf(out, "%" PRIu64 ".%06" PRIu64, us / US_PER_S, us % US_PER_S);
 }
 
-static const char *help_of(const char *name)
-{
-    const char *help = metrics_help(name);
-    return help != NULL ? help : name;
-}
-
-static void put_metric(void *ud, const char *name, uint64_t value)
+static void put_metric(void *ud, const char *name, uint64_t value, const char *help)
 {
     static const char us[] = "_us_";
     struct buf *out = ud;
@@ -38,7 +32,7 @@ static void put_metric(void *ud, const char *name, uint64_t value)
     } else {
         (void) snprintf(shown, sizeof(shown), "%s", name);
     }
-    prometheus_begin(out, shown, help_of(name), is_total ? "counter" : "gauge");
+    prometheus_begin(out, shown, help, is_total ? "counter" : "gauge");
     buf_printf(out, "%s ", shown);
     if (unit != NULL) {
         put_seconds(out, value);
@@ -48,11 +42,12 @@ static void put_metric(void *ud, const char *name, uint64_t value)
     buf_append_byte(out, '\n');
 }
 
-static void put_histogram(void *ud, const char *name, const struct histogram *histogram)
+static void put_histogram(void *ud, const char *name, const struct histogram *histogram,
+                          const char *help)
 {
     struct buf *out = ud;
     uint64_t count = 0;
-    prometheus_begin(out, name, help_of(name), "histogram");
+    prometheus_begin(out, name, help, "histogram");
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
         count += histogram->counts[i];
         buf_printf(out, "%s_bucket{le=\"%g\"} %" PRIu64 "\n", name,
@@ -67,7 +62,7 @@ static void put_histogram(void *ud, const char *name, const struct histogram *hi
 void prometheus_write(struct metrics *metrics, struct buf *out)
 {
     static const char build[] = "railgun_build_info";
-    prometheus_begin(out, build, help_of(build), "gauge");
+    prometheus_begin(out, build, "The version that runs. The value is always 1.", "gauge");
     buf_printf(out, "%s{version=\"%s\"} 1\n", build, RAILGUN_VERSION);
     metrics_list(metrics, put_metric, out);
     metrics_list_histograms(metrics, put_histogram, out);

@@ -10,15 +10,23 @@
 
 enum { METRICS_MAX = 256, METRICS_HISTOGRAMS_MAX = 8 };
 
+/* A counter, or a source. */
 struct metric {
     const char *name;
-    uint64_t value;        /* the value of a counter */
-    metrics_read_fn *read; /* the function of a gauge; NULL for a counter */
+    const char *help;
+    uint64_t value;
+    metrics_source_fn *put; /* NULL for a counter */
+    void *ud;
+};
+
+struct metrics_out {
+    metrics_visit_fn *visit;
     void *ud;
 };
 
 struct metric_histogram {
     const char *name;
+    const char *help;
     struct histogram histogram;
     metrics_refresh_fn *refresh; /* may be NULL */
     void *ud;
@@ -41,40 +49,46 @@ void metrics_destroy(struct metrics **self)
     MEM_FREE(*self);
 }
 
-static struct metric *metrics_entry(struct metrics *self, const char *name)
+static struct metric *metrics_entry(struct metrics *self, struct metric wanted)
 {
     for (size_t i = 0; i < self->count; i++) {
-        if (strcmp(self->entries[i].name, name) == 0) {
+        if (self->entries[i].put == wanted.put && strcmp(self->entries[i].name, wanted.name) == 0) {
             return &self->entries[i];
         }
     }
     INVARIANT(self->count < METRICS_MAX);
-    struct metric *entry = &self->entries[self->count++];
-    entry->name = name;
-    return entry;
+    self->entries[self->count] = wanted;
+    return &self->entries[self->count++];
 }
 
-uint64_t *metrics_counter(struct metrics *self, const char *name)
+uint64_t *metrics_counter(struct metrics *self, const char *name, const char *help)
 {
-    return &metrics_entry(self, name)->value;
+    return &metrics_entry(self, (struct metric){.name = name, .help = help})->value;
 }
 
-void metrics_gauge(struct metrics *self, const char *name, metrics_read_fn *read, void *ud)
+void metrics_source(struct metrics *self, metrics_source_fn *put, void *ud)
 {
-    struct metric *entry = metrics_entry(self, name);
-    entry->read = read;
-    entry->ud = ud;
+    metrics_entry(self, (struct metric){.name = "", .put = put})->ud = ud;
+}
+
+void metrics_put(const struct metrics_out *out, const char *name, uint64_t value, const char *help)
+{
+    out->visit(out->ud, name, value, help);
 }
 
 void metrics_list(const struct metrics *self, metrics_visit_fn *visit, void *ud)
 {
     for (size_t i = 0; i < self->count; i++) {
         const struct metric *entry = &self->entries[i];
-        visit(ud, entry->name, entry->read != NULL ? entry->read(entry->ud) : entry->value);
+        if (entry->put != NULL) {
+            entry->put(entry->ud, &(struct metrics_out){visit, ud});
+        } else {
+            visit(ud, entry->name, entry->value, entry->help);
+        }
     }
 }
 
-struct histogram *metrics_histogram(struct metrics *self, const char *name,
+struct histogram *metrics_histogram(struct metrics *self, const char *name, const char *help,
                                     metrics_refresh_fn *refresh, void *ud)
 {
     for (size_t i = 0; i < self->histogram_count; i++) {
@@ -84,7 +98,7 @@ struct histogram *metrics_histogram(struct metrics *self, const char *name,
     }
     INVARIANT(self->histogram_count < METRICS_HISTOGRAMS_MAX);
     struct metric_histogram *entry = &self->histograms[self->histogram_count++];
-    *entry = (struct metric_histogram){.name = name, .refresh = refresh, .ud = ud};
+    *entry = (struct metric_histogram){.name = name, .help = help, .refresh = refresh, .ud = ud};
     return &entry->histogram;
 }
 
@@ -95,6 +109,6 @@ void metrics_list_histograms(struct metrics *self, metrics_histogram_fn *visit, 
         if (entry->refresh != NULL) {
             entry->refresh(entry->ud, &entry->histogram);
         }
-        visit(ud, entry->name, &entry->histogram);
+        visit(ud, entry->name, &entry->histogram, entry->help);
     }
 }

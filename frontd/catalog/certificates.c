@@ -280,19 +280,17 @@ static void renew_fire(struct wheel_timer *timer, void *ud)
 
 /* --- life --- */
 
-static uint64_t read_expiry(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return tls_server_expiry_s(((const struct certificates *) ud)->tls, false);
-}
-
-static uint64_t read_own_expiry(void *ud)
-{
-    return tls_server_expiry_s(((const struct certificates *) ud)->tls, true);
-}
-
-static uint64_t read_own_unusable(void *ud)
-{
-    return certificates_problem(ud)[0] != '\0';
+    const struct certificates *self = ud;
+    metrics_put(out, "railgun_certificate_expiry_seconds", tls_server_expiry_s(self->tls, false),
+                "When the certificate that the cluster has signed expires, in seconds since 1970; "
+                "0: none.");
+    metrics_put(out, "railgun_certificate_own_expiry_seconds", tls_server_expiry_s(self->tls, true),
+                "When tls.certificate expires, in seconds since 1970; 0: none.");
+    metrics_put(
+        out, "railgun_certificate_own_unusable", certificates_problem(ud)[0] != '\0',
+        "1 if tls.certificate or tls.key cannot be used, for example because it has expired.");
 }
 
 struct certificates *certificates_new(struct frontd *frontd)
@@ -306,9 +304,7 @@ struct certificates *certificates_new(struct frontd *frontd)
     (void) snprintf(self->file, sizeof(self->file), "%s.certificate", frontd->name);
     take_kept(self);
     struct metrics *metrics = daemon_metrics(frontd->context);
-    metrics_gauge(metrics, "railgun_certificate_expiry_seconds", read_expiry, self);
-    metrics_gauge(metrics, "railgun_certificate_own_expiry_seconds", read_own_expiry, self);
-    metrics_gauge(metrics, "railgun_certificate_own_unusable", read_own_unusable, self);
+    metrics_source(metrics, put_metrics, self);
     if (frontd->settings->tls_certificate[0] != 0) {
         self->company =
             company_new(self->tls, frontd->settings->tls_certificate, frontd->settings->tls_key);

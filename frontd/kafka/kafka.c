@@ -110,10 +110,10 @@ static void tick(struct wheel_timer *timer, void *ud)
     (void) kafka_count_pauses(ud); /* connections compare the count when they produce */
 }
 
-static uint64_t read_connections(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct kafka *self = ud;
-    return self->connections;
+    metrics_put(out, "railgun_kafka_connections", self->connections, "Connected Kafka clients.");
 }
 
 struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
@@ -127,11 +127,15 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
     self->missed = hash64_new();
     self->room = kafka_room_new(frontd);
     wheel_timer_init(&self->timer, tick, self);
-    self->requests = metrics_counter(metrics, "railgun_kafka_requests_total");
-    self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total");
-    self->fetched = metrics_counter(metrics, "railgun_kafka_fetched_records_total");
-    self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total");
-    metrics_gauge(metrics, "railgun_kafka_connections", read_connections, self);
+    self->requests =
+        metrics_counter(metrics, "railgun_kafka_requests_total", "Requests of Kafka clients.");
+    self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total",
+                                     "Records of Kafka clients that were acknowledged.");
+    self->fetched = metrics_counter(metrics, "railgun_kafka_fetched_records_total",
+                                    "Records sent to Kafka clients.");
+    self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total",
+                                    "Batches of Kafka clients that got an error.");
+    metrics_source(metrics, put_metrics, self);
     return self;
 }
 

@@ -233,6 +233,12 @@ static const struct kafka_api APIS[] = {
     {69, 0, 1, 0, admin_describe_consumers},
 };
 
+static void put_metrics(void *ud, const struct metrics_out *out)
+{
+    metrics_put(out, "railgun_kafka_group_members", read_members(ud),
+                "Members of the Kafka groups that this node coordinates.");
+}
+
 struct kafka_part *kafka_admin_new(struct frontd *frontd)
 {
     struct kafka_admin *self = MEM_NEW(struct kafka_admin);
@@ -244,8 +250,7 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
     wheel_timer_init(&self->timer, tick, self);
     wheel_timer_init(&self->adopt_timer, adopt, self);
     loop_timer_start(self->loop, &self->adopt_timer, ADOPT_MS);
-    metrics_gauge(daemon_metrics(frontd->context), "railgun_kafka_group_members", read_members,
-                  self);
+    metrics_source(daemon_metrics(frontd->context), put_metrics, self);
     return &self->part;
 }
 

@@ -336,9 +336,10 @@ static void nats_begin(void *state, struct session *session)
     }
 }
 
-static uint64_t read_connections(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return ((const struct nats *) ud)->connections;
+    const struct nats *self = ud;
+    metrics_put(out, "railgun_nats_connections", self->connections, "Connections of NATS clients.");
 }
 
 static void *nats_start(struct frontd *frontd)
@@ -354,10 +355,13 @@ static void *nats_start(struct frontd *frontd)
     list_init(&self->clients);
     wheel_timer_init(&self->isolation_timer, nats_isolation_look, self);
     loop_timer_start(frontd->loop, &self->isolation_timer, 0);
-    self->received = metrics_counter(metrics, "railgun_nats_received_total");
-    self->refused = metrics_counter(metrics, "railgun_nats_refused_total");
-    self->sent = metrics_counter(metrics, "railgun_nats_sent_total");
-    metrics_gauge(metrics, "railgun_nats_connections", read_connections, self);
+    self->received =
+        metrics_counter(metrics, "railgun_nats_received_total", "Messages from NATS clients.");
+    self->refused =
+        metrics_counter(metrics, "railgun_nats_refused_total",
+                        "Messages and subscriptions of NATS clients that were refused.");
+    self->sent = metrics_counter(metrics, "railgun_nats_sent_total", "Messages to NATS clients.");
+    metrics_source(metrics, put_metrics, self);
     return self;
 }
 

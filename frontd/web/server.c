@@ -203,9 +203,13 @@ static const struct web_part own_part = {.routes = own_routes, .openapi = web_op
 
 /* --- life cycle --- */
 
-static uint64_t read_number(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return *(const uint64_t *) ud;
+    const struct web *self = ud;
+    metrics_put(out, "railgun_http_connections", self->connections,
+                "Connections on the client port that use HTTP.");
+    metrics_put(out, "railgun_http_event_streams", self->event_streams,
+                "Open responses with Server-Sent Events.");
 }
 
 struct web *web_new(struct frontd *frontd, const struct web_part *const *parts)
@@ -219,11 +223,13 @@ struct web *web_new(struct frontd *frontd, const struct web_part *const *parts)
         self->states[self->part_count] = (*parts)->open != NULL ? (*parts)->open(frontd) : NULL;
         self->parts[self->part_count++] = *parts;
     }
-    self->requests = metrics_counter(metrics, "railgun_http_requests_total");
-    self->refused = metrics_counter(metrics, "railgun_http_refused_total");
-    self->failed = metrics_counter(metrics, "railgun_http_failed_total");
-    metrics_gauge(metrics, "railgun_http_connections", read_number, &self->connections);
-    metrics_gauge(metrics, "railgun_http_event_streams", read_number, &self->event_streams);
+    self->requests = metrics_counter(metrics, "railgun_http_requests_total",
+                                     "HTTP requests on the client port.");
+    self->refused = metrics_counter(metrics, "railgun_http_refused_total",
+                                    "HTTP requests that ended with a status from 400 to 499.");
+    self->failed = metrics_counter(metrics, "railgun_http_failed_total",
+                                   "HTTP requests that ended with a status of 500 or more.");
+    metrics_source(metrics, put_metrics, self);
     http_parser_set_max_header_size(WEB_HEAD_BYTES_MAX);
     conn_set_use_http(frontd->conns, web_client_begin, self);
     return self;

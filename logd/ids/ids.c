@@ -23,14 +23,10 @@ enum {
 
 /* --- of the daemon --- */
 
-static uint64_t gauge_memory(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return ids_pool_memory(ud);
-}
-
-static uint64_t gauge_count(void *ud)
-{
-    return ids_pool_count(ud);
+    metrics_put(out, "railgun_dedup_memory_bytes", ids_pool_memory(ud), "Memory for message IDs.");
+    metrics_put(out, "railgun_dedup_ids", ids_pool_count(ud), "Message IDs that are remembered.");
 }
 
 struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
@@ -42,11 +38,15 @@ struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
     list_init(&self->members);
     list_init(&self->drops);
     list_init(&self->copied);
-    self->shrunk = metrics_counter(metrics, "railgun_dedup_shrunk_total");
-    self->duplicates = metrics_counter(metrics, "railgun_dedup_duplicates_total");
-    self->mismatches = metrics_counter(metrics, "railgun_dedup_mismatches_total");
-    metrics_gauge(metrics, "railgun_dedup_memory_bytes", gauge_memory, self);
-    metrics_gauge(metrics, "railgun_dedup_ids", gauge_count, self);
+    self->shrunk = metrics_counter(
+        metrics, "railgun_dedup_shrunk_total",
+        "Message IDs that were forgotten before the end of their window, for lack of space.");
+    self->duplicates =
+        metrics_counter(metrics, "railgun_dedup_duplicates_total",
+                        "Records that were not stored again, because their message ID was known.");
+    self->mismatches = metrics_counter(metrics, "railgun_dedup_mismatches_total",
+                                       "Message IDs that were used again with another payload.");
+    metrics_source(metrics, put_metrics, self);
     return self;
 }
 

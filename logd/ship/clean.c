@@ -542,7 +542,8 @@ struct cleaner *cleaner_new(struct logd *logd, struct store *store)
     struct cleaner *self = MEM_NEW(struct cleaner);
     self->logd = logd;
     self->store = store;
-    self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total");
+    self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total",
+                                    "Objects deleted in the object store.");
     return self;
 }
 

@@ -268,21 +268,18 @@ uint64_t lag_overdue_s(const struct lag *self)
 
 /* --- life --- */
 
-static uint64_t read_lag(void *ud)
-{
-    return age_ms(ud) / 1000;
-}
-
-static uint64_t read_pending(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct lag *self = ud;
-    return self->pendings != NULL && interval_ms(self) != 0 ? pendings_count(self->pendings) : 0;
-}
-
-static uint64_t read_max_lag(void *ud)
-{
-    const struct lag *self = ud;
-    return store_max_lag_ms(self->store) / 1000;
+    metrics_put(out, "railgun_store_lag_seconds", age_ms(ud) / 1000,
+                "Age of the oldest record, or other change of a stream that this node leads, that "
+                "is not in the object store.");
+    metrics_put(out, "railgun_store_max_lag_seconds", store_max_lag_ms(self->store) / 1000,
+                "The setting store.max_lag; 0 without an object store.");
+    metrics_put(out, "railgun_store_pending_streams",
+                self->pendings != NULL && interval_ms(self) != 0 ? pendings_count(self->pendings)
+                                                                 : 0,
+                "Streams that this node leads, with changes that are not in the object store yet.");
 }
 
 struct lag *lag_new(struct logd *logd)
@@ -295,10 +292,10 @@ struct lag *lag_new(struct logd *logd)
     self->listing =
         (struct listing){.store = self->store, .visit = on_head, .done = on_heads, .ud = self};
     self->writing = (struct writing){.store = self->store, .done = on_written, .ud = self};
-    self->objects = metrics_counter(metrics, "railgun_ship_recent_objects_total");
-    metrics_gauge(metrics, "railgun_store_lag_seconds", read_lag, self);
-    metrics_gauge(metrics, "railgun_store_max_lag_seconds", read_max_lag, self);
-    metrics_gauge(metrics, "railgun_store_pending_streams", read_pending, self);
+    self->objects =
+        metrics_counter(metrics, "railgun_ship_recent_objects_total",
+                        "Objects with the recent changes of many streams that were uploaded.");
+    metrics_source(metrics, put_metrics, self);
     wheel_timer_init(&self->timer, on_timer, self);
     return self;
 }

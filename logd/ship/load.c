@@ -84,8 +84,11 @@ struct loader *loader_new(struct logd *logd, struct store *store)
     struct loader *self = MEM_NEW(struct loader);
     self->logd = logd;
     self->store = store;
-    self->fetches = metrics_counter(logd->options.metrics, "railgun_ship_fetches_total");
-    self->errors = metrics_counter(logd->options.metrics, "railgun_ship_fetch_errors_total");
+    self->fetches = metrics_counter(logd->options.metrics, "railgun_ship_fetches_total",
+                                    "Reads of records from the object store.");
+    self->errors = metrics_counter(
+        logd->options.metrics, "railgun_ship_fetch_errors_total",
+        "Reads of records from the object store that failed; they are tried again.");
     return self;
 }
 

@@ -189,8 +189,11 @@ struct resender *resender_new(struct logd *logd, struct store *store)
     struct resender *self = MEM_NEW(struct resender);
     self->logd = logd;
     self->store = store;
-    self->resends = metrics_counter(logd->options.metrics, "railgun_ship_reuploads_total");
-    self->errors = metrics_counter(logd->options.metrics, "railgun_ship_upload_errors_total");
+    self->resends = metrics_counter(logd->options.metrics, "railgun_ship_reuploads_total",
+                                    "Objects that were uploaded because the store had lost some.");
+    self->errors = metrics_counter(
+        logd->options.metrics, "railgun_ship_upload_errors_total",
+        "Uploads of records that failed; they are tried again, and the records stay on this disk.");
     return self;
 }
 

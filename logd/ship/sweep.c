@@ -405,7 +405,8 @@ struct sweeper *sweeper_new(struct logd *logd)
     self->logd = logd;
     self->written = hash64_new();
     self->store = shipper_store(logd->shipper);
-    self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total");
+    self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total",
+                                    "Objects deleted in the object store.");
     self->listing = (struct listing){.store = self->store, .ud = self};
     self->writing = (struct writing){.store = self->store, .done = on_copied, .ud = self};
     return self;

@@ -464,8 +464,11 @@ struct uploader *uploader_new(struct logd *logd, struct store *store, struct due
     self->store = store;
     self->due = due;
     self->seed = entropy_u64();
-    self->uploads = metrics_counter(logd->options.metrics, "railgun_ship_uploads_total");
-    self->errors = metrics_counter(logd->options.metrics, "railgun_ship_upload_errors_total");
+    self->uploads = metrics_counter(logd->options.metrics, "railgun_ship_uploads_total",
+                                    "Objects with records that were uploaded.");
+    self->errors = metrics_counter(
+        logd->options.metrics, "railgun_ship_upload_errors_total",
+        "Uploads of records that failed; they are tried again, and the records stay on this disk.");
     return self;
 }
 

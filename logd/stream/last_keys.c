@@ -36,18 +36,22 @@ struct last_keys_pool {
     uint64_t *dropped;
 };
 
-static uint64_t pool_bytes(void *ud)
+static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    return ((const struct last_keys_pool *) ud)->bytes;
+    const struct last_keys_pool *self = ud;
+    metrics_put(out, "railgun_key_tables_bytes", self->bytes,
+                "Memory of the tables with the last record of each key.");
 }
 
 struct last_keys_pool *last_keys_pool_new(struct logd *logd)
 {
     struct last_keys_pool *self = MEM_NEW(struct last_keys_pool);
     list_init(&self->tables);
-    self->scans = metrics_counter(logd->options.metrics, "railgun_key_tables_built_total");
-    self->dropped = metrics_counter(logd->options.metrics, "railgun_key_tables_dropped_total");
-    metrics_gauge(logd->options.metrics, "railgun_key_tables_bytes", pool_bytes, self);
+    self->scans = metrics_counter(logd->options.metrics, "railgun_key_tables_built_total",
+                                  "Scans of a stream for the last record of each key.");
+    self->dropped = metrics_counter(logd->options.metrics, "railgun_key_tables_dropped_total",
+                                    "Such tables that were dropped for lack of memory.keys.");
+    metrics_source(logd->options.metrics, put_metrics, self);
     return self;
 }
 

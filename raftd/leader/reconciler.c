@@ -333,11 +333,17 @@ void reconciler_put_metrics(const struct reconciler *self, struct buf *out)
     if (self == NULL) {
         return;
     }
-    prometheus_begin(out, changes, metrics_help(changes), "counter");
+    prometheus_begin(out, changes,
+                     "Placements that this node has changed as the catalogue's leader.", "counter");
     buf_printf(out, "%s %" PRIu64 "\n", changes, self->changes);
-    prometheus_begin(out, moves, metrics_help(moves), "gauge");
+    prometheus_begin(out, moves,
+                     "Streams whose replicas are changing. Only on the catalogue's leader.",
+                     "gauge");
     buf_printf(out, "%s %" PRIu32 "\n", moves, self->plan.moving);
-    prometheus_begin(out, waiting, metrics_help(waiting), "gauge");
+    prometheus_begin(
+        out, waiting,
+        "Streams or nodes that should change and wait, by reason. Only on the catalogue's leader.",
+        "gauge");
     for (enum plan_wait kind = 0; kind < PLAN_WAITS; kind++) {
         buf_printf(out, "%s{reason=\"%s\"} %" PRIu32 "\n", waiting, view_wait_name(kind),
                    self->plan.waits[kind].count);

@@ -35,8 +35,7 @@ static void check_help(const char *metrics)
     unsigned count = 0;
     for (const char *line = metrics; (line = strstr(line, "# HELP ")) != NULL; line++) {
         ck_assert_int_eq(sscanf(line, "# HELP %199s %199s", name, help), 2);
-        ck_assert_msg(strncmp(help, "railgun_", 8) != 0,
-                      "%s: say what it means in common/run/metrics_help.c", help);
+        ck_assert_msg(strncmp(help, "railgun_", 8) != 0, "%s: say what it means", help);
         count++;
     }
     ck_assert_uint_gt(count, 10);

@@ -197,7 +197,7 @@ TEST(a_full_window_may_forget_the_oldest_ids)
     wished_start(&node, &(struct wish){.mode = OPTIONAL, .max_ids = 3, .shrink = true});
     SAYS(wished_publish(&node, "a=1 b=2 c=3"), "+3@1");
     SAYS(wished_publish(&node, "d=4"), "+1@4");
-    ck_assert_uint_eq(*metrics_counter(node.metrics, "railgun_dedup_shrunk_total"), 1);
+    ck_assert_uint_eq(*metrics_counter(node.metrics, "railgun_dedup_shrunk_total", ""), 1);
     for (unsigned i = 0; i < 2; i++) {
         SAYS(wished_publish(&node, "b=2 c=3 d=4"),
              "+0@0 0=DUPLICATE@2 1=DUPLICATE@3 2=DUPLICATE@4");

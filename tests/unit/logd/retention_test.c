@@ -180,8 +180,8 @@ static void check_age_after_jump(int64_t by_us, bool restart)
     /* only a few records are older than an hour now */
     ck_assert_uint_eq(look_and_apply(&timed), 17);
     ck_assert_uint_eq(look_and_apply(&timed), 17);
-    ck_assert_uint_eq(*metrics_counter(timed.node.metrics, "railgun_retention_clock_jumps_total"),
-                      !restart);
+    ck_assert_uint_eq(
+        *metrics_counter(timed.node.metrics, "railgun_retention_clock_jumps_total", ""), !restart);
     node_end(&timed.node);
 }
 

@@ -154,7 +154,7 @@ TEST_WITH(node, the_last_record_of_a_key_follows_publishes_and_purges)
     node_purge(node, NODE_STREAM, 6);
     EXPECT("> 10", .key = "k.2", .last = true);
     EXPECT("7 9 > 10", .last = true);
-    ck_assert_uint_eq(*metrics_counter(node->metrics, "railgun_key_tables_built_total"), 1);
+    ck_assert_uint_eq(*metrics_counter(node->metrics, "railgun_key_tables_built_total", ""), 1);
 }
 
 TEST_WITH(node, a_key_whose_newer_record_may_be_damaged_has_no_answer)
@@ -185,7 +185,7 @@ TEST(tables_share_their_memory_and_one_that_cannot_fit_is_refused)
     catalog_stream_append(&node->changes, NODE_STREAM, 1, (struct span){0});
     catalog_stream_append(&node->changes, OTHER_STREAM, 1, (struct span){0});
     node_start(node);
-    const uint64_t *built = metrics_counter(node->metrics, "railgun_key_tables_built_total");
+    const uint64_t *built = metrics_counter(node->metrics, "railgun_key_tables_built_total", "");
     publish(node, NODE_STREAM, 1, 900, 10000);
     publish(node, OTHER_STREAM, 1, 900, 10000);
     EXPECT("5 > 901", .key = "k.5", .last = true);

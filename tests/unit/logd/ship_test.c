@@ -196,7 +196,7 @@ TEST_WITH(shipping, records_that_nobody_needs_any_more_are_not_fetched_again)
 {
     struct logd *logd = shipping->node.logd;
     const uint64_t *tries =
-        metrics_counter(logd->options.metrics, "railgun_ship_fetch_errors_total");
+        metrics_counter(logd->options.metrics, "railgun_ship_fetch_errors_total", "");
     (void) shipping_fill(shipping);
     shipping->depot.is_down = true;
     wants_add(logd, node_stream(&shipping->node, NODE_STREAM), 1);

@@ -67,7 +67,7 @@ static int tiny_start(struct daemon_context *context, void **ret_self)
     static struct tiny tiny;
     const struct tiny_conf *conf = daemon_values(context);
     tiny.context = context;
-    tiny.published = metrics_counter(daemon_metrics(context), "published");
+    tiny.published = metrics_counter(daemon_metrics(context), "published", "");
     *tiny.published = 42;
     *ret_self = &tiny;
     if (conf->fails) {

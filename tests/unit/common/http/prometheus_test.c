@@ -5,9 +5,10 @@
 
 #include "tests/lib/test.h"
 
-static uint64_t read_number(void *ud)
+static void put_number(void *ud, const struct metrics_out *out)
 {
-    return *(const uint64_t *) ud;
+    metrics_put(out, "railgun_journal_sync_us_max", *(const uint64_t *) ud,
+                "Longest sync of the journal since the start.");
 }
 
 static void refresh(void *ud, struct histogram *histogram)
@@ -20,12 +21,23 @@ TEST(metrics_are_written_with_type_help_and_base_units)
     struct metrics *metrics = metrics_new();
     struct buf out = {0};
     uint64_t us = 1500000;
-    *metrics_counter(metrics, "railgun_reads_total") = 7;
-    metrics_gauge(metrics, "railgun_journal_sync_us_max", read_number, &us);
-    histogram_add(metrics_histogram(metrics, "railgun_publish_latency_seconds", refresh, &us), 100);
-    histogram_add(metrics_histogram(metrics, "railgun_publish_latency_seconds", NULL, NULL), 101);
-    histogram_add(metrics_histogram(metrics, "railgun_publish_latency_seconds", NULL, NULL),
-                  60000000);
+    *metrics_counter(metrics, "railgun_reads_total", "Requests to read records.") = 7;
+    metrics_source(metrics, put_number, &us);
+    histogram_add(
+        metrics_histogram(metrics, "railgun_publish_latency_seconds",
+                          "Time from the arrival of a batch in logd until it is on stable storage.",
+                          refresh, &us),
+        100);
+    histogram_add(
+        metrics_histogram(metrics, "railgun_publish_latency_seconds",
+                          "Time from the arrival of a batch in logd until it is on stable storage.",
+                          NULL, NULL),
+        101);
+    histogram_add(
+        metrics_histogram(metrics, "railgun_publish_latency_seconds",
+                          "Time from the arrival of a batch in logd until it is on stable storage.",
+                          NULL, NULL),
+        60000000);
     prometheus_write(metrics, &out);
     const char *text = buf_text(&out);
     ck_assert(strstr(text, "# HELP railgun_reads_total Requests to read records.\n"

@@ -487,8 +487,9 @@ struct span fake_bytes(struct span meta, uint32_t field)
     return bytes;
 }
 
-static void counter_find(void *ud, const char *name, uint64_t value)
+static void counter_find(void *ud, const char *name, uint64_t value, const char *help)
 {
+    (void) help;
     struct {
         const char *name;
         uint64_t value;
