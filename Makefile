@@ -39,7 +39,7 @@ LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -l
 
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl
-ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client
+ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client examples/raft
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
@@ -61,7 +61,7 @@ under_common/show  := common/show common/wire common/base
 under_common/chunk := common/chunk common/store common/wire common/base
 under_common/store := common/store common/base
 under_common/tls   := common/tls common/base
-under_common/raft  := common/raft common/base
+under_common/raft  := examples/raft common/raft common/base
 under_common/mesh  := common/mesh common/base
 under_client       := client common/tls common/wire common/base
 under_lib          := common/base

@@ -1,4 +1,5 @@
-/* storage: the interface between a driver and the log of one replica. memory.h implements it.
+/* storage: the interface between a driver and the log of one replica.
+ * examples/raft/memory.h implements it.
  * tests/unit/common/raft/memory_test.c has the rules that every implementation must keep.
  *
  * A storage begins with the log in memory (trail.h). Entries from raft_recv, raft_propose and

@@ -7,8 +7,8 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/raft/memory.h"
-#include "common/raft/packet.h"
+#include "examples/raft/memory.h"
+#include "examples/raft/packet.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,8 +9,8 @@
 /* begin */
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/raft/memory.h"
-#include "common/raft/packet.h"
+#include "examples/raft/memory.h"
+#include "examples/raft/packet.h"
 #include "common/raft/raft.h"
 
 enum { NODES = 3 };
@@ -201,8 +201,8 @@ static uint64_t count_to(unsigned goal)
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/raft/host.h"
-#include "common/raft/memory.h"
+#include "examples/raft/host.h"
+#include "examples/raft/memory.h"
 
 static uint64_t greetings; /* the state machine */
 

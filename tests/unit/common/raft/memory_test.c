@@ -1,6 +1,6 @@
 /* What a storage must do: the rules of async-raft's reference store, and further needs of the
  * core. */
-#include "common/raft/memory.h"
+#include "examples/raft/memory.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* packet: the bytes after the header, and how invalid bytes are handled. */
-#include "common/raft/packet.h"
+#include "examples/raft/packet.h"
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

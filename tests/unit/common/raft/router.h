@@ -1,12 +1,12 @@
-/* router: hosts (common/raft/host.h) of one group in one process, with storages in memory, virtual
+/* router: hosts (examples/raft/host.h) of one group in one process, with storages in memory, virtual
  * time and a network that can be cut. Its tests cover the interface of a host: requests and their
  * answers, members, metrics, restarts. (cluster.h tests the core message by message.) */
 #ifndef TESTS_UNIT_COMMON_RAFT_ROUTER_H
 #define TESTS_UNIT_COMMON_RAFT_ROUTER_H
 
 #include "common/base/buf.h"
-#include "common/raft/host.h"
-#include "common/raft/memory.h"
+#include "examples/raft/host.h"
+#include "examples/raft/memory.h"
 
 enum { ROUTER_NODES = 8 }; /* numbered from 1 */
 

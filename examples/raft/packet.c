@@ -1,6 +1,6 @@
 /* packet: encodes and decodes messages with their payloads. Owns the memory for configurations.
  * Must never trust a length from outside. */
-#include "common/raft/packet.h"
+#include "examples/raft/packet.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* host: connects the core with storage, network and state machine. Owns the core's memory and the
  * waiting requests. Must never answer a write before it is applied. */
-#include "common/raft/host.h"
+#include "examples/raft/host.h"
 
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/raft/host_private.h"
+#include "examples/raft/host_private.h"
 
 enum { SNAPSHOT_ENTRIES = 5000, KEEP_ENTRIES = 1000, REQUESTS_MAX = 65536 };
 

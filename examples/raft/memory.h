@@ -1,8 +1,8 @@
 /* memory: a storage (storage.h) without a disk, for tests, benchmarks and first programs. A second
  * log takes the place of the disk. A write reaches it when the owner says so; a crash loses all
  * other writes. Nothing survives the process. */
-#ifndef COMMON_RAFT_MEMORY_H
-#define COMMON_RAFT_MEMORY_H
+#ifndef EXAMPLES_RAFT_MEMORY_H
+#define EXAMPLES_RAFT_MEMORY_H
 
 #include "common/raft/storage.h"
 

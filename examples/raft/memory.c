@@ -1,6 +1,6 @@
 /* memory: two logs and a queue of writes between them. Owns all of it. The second log represents
  * the disk, and must only contain what was written. */
-#include "common/raft/memory.h"
+#include "examples/raft/memory.h"
 
 #include <string.h>
 

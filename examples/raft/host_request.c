@@ -1,6 +1,6 @@
 /* host_request: requests that are not answered yet. Owns them and the payloads of writes. Each is
  * answered exactly once. */
-#include "common/raft/host_private.h"
+#include "examples/raft/host_private.h"
 
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* host_private: shared by host.c and host_request.c. */
-#ifndef COMMON_RAFT_HOST_PRIVATE_H
-#define COMMON_RAFT_HOST_PRIVATE_H
+#ifndef EXAMPLES_RAFT_HOST_PRIVATE_H
+#define EXAMPLES_RAFT_HOST_PRIVATE_H
 
 #include "common/base/list.h"
-#include "common/raft/host.h"
+#include "examples/raft/host.h"
 
 enum request_kind { REQUEST_WRITE, REQUEST_READ, REQUEST_LEARNER, REQUEST_CHANGE };
 

@@ -1,8 +1,8 @@
 /* packet: a message with its payloads as one sequence of bytes: first the header, then term, size,
  * type and payload of each entry, or a chunk of a snapshot, with the members after the last chunk.
  * For drivers that may copy; message.h encodes only the header. */
-#ifndef COMMON_RAFT_PACKET_H
-#define COMMON_RAFT_PACKET_H
+#ifndef EXAMPLES_RAFT_PACKET_H
+#define EXAMPLES_RAFT_PACKET_H
 
 #include "common/base/buf.h"
 #include "common/raft/storage.h"

@@ -11,10 +11,10 @@
  *
  * Callbacks are called only from raft_host_turn and raft_host_stop. They may make requests, but not
  * call these two. */
-#ifndef COMMON_RAFT_HOST_H
-#define COMMON_RAFT_HOST_H
+#ifndef EXAMPLES_RAFT_HOST_H
+#define EXAMPLES_RAFT_HOST_H
 
-#include "common/raft/packet.h"
+#include "examples/raft/packet.h"
 #include "common/raft/trace.h"
 
 struct raft_host;
