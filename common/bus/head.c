@@ -6,7 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/bus.h"
-#include "common/wire/pb.h"
+#include "common/wire/daemon.view.h"
 
 enum { BUS_STATUS_LOWEST = -9999 };
 
@@ -84,37 +84,14 @@ int bus_bundle_next(struct span *rest, struct bus_head *ret_head, struct span *r
 
 /* --- hello --- */
 
-enum {
-    HELLO_EPOCH = 1,
-    HELLO_WINDOW_BYTES = 2,
-    HELLO_WINDOW_MESSAGES = 3,
-    HELLO_MESSAGE_BYTES_MAX = 4,
-    HELLO_CLUSTER = 5,
-    HELLO_NAME = 6,
-    HELLO_NODE = 7,
-    HELLO_LEVEL = 8,
-    HELLO_VERSION = 9,
-};
-
 void bus_hello_write(const struct bus_hello *hello, struct buf *out)
 {
-    pb_append_fixed64(out, HELLO_EPOCH, hello->epoch);
-    pb_append_varint(out, HELLO_WINDOW_BYTES, hello->window_bytes);
-    pb_append_varint(out, HELLO_WINDOW_MESSAGES, hello->window_messages);
-    pb_append_varint(out, HELLO_MESSAGE_BYTES_MAX, hello->message_bytes_max);
-    if (!uuid_is_nil(&hello->cluster)) {
-        pb_append_bytes(out, HELLO_CLUSTER, uuid_span(&hello->cluster));
-    }
-    pb_append_bytes(out, HELLO_NAME, span_of(hello->name));
-    if (hello->node != 0) {
-        pb_append_varint(out, HELLO_NODE, hello->node);
-    }
-    if (hello->level != 0) {
-        pb_append_varint(out, HELLO_LEVEL, hello->level);
-    }
-    if (hello->version[0] != '\0') {
-        pb_append_bytes(out, HELLO_VERSION, span_of(hello->version));
-    }
+    VIEW_WRITE(out, bus_hello, WITH(epoch, hello->epoch), WITH(window_bytes, hello->window_bytes),
+               WITH(window_messages, hello->window_messages),
+               WITH(message_bytes_max, hello->message_bytes_max),
+               .cluster = uuid_is_nil(&hello->cluster) ? span_of("") : uuid_span(&hello->cluster),
+               WITH(name, span_of(hello->name)), .node = hello->node, .level = hello->level,
+               .version = span_of(hello->version));
 }
 
 /* The version is only shown, so one that is too long or cannot be printed is left out. */
@@ -130,62 +107,26 @@ static void hello_take_version(struct bus_hello *hello, struct span version)
     }
 }
 
-static int hello_take(struct bus_hello *hello, const struct pb_field *field)
-{
-    bool is_number = field->type == PB_VARINT || field->type == PB_FIXED64;
-    switch (field->number) {
-    case HELLO_EPOCH:
-        hello->epoch = field->value;
-        return is_number ? 0 : ERR_PROTOCOL;
-    case HELLO_WINDOW_BYTES:
-        hello->window_bytes = field->value;
-        return is_number ? 0 : ERR_PROTOCOL;
-    case HELLO_WINDOW_MESSAGES:
-        hello->window_messages = field->value;
-        return is_number ? 0 : ERR_PROTOCOL;
-    case HELLO_MESSAGE_BYTES_MAX:
-        hello->message_bytes_max = field->value;
-        return is_number ? 0 : ERR_PROTOCOL;
-    case HELLO_CLUSTER:
-        return field->type == PB_BYTES ? uuid_from_bytes(field->bytes, &hello->cluster)
-                                       : ERR_PROTOCOL;
-    case HELLO_NAME:
-        if (field->type != PB_BYTES || bus_name_check(field->bytes) < 0) {
-            return ERR_PROTOCOL;
-        }
-        return str_copy(hello->name, sizeof(hello->name), field->bytes);
-    case HELLO_NODE:
-        hello->node = (uint32_t) field->value;
-        return field->type == PB_VARINT && field->value <= UINT32_MAX ? 0 : ERR_PROTOCOL;
-    case HELLO_LEVEL:
-        hello->level = (uint32_t) field->value;
-        return field->type == PB_VARINT && field->value <= UINT32_MAX ? 0 : ERR_PROTOCOL;
-    case HELLO_VERSION:
-        if (field->type != PB_BYTES) {
-            return ERR_PROTOCOL;
-        }
-        hello_take_version(hello, field->bytes);
-        return 0;
-    default:
-        return 0; /* ignore fields of newer versions */
-    }
-}
-
 int bus_hello_read(struct span meta, struct bus_hello *ret_hello)
 {
-    struct bus_hello hello = {0};
-    struct pb_field field;
-    int more;
-
-    while ((more = pb_next(&meta, &field)) > 0) {
-        if (hello_take(&hello, &field) < 0) {
-            return ERR_PROTOCOL;
-        }
-    }
-    if (more < 0 || hello.epoch == 0 || hello.name[0] == '\0' || hello.window_bytes == 0 ||
-        hello.window_messages == 0 || hello.message_bytes_max == 0) {
+    struct bus_hello_view view;
+    if (bus_hello_view_check(meta, &view) != 0 || view.epoch == 0 || view.window_bytes == 0 ||
+        view.window_messages == 0 || view.message_bytes_max == 0 || view.node > UINT32_MAX ||
+        view.level > UINT32_MAX) {
         return ERR_PROTOCOL;
     }
+    struct bus_hello hello = {.epoch = view.epoch,
+                              .window_bytes = view.window_bytes,
+                              .window_messages = view.window_messages,
+                              .message_bytes_max = view.message_bytes_max,
+                              .node = (uint32_t) view.node,
+                              .level = (uint32_t) view.level};
+    if (bus_name_check(view.name) != 0 ||
+        str_copy(hello.name, sizeof(hello.name), view.name) != 0 ||
+        (view.has_cluster && uuid_from_bytes(view.cluster, &hello.cluster) != 0)) {
+        return ERR_PROTOCOL;
+    }
+    hello_take_version(&hello, view.version);
     *ret_hello = hello;
     return 0;
 }

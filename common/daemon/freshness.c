@@ -13,7 +13,6 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/changes.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -104,9 +103,9 @@ static bool has_revision(const struct freshness *self, uint64_t revision)
 /* The daemon lacks the revision of this LogSeen, and may not wait for it any longer. */
 static void need(struct freshness *self, struct span seen)
 {
-    struct version version = {log_seen_view(seen).revision, log_seen_view(seen).users};
-    uint64_t since = log_seen_view(seen).since;
-    struct span item;
+    struct log_seen_view view = log_seen_view(seen);
+    struct version version = {view.revision, view.users};
+    uint64_t since = view.since;
     if (version.revision > self->needed.revision ||
         (version.revision == self->needed.revision && version.users != 0)) {
         self->needed = version;
@@ -116,10 +115,10 @@ static void need(struct freshness *self, struct span seen)
         return;
     }
     self->stale_upto = version.revision;
-    while (pb_next_bytes(&seen, LOG_SEEN__CHANGES, &item)) {
-        if (!has_revision(self, log_seen_change_view(item).revision)) {
+    VIEW_EACH (log_seen_change, change, view.changes) {
+        if (!has_revision(self, change.revision)) {
             /* only the key matters */
-            (void) hash64_put(self->stale, log_seen_change_view(item).log_group, self);
+            (void) hash64_put(self->stale, change.log_group, self);
         }
     }
 }
@@ -428,22 +427,20 @@ static void note_change(struct freshness *self, uint64_t log_group, uint64_t rev
 }
 
 /* A snapshot does not say what has changed, and a deleted group does not name its stream. */
-static void note_changes(struct freshness *self, struct span changes, uint64_t revision)
+static void note_changes(struct freshness *self, struct catalog_changes_view changes,
+                         uint64_t revision)
 {
-    bool is_known = !self->in_snapshot && self->since != 0;
-    struct pb_field field;
-    while (is_known && pb_next(&changes, &field) == 1) {
-        if (field.number == CATALOG_CHANGES__STREAMS) {
-            note_change(self, catalog_stream_view(field.bytes).log_group, revision);
-        } else if (field.number == CATALOG_CHANGES__GROUPS) {
-            note_change(self, catalog_group_view(field.bytes).log_group, revision);
-        } else if (field.number == CATALOG_CHANGES__STREAMS_DELETED) {
-            note_change(self, field.value, revision);
-        } else if (field.number == CATALOG_CHANGES__GROUPS_DELETED) {
-            is_known = false;
+    if (!self->in_snapshot && self->since != 0 && changes.groups_deleted.count == 0) {
+        VIEW_EACH (catalog_stream, stream, changes.streams) {
+            note_change(self, stream.log_group, revision);
         }
-    }
-    if (!is_known) {
+        for (uint64_t log_group = 0; view_next_number(&changes.streams_deleted, &log_group);) {
+            note_change(self, log_group, revision);
+        }
+        VIEW_EACH (catalog_group, group, changes.groups) {
+            note_change(self, group.log_group, revision);
+        }
+    } else {
         self->since = revision;
         self->recent_count = 0;
     }
@@ -451,16 +448,14 @@ static void note_changes(struct freshness *self, struct span changes, uint64_t r
 
 void freshness_apply(struct freshness *self, struct span changes)
 {
-    struct changes_head head;
-    struct span users = pb_find_bytes(changes, CATALOG_CHANGES__USERS);
-    uint64_t checksum = catalog_changes_view(changes).users_checksum;
-    if (changes_read_head(changes, &head) != 0) {
+    struct catalog_changes_view head;
+    if (catalog_changes_view_read(changes, &head) != 0) {
         return;
     }
-    if (checksum != 0) {
-        self->own.users = checksum;
-    } else if (users.data != NULL) {
-        self->own.users = table_checksum(users);
+    if (head.users_checksum != 0) {
+        self->own.users = head.users_checksum;
+    } else if (head.users.count != 0) {
+        self->own.users = table_checksum(view_last_bytes(head.users));
     }
     self->moved_ms = now_ms(self);
     self->has_others = bus_next_node(self->options.bus, 0) != 0;
@@ -468,7 +463,7 @@ void freshness_apply(struct freshness *self, struct span changes)
     if (head.more) {
         return;
     }
-    note_changes(self, changes, head.revision);
+    note_changes(self, head, head.revision);
     self->in_snapshot = false;
     self->own.revision = head.revision;
     if (self->options.is_logd && self->has_others &&

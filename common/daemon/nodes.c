@@ -10,10 +10,9 @@
 #include "common/bus/mesh.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/changes.h"
-#include "common/wire/fields.h"
 #include "common/wire/mode.h"
-#include "common/wire/pb.h"
 
 enum { LEVEL_MESH = 3 };
 
@@ -84,7 +83,7 @@ void nodes_learn(struct bus *bus, struct span changes)
     if (cluster_mode_learn(&mode, changes) && mode.level >= LEVEL_MESH) {
         bus_set_leaves(bus, cluster_leaves(&mode.settings));
     }
-    struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
+    struct span last = view_last_bytes(catalog_changes_view(changes).cluster);
     if (last.size == 0) {
         return;
     }

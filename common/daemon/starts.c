@@ -8,11 +8,10 @@
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/pb.h"
+#include "common/wire/daemon.view.h"
+#include "common/wire/fields.h"
 
-enum { LIST_NODE = 1, LIST_DISK, LIST_BEGAN_US, LIST_CONTRADICTED, LIST_STARTS };
-enum { START_NUMBER = 1, START_ID, START_REACHED };
-enum { FILE_VERSION = 1, FILE_LISTS, VERSION = 1, CHECKSUM_BYTES = 4 };
+enum { VERSION = 1, CHECKSUM_BYTES = 4 };
 
 /* --- one list --- */
 
@@ -62,42 +61,39 @@ bool starts_is_old(const struct starts *own, const struct starts *told)
 
 void starts_write(const struct starts *self, struct buf *out)
 {
-    pb_append_varint(out, LIST_NODE, self->node);
-    pb_append_bytes(out, LIST_DISK, uuid_span(&self->disk));
-    pb_append_varint(out, LIST_BEGAN_US, self->began_us);
-    pb_append_varint(out, LIST_CONTRADICTED, self->is_contradicted);
+    VIEW_WRITE(out, start_list, WITH(node, self->node), WITH(disk, uuid_span(&self->disk)),
+               WITH(began_us, self->began_us), WITH(contradicted, self->is_contradicted));
     for (size_t i = 0; i < self->count; i++) {
-        size_t start = pb_begin(out, LIST_STARTS);
-        pb_append_varint(out, START_NUMBER, self->items[i].number);
-        pb_append_varint(out, START_ID, self->items[i].id);
-        pb_append_varint(out, START_REACHED, self->items[i].reached);
-        pb_end(out, start);
+        const struct start *start = &self->items[i];
+        VIEW_WRITE(out, start_list,
+                   WITH_MESSAGE(starts, daemon_start, WITH(number, start->number),
+                                WITH(id, start->id), WITH(reached, start->reached)));
     }
 }
 
 static int read_start(struct starts *self, struct span message)
 {
-    struct start start = {0};
-    int error = PB_READ(message, PB_TO(START_NUMBER, &start.number), PB_TO(START_ID, &start.id),
-                        PB_TO(START_REACHED, &start.reached));
+    struct daemon_start_view start;
+    int error = daemon_start_view_read(message, &start);
     if (error != 0 || self->count == STARTS_MAX || start.number == 0 || start.id == 0 ||
         (self->count != 0 && start.number != self->items[self->count - 1].number + 1)) {
         return ERR_BAD_FORMAT;
     }
-    self->items[self->count++] = start;
+    self->items[self->count++] = (struct start){start.number, start.id, start.reached};
     return 0;
 }
 
 int starts_read(struct span message, struct starts *ret_starts)
 {
-    struct span disk = {0};
+    struct start_list_view list;
     struct span item;
+    int error = start_list_view_read(message, &list);
     memset(ret_starts, 0, sizeof(*ret_starts));
-    int error = PB_READ(message, PB_TO(LIST_NODE, &ret_starts->node), PB_TO(LIST_DISK, &disk),
-                        PB_TO(LIST_BEGAN_US, &ret_starts->began_us),
-                        PB_TO(LIST_CONTRADICTED, &ret_starts->is_contradicted));
-    error = error != 0 ? error : uuid_from_bytes(disk, &ret_starts->disk);
-    while (error == 0 && pb_next_bytes(&message, LIST_STARTS, &item)) {
+    ret_starts->node = list.node;
+    ret_starts->began_us = list.began_us;
+    ret_starts->is_contradicted = list.contradicted;
+    error = error != 0 ? error : uuid_from_bytes(list.disk, &ret_starts->disk);
+    while (error == 0 && view_next_bytes(&list.starts, &item)) {
         error = read_start(ret_starts, item);
     }
     return error != 0 ? ERR_BAD_FORMAT : 0;
@@ -200,9 +196,9 @@ void starts_release(struct starts_seen *self)
 void starts_write_file(const struct starts *lists, size_t count, struct buf *out)
 {
     buf_reset(out);
-    pb_append_varint(out, FILE_VERSION, VERSION);
+    pb_append_varint(out, STARTS_FILE__VERSION, VERSION);
     for (size_t i = 0; i < count; i++) {
-        size_t list = pb_begin(out, FILE_LISTS);
+        size_t list = pb_begin(out, STARTS_FILE__LISTS);
         starts_write(&lists[i], out);
         pb_end(out, list);
     }
@@ -220,11 +216,12 @@ int starts_read_file(struct span content, struct starts_seen *ret_lists)
         return ERR_BAD_FORMAT;
     }
     content.size -= CHECKSUM_BYTES;
+    struct starts_file_view file = starts_file_view(content);
     if (crc32c_extend(0, content) != bytes_get_u32(content.data + content.size) ||
-        pb_find_varint(content, FILE_VERSION) != VERSION) {
+        file.version != VERSION) {
         return ERR_BAD_FORMAT;
     }
-    while (pb_next_bytes(&content, FILE_LISTS, &item)) {
+    while (view_next_bytes(&file.lists, &item)) {
         if (starts_read(item, &list) != 0) {
             starts_release(ret_lists);
             return ERR_BAD_FORMAT;

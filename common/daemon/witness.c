@@ -19,7 +19,8 @@
 #include "common/run/saver.h"
 #include "common/daemon/starts.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/pb.h"
+#include "common/wire/daemon.view.h"
+#include "common/wire/fields.h"
 
 enum {
     SAVE_MS = 1000,
@@ -28,8 +29,6 @@ enum {
     VERDICT_BYTES_MAX = 128,
     LEVEL_WITH_LISTS = 3
 };
-/* The meta of BUS_STARTS. */
-enum { TOLD_OWN = 1, TOLD_IS_OLD, TOLD_SEEN };
 
 static const char OWN_FILE[] = "journal/starts";
 static const char VERDICT_FILE[] = "old-copy";
@@ -278,11 +277,11 @@ static void greet(struct witness *self, struct bus_link *link)
     }
     /* an idle journal has not moved */
     (void) starts_reach(&self->own, witness_position(self));
-    put_list(&lists, TOLD_OWN, &self->own);
-    pb_append_varint(&lists, TOLD_IS_OLD, self->verdict != WITNESS_SOUND);
+    put_list(&lists, STARTS_TOLD__OWN, &self->own);
+    pb_append_varint(&lists, STARTS_TOLD__IS_OLD, self->verdict != WITNESS_SOUND);
     forget_removed_nodes(self);
     for (size_t i = 0; i < self->seen.count; i++) {
-        put_list(&lists, TOLD_SEEN, &self->seen.items[i]);
+        put_list(&lists, STARTS_TOLD__SEEN, &self->seen.items[i]);
     }
     tell(self, link, buf_span(&lists));
 }
@@ -351,7 +350,7 @@ static void take_news(struct witness *self, enum starts_news news, const struct 
         self->options.on_conflict(self->options.ud, list->node);
     }
     if (news == STARTS_BEGUN || news == STARTS_CONFLICT) {
-        put_list(to_pass_on, TOLD_SEEN, starts_find(&self->seen, list->node, &list->disk));
+        put_list(to_pass_on, STARTS_TOLD__SEEN, starts_find(&self->seen, list->node, &list->disk));
     }
     if (news != STARTS_KNOWN && news != STARTS_OLD) {
         save_soon(self, news != STARTS_FURTHER);
@@ -403,18 +402,17 @@ static void judge(struct witness *self, uint32_t peer, const struct starts *told
 
 void witness_receive(struct witness *self, struct bus_link *link, const struct bus_message *message)
 {
-    struct span rest = message->meta;
+    struct starts_told_view told = starts_told_view(message->meta);
     LOCAL_BUF(to_pass_on);
-    struct pb_field field;
     struct starts list;
-    while (is_peer(self, link) && pb_next(&rest, &field) == 1) {
-        if (field.type != PB_BYTES || (field.number != TOLD_OWN && field.number != TOLD_SEEN) ||
-            starts_read(field.bytes, &list) != 0) {
+    if (is_peer(self, link) && starts_read(told.own, &list) == 0) {
+        meet(self, link, &list, told.is_old, &to_pass_on);
+    }
+    for (struct span item; is_peer(self, link) && view_next_bytes(&told.seen, &item);) {
+        if (starts_read(item, &list) != 0) {
             continue;
         }
-        if (field.number == TOLD_OWN) {
-            meet(self, link, &list, pb_find_varint(message->meta, TOLD_IS_OLD) != 0, &to_pass_on);
-        } else if (list.node == bus_own_node(self->options.bus)) {
+        if (list.node == bus_own_node(self->options.bus)) {
             judge(self, bus_link_node(link), &list);
         } else if (!bus_node_is_removed(self->options.bus, list.node)) {
             take_news(self, starts_hear(&self->seen, &list), &list, &to_pass_on);

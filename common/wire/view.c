@@ -28,6 +28,9 @@ static inline const struct view_field *field_find(const struct view_type *type, 
 
 static bool packed_take(struct span *packed, uint8_t kind, uint64_t *ret_number)
 {
+    if (kind == VIEW_BOOL && packed->size != 0 && packed->data[0] > 1) {
+        return false; /* protobuf-c takes each byte for a bool */
+    }
     if (kind != VIEW_FIXED64) {
         return pb_take_varint(packed, ret_number);
     }
@@ -82,6 +85,22 @@ static inline void value_set(void *view, const struct view_field *known,
     }
 }
 
+/* pb_next, but without a call for the usual field: one byte of tag, and one of value or length. */
+static inline int field_take(struct span *rest, struct pb_field *ret_field)
+{
+    const uint8_t *at = rest->data;
+    if (rest->size >= 2 && (at[0] | at[1]) < 0x80 && at[0] >= PB_TAG(1, 0)) {
+        enum pb_type type = (enum pb_type)(at[0] & 7);
+        size_t size = type == PB_BYTES ? at[1] : 0;
+        if ((type == PB_VARINT || type == PB_BYTES) && size <= rest->size - 2) {
+            *ret_field = (struct pb_field){at[0] >> 3, type, at[1], span_make(at + 2, size)};
+            *rest = span_make(at + 2 + size, rest->size - 2 - size);
+            return 1;
+        }
+    }
+    return rest->size != 0 ? pb_next(rest, ret_field) : 0;
+}
+
 static int fields_read(const struct view_type *type, struct span rest, unsigned depth, void *view);
 
 /* *seen has a bit for each nested message that has appeared. protobuf would merge a second one into
@@ -111,7 +130,7 @@ static int fields_read(const struct view_type *type, struct span rest, unsigned 
     struct pb_field field;
     uint64_t seen = 0;
     int result = 0;
-    for (const uint8_t *begin = rest.data; (result = pb_next(&rest, &field)) == 1;
+    for (const uint8_t *begin = rest.data; (result = field_take(&rest, &field)) == 1;
          begin = rest.data) {
         const struct view_field *known = field_find(type, field.number);
         if (known != NULL && depth != 0 && !field_is_valid(type, known, &field, depth, &seen)) {
@@ -161,6 +180,15 @@ bool view_next_bytes(struct view_list *list, struct span *ret_bytes)
         }
     }
     return false;
+}
+
+struct span view_last_bytes(struct view_list list)
+{
+    struct span last = {0};
+    for (struct span item; view_next_bytes(&list, &item);) {
+        last = item;
+    }
+    return last;
 }
 
 bool view_next_message(struct view_list *list, const struct view_type *type, void *ret_view)
@@ -214,6 +242,10 @@ static void list_write(struct buf *out, const struct view_field *known, struct v
 static void value_write(struct buf *out, const struct view_field *known, const void *view)
 {
     bool has = CONST_MEMBER(bool, view, known->has_at);
+    uint32_t chosen = known->case_at != 0 ? CONST_MEMBER(uint32_t, view, known->case_at) : 0;
+    if (chosen != 0 && chosen != known->number) {
+        return;
+    }
     if (known->kind >= VIEW_BYTES) {
         struct span bytes = CONST_MEMBER(struct span, view, known->value_at);
         if (has || bytes.size != 0) {
