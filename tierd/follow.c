@@ -126,21 +126,14 @@ void follow_on_change(struct follow *self)
     ask(self);
 }
 
-struct follow *follow_new(struct loop *loop, struct bus *bus, struct serve *serve)
+struct follow *follow_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                          struct serve *serve)
 {
-    struct follow *self = MEM_NEW(struct follow);
+    struct follow *self = OWNER_NEW(owner, struct follow);
     self->loop = loop;
     self->bus = bus;
     self->serve = serve;
-    wheel_timer_init(&self->again, on_again, self);
+    owner_timer(owner, &self->again, on_again, self);
     self->raftd = bus_connect(bus, "raftd-0");
     return self;
-}
-
-void follow_destroy(struct follow **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->again);
-        MEM_FREE(*self);
-    }
 }

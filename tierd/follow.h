@@ -5,12 +5,13 @@
 
 #include "common/bus/bus.h"
 #include "common/run/loop.h"
+#include "common/run/owner.h"
 #include "tierd/serve.h"
 
 struct follow;
 
-struct follow *follow_new(struct loop *loop, struct bus *bus, struct serve *serve);
-void follow_destroy(struct follow **self); /* accepts NULL */
+struct follow *follow_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                          struct serve *serve);
 
 /* A session begins. */
 void follow_on_up(struct follow *self, struct bus_link *link);

@@ -367,30 +367,21 @@ void serve_count(const struct serve *self, struct serve_counts *ret_counts)
 
 /* --- life --- */
 
-struct serve *serve_new(struct loop *loop, struct bus *bus, serve_state_fn *on_state, void *ud)
+struct serve *serve_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                        serve_state_fn *on_state, void *ud)
 {
-    struct serve *self = MEM_NEW(struct serve);
+    struct serve *self = OWNER_NEW(owner, struct serve);
     self->loop = loop;
     self->bus = bus;
     self->on_state = on_state;
     self->ud = ud;
-    wheel_timer_init(&self->try_timer, on_try, self);
-    self->transfers = transfers_new(loop, on_done, self);
+    owner_timer(owner, &self->try_timer, on_try, self);
+    self->transfers = transfers_new(owner, loop, on_done, self);
     if (self->transfers == NULL) {
-        MEM_FREE(self);
         return NULL;
     }
     loop_timer_start(loop, &self->try_timer, TRY_MS);
     return self;
-}
-
-void serve_destroy(struct serve **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->try_timer);
-        transfers_destroy(&(*self)->transfers);
-        MEM_FREE(*self);
-    }
 }
 
 void serve_drain(struct serve *self, loop_call_fn *done, void *ud)

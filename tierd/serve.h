@@ -8,6 +8,7 @@
 #include "common/bus/bus.h"
 #include "common/run/credentials.h"
 #include "common/run/loop.h"
+#include "common/run/owner.h"
 #include "tierd/cache/cache.h"
 
 struct serve;
@@ -26,8 +27,8 @@ struct serve_counts {
 typedef void serve_state_fn(void *ud, const char *problem);
 
 /* Returns NULL if the system refuses a thread or descriptor. */
-struct serve *serve_new(struct loop *loop, struct bus *bus, serve_state_fn *on_state, void *ud);
-void serve_destroy(struct serve **self); /* accepts NULL */
+struct serve *serve_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                        serve_state_fn *on_state, void *ud);
 
 /* Use this store from now on; "": none. `cache` may be NULL. */
 void serve_set_store(struct serve *self, const char *address, const struct credentials *credentials,

@@ -4,7 +4,6 @@
 #include <stddef.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
@@ -27,6 +26,7 @@ static const struct conf_table settings_table = {
 };
 
 struct tierd {
+    struct owner *owner;
     struct daemon_context *context;
     struct serve *serve;
     struct follow *follow;
@@ -111,18 +111,18 @@ static void tierd_stop(void *ud)
 {
     struct tierd *self = ud;
     if (self != NULL) {
-        follow_destroy(&self->follow);
-        serve_destroy(&self->serve);
-        mem_free(self);
+        owner_destroy(&self->owner);
     }
 }
 
 static int tierd_start(struct daemon_context *context, void **ret_self)
 {
-    struct tierd *self = MEM_NEW(struct tierd);
+    struct owner *owner = owner_new(daemon_loop(context));
+    struct tierd *self = OWNER_NEW(owner, struct tierd);
     struct bus *bus = daemon_bus(context);
+    self->owner = owner;
     self->context = context;
-    self->serve = serve_new(daemon_loop(context), bus, tierd_on_state, self);
+    self->serve = serve_new(owner, daemon_loop(context), bus, tierd_on_state, self);
     int error = self->serve != NULL ? bus_bind(bus) : ERR_IO;
     if (error != 0) {
         log_error("tierd cannot start", "error=%s reason=\"%s\"", err_name(error),
@@ -132,7 +132,7 @@ static int tierd_start(struct daemon_context *context, void **ret_self)
     }
     metrics_source(daemon_metrics(self->context), put_metrics, self);
     *ret_self = self;
-    self->follow = follow_new(daemon_loop(context), bus, self->serve);
+    self->follow = follow_new(owner, daemon_loop(context), bus, self->serve);
     daemon_not_ready(context, "waiting for the address of the store from raftd");
     return 0;
 }

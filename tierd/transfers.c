@@ -406,45 +406,6 @@ void transfers_set_store(struct transfers *self, const char *address,
 
 /* --- life --- */
 
-struct transfers *transfers_new(struct loop *loop, job_done_fn *done, void *ud)
-{
-    struct transfers *self = MEM_NEW(struct transfers);
-    self->loop = loop;
-    self->done = done;
-    self->ud = ud;
-    self->address = mem_strdup("");
-    list_init(&self->waiting);
-    list_init(&self->finished);
-    wheel_timer_init(&self->look_timer, on_look, self);
-    (void) pthread_mutex_init(&self->mutex, NULL); /* cannot fail in glibc */
-    (void) pthread_cond_init(&self->wake, NULL);   /* cannot fail in glibc */
-    pthread_condattr_t monotonic;
-    (void) pthread_condattr_init(&monotonic);                      /* cannot fail in glibc */
-    (void) pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC); /* a known clock */
-    (void) pthread_cond_init(&self->ended, &monotonic);            /* cannot fail in glibc */
-    (void) pthread_condattr_destroy(&monotonic);                   /* cannot fail in glibc */
-    self->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    self->watch = self->event_fd >= 0
-                      ? loop_fd_add(loop, self->event_fd, LOOP_READ, on_finished, self)
-                      : NULL;
-    int error = self->watch != NULL ? 0 : ERR_IO;
-    while (error == 0 && self->worker_count < TRANSFERS_THREADS) {
-        struct worker *worker = &self->workers[self->worker_count];
-        worker->transfers = self;
-        lock(self);
-        error = pthread_create(&worker->thread, NULL, worker_run, worker);
-        self->worker_count += error == 0;
-        self->running += error == 0;
-        unlock(self);
-    }
-    if (error != 0) {
-        transfers_destroy(&self);
-        return NULL;
-    }
-    loop_timer_start(loop, &self->look_timer, LOOK_MS);
-    return self;
-}
-
 /* Returns false if a thread hangs. */
 static bool join_all(struct transfers *self)
 {
@@ -473,13 +434,10 @@ static void drop_all(struct list *jobs)
     }
 }
 
-void transfers_destroy(struct transfers **self)
+/* The memory is not the owner's, because a thread that hangs may need it. */
+static void transfers_end(void *ud)
 {
-    struct transfers *transfers = *self;
-    *self = NULL;
-    if (transfers == NULL) {
-        return;
-    }
+    struct transfers *transfers = ud;
     loop_fd_remove(&transfers->watch);
     wheel_cancel(loop_wheel(transfers->loop), &transfers->look_timer);
     if (!join_all(transfers)) {
@@ -497,4 +455,43 @@ void transfers_destroy(struct transfers **self)
     explicit_bzero(&transfers->cache, sizeof(transfers->cache));
     mem_free(transfers->address);
     mem_free(transfers);
+}
+
+struct transfers *transfers_new(struct owner *owner, struct loop *loop, job_done_fn *done, void *ud)
+{
+    struct transfers *self = MEM_NEW(struct transfers);
+    self->loop = loop;
+    self->done = done;
+    self->ud = ud;
+    self->address = mem_strdup("");
+    owner_on_end(owner, transfers_end, self);
+    list_init(&self->waiting);
+    list_init(&self->finished);
+    wheel_timer_init(&self->look_timer, on_look, self);
+    (void) pthread_mutex_init(&self->mutex, NULL); /* cannot fail in glibc */
+    (void) pthread_cond_init(&self->wake, NULL);   /* cannot fail in glibc */
+    pthread_condattr_t monotonic;
+    (void) pthread_condattr_init(&monotonic);                      /* cannot fail in glibc */
+    (void) pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC); /* a known clock */
+    (void) pthread_cond_init(&self->ended, &monotonic);            /* cannot fail in glibc */
+    (void) pthread_condattr_destroy(&monotonic);                   /* cannot fail in glibc */
+    self->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    self->watch = self->event_fd >= 0
+                      ? loop_fd_add(loop, self->event_fd, LOOP_READ, on_finished, self)
+                      : NULL;
+    int error = self->watch != NULL ? 0 : ERR_IO;
+    while (error == 0 && self->worker_count < TRANSFERS_THREADS) {
+        struct worker *worker = &self->workers[self->worker_count];
+        worker->transfers = self;
+        lock(self);
+        error = pthread_create(&worker->thread, NULL, worker_run, worker);
+        self->worker_count += error == 0;
+        self->running += error == 0;
+        unlock(self);
+    }
+    if (error != 0) {
+        return NULL;
+    }
+    loop_timer_start(loop, &self->look_timer, LOOK_MS);
+    return self;
 }

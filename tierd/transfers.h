@@ -12,6 +12,7 @@
 #include "common/base/payload.h"
 #include "common/run/credentials.h"
 #include "common/run/loop.h"
+#include "common/run/owner.h"
 #include "tierd/cache/cache.h"
 #include "tierd/store/store.h"
 
@@ -61,10 +62,9 @@ struct job {
 };
 
 /* `done` gets each job once, and the job is freed when it returns. Returns NULL if the system
- * refuses a descriptor. */
-struct transfers *transfers_new(struct loop *loop, job_done_fn *done, void *ud);
-/* Jobs that are not finished are dropped. */
-void transfers_destroy(struct transfers **self); /* accepts NULL */
+ * refuses a descriptor. When the owner ends, jobs that are not finished are dropped. */
+struct transfers *transfers_new(struct owner *owner, struct loop *loop, job_done_fn *done,
+                                void *ud);
 
 /* Use this store for the jobs that begin from now on. "": there is none, and jobs fail. Without
  * credentials, each thread finds them itself. `cache` may be NULL. */

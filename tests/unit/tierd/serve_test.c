@@ -55,6 +55,7 @@ struct pair {
     struct bus *tierd;
     struct bus *logd;
     struct bus_link *link; /* from logd to tierd */
+    struct owner *owner;
     struct serve *serve;
     char folder[500];
     bool is_set; /* as tierd told logd */
@@ -128,7 +129,8 @@ static void pair_begin(struct pair *pair)
     const struct bus_options other = {.run_dir = run_dir, .name = "logd-0"};
     ck_assert_int_eq(bus_open(&own, pair->loop, &ours, &pair->tierd), 0);
     ck_assert_int_eq(bus_open(&other, pair->loop, &theirs, &pair->logd), 0);
-    pair->serve = serve_new(pair->loop, pair->tierd, tierd_on_state, pair);
+    pair->owner = owner_new(pair->loop);
+    pair->serve = serve_new(pair->owner, pair->loop, pair->tierd, tierd_on_state, pair);
     ck_assert_ptr_nonnull(pair->serve);
     ck_assert_int_eq(bus_bind(pair->tierd), 0);
     (void) bus_connect(pair->logd, "tierd-0");
@@ -141,7 +143,7 @@ static void pair_end(struct pair *pair)
 {
     bus_close(&pair->logd);
     bus_close(&pair->tierd);
-    serve_destroy(&pair->serve);
+    owner_destroy(&pair->owner);
     loop_destroy(&pair->loop);
     buf_release(&pair->meta);
     buf_release(&pair->body);

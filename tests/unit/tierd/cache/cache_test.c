@@ -202,6 +202,7 @@ TEST(wrong_addresses_are_refused_with_the_reason)
 
 struct node {
     struct loop *loop;
+    struct owner *owner;
     struct transfers *transfers;
     enum cache_use use;
     char problem[256];
@@ -223,13 +224,14 @@ static void on_done(void *ud, struct job *job)
 static void node_begin(struct node *node)
 {
     *node = (struct node){.loop = loop_new()};
-    node->transfers = transfers_new(node->loop, on_done, node);
+    node->owner = owner_new(node->loop);
+    node->transfers = transfers_new(node->owner, node->loop, on_done, node);
     ck_assert_ptr_nonnull(node->transfers);
 }
 
 static void node_end(struct node *node)
 {
-    transfers_destroy(&node->transfers);
+    owner_destroy(&node->owner);
     loop_destroy(&node->loop);
     buf_release(&node->content);
 }
