@@ -43,7 +43,7 @@ ARCHIVES := common/base common/wire common/access common/show common/chunk commo
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
-PB_HDR := $(PROTOS:%.proto=$(GEN)/%.pb-c.h) $(PROTOS:%.proto=$(GEN)/%.view.h) $(GEN)/common/wire/fields.h
+PB_HDR := $(PROTOS:%.proto=$(GEN)/%.pb-c.h) $(PROTOS:%.proto=$(GEN)/%.view.h) $(GEN)/common/wire/fields.h $(GEN)/common/wire/settings.h
 PB_OBJ := $(PROTOS:%.proto=$(B)/%.pb-c.o) $(PROTOS:%.proto=$(B)/%.view.o)
 
 objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
@@ -71,7 +71,7 @@ EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 
 .SECONDARY:
 .DELETE_ON_ERROR:
-.PHONY: all programs lib examples deps demo clean format help
+.PHONY: all programs lib examples deps demo clean format fields help
 
 all: programs lib examples ## build everything but the tests
 programs: $(PROGRAMS:%=$(B)/bin/%)
@@ -90,6 +90,11 @@ $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto | build/deps
 	$(Q)protoc-c --c_out=$(GEN) -I. $<
 
 $(GEN)/common/wire/fields.h: common/wire/fields.awk $(PB_SRC)
+	$(Q)awk -f $^ > $@
+
+SETTINGS := common/wire/settings.awk common/wire/settings.txt
+$(GEN)/common/wire/settings.h: $(SETTINGS)
+	@mkdir -p $(@D)
 	$(Q)awk -f $^ > $@
 
 $(GEN)/%.view.c $(GEN)/%.view.h &: common/wire/view.awk $(GEN)/%.pb-c.c
@@ -166,6 +171,11 @@ clean: ## remove everything built
 
 format: ## let clang-format have its way
 	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h')
+
+fields: ## write the tables of docs/reference/fields.md from common/wire/settings.txt
+	@mkdir -p build
+	awk -f $(SETTINGS) docs/reference/fields.md > build/fields.md
+	mv build/fields.md docs/reference/fields.md
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16

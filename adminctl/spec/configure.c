@@ -24,85 +24,10 @@ struct configure_field {
     const char *help;
 };
 
-static const struct configure_field stream_fields[] = {
-    {"description", "description", "TEXT", "for people"},
-    {"record-max", "record_max_bytes", "SIZE", "largest record (default: the server's)"},
-    {"replicas", "replicas", "N", "copies on different nodes: 1, 3 or 5 (3 if there are 3 nodes)"},
-    {"max-age", "max_age", "TIME", "remove records older than this; 0: no limit (default)"},
-    {"max-bytes", "max_bytes", "SIZE",
-     "remove the oldest records above this size; 0: no limit (default)"},
-    {"max-records", "max_records", "N",
-     "remove the oldest records above this number; 0: no limit (default)"},
-    {"retention", "retention", "HOW",
-     "limits (default); acked: keep a record until every durable group has acknowledged it; "
-     "interest: also remove what no group's filter matches"},
-    {"retention-force", "retention_force", "BOOL",
-     "true: with acked, the limits above also remove records that are not acknowledged"},
-    {"dedup", "dedup.mode", "MODE", "compare message IDs: off (default), optional, required"},
-    {"dedup-window", "dedup.window", "TIME", "how long an ID is remembered (default 10m)"},
-    {"dedup-max-ids", "dedup.max_ids", "N", "how many IDs are remembered (default 4,000,000)"},
-    {"dedup-reject", "dedup.reject_duplicates", "BOOL", "true: a duplicate is an error"},
-    {"dedup-shrink", "dedup.shrink_when_full", "BOOL",
-     "true: forget the oldest IDs instead of answering DEDUP_FULL"},
-    {"dedup-refresh", "dedup.refresh", "BOOL", "true: a duplicate restarts the window of its ID"},
-    {"dedup-forever", "dedup.forever", "BOOL", "true: remember IDs without a time limit"},
-    {"fence", "fence", "TEXT",
-     "refuse publishers that do not send this text; '': no fence (default)"},
-    {"delete-grace", "delete_grace", "TIME",
-     "how long a deleted stream can be undeleted (default 24h)"},
-    {"subjects", "subjects", "MATCHERS",
-     "store what NATS clients publish to these subjects, such as 'orders.# audit.*'"},
-    {"labels", "labels", "TEXT", "lines of the form NAME=VALUE, for programs"},
-};
-
-static const struct configure_field group_fields[] = {
-    {"description", "description", "TEXT", "for people"},
-    {"group-mode", "mode", "MODE", "mode: shared (default), exclusive or keyed"},
-    {"filter", "filter", "MATCHERS",
-     "deliver only records with these keys, such as 'eu.*.paid,us.#'; '': all (default)"},
-    {"order", "order", "ORDER", "order in exclusive groups: strict (default) or relaxed"},
-    {"max-in-flight", "max_in_flight", "N",
-     "maximum number of messages in flight: delivered, not acknowledged (default 10,000)"},
-    {"max-in-flight-member", "max_in_flight_member", "N",
-     "maximum number in flight for one member (default: as for the group)"},
-    {"max-holes", "max_holes", "N",
-     "maximum number of holes between acknowledged messages (default 10,000)"},
-    {"max-delayed", "max_delayed", "N",
-     "maximum number of messages that wait for a delayed redelivery (default 100,000)"},
-    {"max-waiting", "max_waiting", "N",
-     "keyed groups: maximum number of unfinished messages in memory (default 100,000)"},
-    {"ack-wait", "ack_wait_ms", "TIME",
-     "time to acknowledge a message; 0: no limit while the consumer is connected (default)"},
-    {"backoff", "backoff_ms", "TIMES",
-     "delays before the 1st, 2nd, ... redelivery (default 1s,5s,30s,2m,10m)"},
-    {"backoff-jitter", "backoff_jitter_percent", "N",
-     "vary these delays by up to N percent (default 10)"},
-    {"drain-timeout", "drain_timeout_ms", "TIME",
-     "time for a leaving consumer to finish (default 30s)"},
-    {"inactive-ttl", "inactive_ttl", "TIME",
-     "delete the group after this time without members; 0: never (default)"},
-    {"dlq", "dlq.stream", "STREAM", "stream for dead letters; '': no dead letters (default)"},
-    {"dlq-max-failed", "dlq.max_failed", "N",
-     "dead letter after N failures (default 20); 0: no limit"},
-    {"dlq-max-distance", "dlq.max_distance", "N",
-     "dead letter when N records behind the newest acknowledged one; 0: no limit (default)"},
-    {"dlq-max-age", "dlq.max_age", "TIME",
-     "dead letter when older than this; 0: no limit (default)"},
-    {"dlq-on-error", "dlq.on_error", "WHAT",
-     "if the dead-letter stream refuses a message: block the group (default), or park the message"},
-    {"breaker-ratio", "dlq.breaker_ratio_percent", "N",
-     "pause the group when N percent become dead letters; 0: never (default)"},
-    {"breaker-window", "dlq.breaker_window_ms", "TIME",
-     "period in which the percentage is measured (default 60s)"},
-    {"breaker-min", "dlq.breaker_min", "N",
-     "minimum number of messages before the group can be paused (default 100)"},
-    {"labels", "labels", "TEXT", "lines of the form NAME=VALUE, for programs"},
-};
+static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS};
+static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS};
 
 enum { CONFIGURE_OWN_OPTIONS = 6, MODE_NOT_GIVEN = 99 };
-_Static_assert(OPTIONS_COUNT(stream_fields) <= (int) CONFIGURE_FIELDS_MAX &&
-                   OPTIONS_COUNT(group_fields) <= (int) CONFIGURE_FIELDS_MAX,
-               "there is room for every option");
 
 static const struct configure_field *fields_of(bool is_group, size_t *ret_count)
 {

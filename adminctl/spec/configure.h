@@ -6,8 +6,9 @@
 #include "adminctl/base/options.h"
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/settings.h"
 
-enum { CONFIGURE_FIELDS_MAX = 26 };
+enum { CONFIGURE_FIELDS_MAX = SPEC_FIELDS_MAX };
 
 /* Fill `specs` with the options that set one field each, of a stream or of a group. Their values go
  * to `values` (NULL: not given). Both have CONFIGURE_FIELDS_MAX items. Returns the number of

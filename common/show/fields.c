@@ -14,6 +14,7 @@
 #include "common/base/str.h"
 
 #include "common/show/suggest.h"
+#include "common/wire/settings.h"
 
 enum { SETTING_LIST_MAX = 64 };
 
@@ -27,6 +28,15 @@ ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type)
 /* --- finding a field --- */
 
 static const char *const units[] = {"", "_ms", "_us", "_bytes", "_percent"};
+
+/* `names` ends with NULL. */
+static bool field_is_in(const ProtobufCFieldDescriptor *field, const char *const *names)
+{
+    while (*names != NULL && strcmp(*names, field->name) != 0) {
+        names++;
+    }
+    return *names != NULL;
+}
 
 /* Find a field by one word of a path, which may lack the unit ("max_age"). */
 static const ProtobufCFieldDescriptor *field_find(const ProtobufCMessageDescriptor *type,
@@ -177,18 +187,15 @@ static int enum_parse(const ProtobufCEnumDescriptor *type, const char *text, uin
 static bool unit_is_missing(const ProtobufCFieldDescriptor *field, struct span word,
                             const char *value, struct buf *problem)
 {
-    static const char *const times[] = {"max_age_ms", "window_ms", "inactive_ttl_ms",
-                                        "delete_grace_ms"};
+    static const char *const times[] = {SPEC_NAMES_NEEDING_UNIT NULL};
     enum { BYTES_MEANT = 1 << 20 }; /* a smaller limit was probably meant in another unit */
     uint64_t number = 0;
     if (str_to_u64(span_of(value), &number) < 0 || number == 0) {
         return false;
     }
-    for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++) {
-        if (strcmp(field->name, times[i]) == 0 && word.size < strlen(field->name)) {
-            buf_printf(problem, "'%s' has no unit: add ms, s, m, h or d", value);
-            return true;
-        }
+    if (field_is_in(field, times) && word.size < strlen(field->name)) {
+        buf_printf(problem, "'%s' has no unit: add ms, s, m, h or d", value);
+        return true;
     }
     if (strcmp(field->name, "max_bytes") == 0 && number < BYTES_MEANT) {
         buf_printf(problem, "'%s' has no unit: add B, k, M or G", value);
@@ -438,8 +445,7 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         LOCAL_BUF(path);
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
-        /* a restore sets these, not the user */
-        if (strcmp(field->name, "epochs_above") != 0 && strcmp(field->name, "restored_end") != 0) {
+        if (!field_is_in(field, (const char *const[]){SPEC_NAMES_HIDDEN NULL})) {
             field_show(out, buf_text(&path), field, message);
         }
     }

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/show/fields.h"
+#include "common/wire/settings.h"
 
 /* --- specifications --- */
 
@@ -85,8 +86,6 @@ void show_stream_item(struct output *out, const Railgun__ListItem *item)
     put_stream_counts(out, item);
 }
 
-enum { DEDUP_WINDOW_MS = 600000 };
-
 /* A zero stands for "none" or "without a limit", depending on the mode. */
 static void put_dedup(struct output *out, const Railgun__StreamInfo *info)
 {
@@ -97,7 +96,7 @@ static void put_dedup(struct output *out, const Railgun__StreamInfo *info)
     if (spec != NULL && spec->forever) {
         words = "for ever";
     } else if (spec != NULL && spec->mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
-        window_ms = spec->window_ms != 0 ? spec->window_ms : (uint64_t) DEDUP_WINDOW_MS;
+        window_ms = spec->window_ms != 0 ? spec->window_ms : SPEC_STREAM_DEDUP_WINDOW_DEFAULT;
         words = output_duration(window_ms, human);
     }
     output_number_as(out, "dedup_window_ms", window_ms, words);

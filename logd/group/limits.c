@@ -6,8 +6,9 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/settings.h"
 
-static const uint64_t backoff_default_ms[] = {1000, 5000, 30000, 120000, 600000};
+static const uint64_t backoff_default_ms[] = SPEC_GROUP_BACKOFF_DEFAULT;
 
 static uint64_t or_default(uint64_t value, uint64_t standard)
 {
@@ -16,12 +17,12 @@ static uint64_t or_default(uint64_t value, uint64_t standard)
 
 static void limits_complete(struct group_limits *self)
 {
-    self->in_flight_max = or_default(self->in_flight_max, GROUP_IN_FLIGHT_DEFAULT);
+    self->in_flight_max = or_default(self->in_flight_max, SPEC_GROUP_MAX_IN_FLIGHT_DEFAULT);
     self->member_in_flight_max = or_default(self->member_in_flight_max, self->in_flight_max);
-    self->holes_max = or_default(self->holes_max, GROUP_HOLES_DEFAULT);
-    self->delayed_max = or_default(self->delayed_max, GROUP_DELAYED_DEFAULT);
-    self->waiting_max = or_default(self->waiting_max, GROUP_WAITING_DEFAULT);
-    self->drain_timeout_ms = or_default(self->drain_timeout_ms, GROUP_DRAIN_MS_DEFAULT);
+    self->holes_max = or_default(self->holes_max, SPEC_GROUP_MAX_HOLES_DEFAULT);
+    self->delayed_max = or_default(self->delayed_max, SPEC_GROUP_MAX_DELAYED_DEFAULT);
+    self->waiting_max = or_default(self->waiting_max, SPEC_GROUP_MAX_WAITING_DEFAULT);
+    self->drain_timeout_ms = or_default(self->drain_timeout_ms, SPEC_GROUP_DRAIN_TIMEOUT_DEFAULT);
     if (self->backoff_count == 0) {
         self->backoff_count = sizeof backoff_default_ms / sizeof backoff_default_ms[0];
         for (uint32_t i = 0; i < self->backoff_count; i++) {
@@ -29,14 +30,15 @@ static void limits_complete(struct group_limits *self)
         }
     }
     struct group_dlq_limits *dlq = &self->dlq;
-    dlq->breaker_window_ms = or_default(dlq->breaker_window_ms, GROUP_BREAKER_WINDOW_MS_DEFAULT);
-    dlq->breaker_min = (uint32_t) or_default(dlq->breaker_min, GROUP_BREAKER_MIN_DEFAULT);
+    dlq->breaker_window_ms =
+        or_default(dlq->breaker_window_ms, SPEC_GROUP_DLQ_BREAKER_WINDOW_DEFAULT);
+    dlq->breaker_min = (uint32_t) or_default(dlq->breaker_min, SPEC_GROUP_DLQ_BREAKER_MIN_DEFAULT);
 }
 
 void group_limits_default(struct group_limits *self)
 {
-    *self = (struct group_limits){.jitter_percent = GROUP_JITTER_DEFAULT,
-                                  .dlq.max_failed = GROUP_DLQ_FAILED_DEFAULT};
+    *self = (struct group_limits){.jitter_percent = SPEC_GROUP_BACKOFF_JITTER_DEFAULT,
+                                  .dlq.max_failed = SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT};
     limits_complete(self);
 }
 
@@ -54,8 +56,8 @@ static void limits_read_backoff(struct group_limits *limits, struct span spec)
 
 int group_limits_read(struct span spec, struct group_limits *ret_limits)
 {
-    struct group_limits limits = {.jitter_percent = GROUP_JITTER_DEFAULT,
-                                  .dlq.max_failed = GROUP_DLQ_FAILED_DEFAULT};
+    struct group_limits limits = {.jitter_percent = SPEC_GROUP_BACKOFF_JITTER_DEFAULT,
+                                  .dlq.max_failed = SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT};
     struct group_dlq_limits *dlq = &limits.dlq;
     struct span dlq_spec = {0};
     struct span dlq_stream = {0};

@@ -8,18 +8,7 @@
 
 #include "common/base/span.h"
 
-enum {
-    GROUP_IN_FLIGHT_DEFAULT = 10000,
-    GROUP_HOLES_DEFAULT = 10000,
-    GROUP_DELAYED_DEFAULT = 100000,
-    GROUP_WAITING_DEFAULT = 100000,
-    GROUP_BACKOFF_MAX = 16, /* number of steps; more are ignored */
-    GROUP_JITTER_DEFAULT = 10,
-    GROUP_DRAIN_MS_DEFAULT = 30000,
-    GROUP_DLQ_FAILED_DEFAULT = 20,
-    GROUP_BREAKER_WINDOW_MS_DEFAULT = 60000,
-    GROUP_BREAKER_MIN_DEFAULT = 100,
-};
+enum { GROUP_BACKOFF_MAX = 16 }; /* number of steps; more are ignored */
 /* The longest delay: 7 days. */
 #define GROUP_DELAY_MS_MAX (UINT64_C(7) * 24 * 3600 * 1000)
 

@@ -9,17 +9,14 @@
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/settings.h"
 #include "logd/base/core.h"
 #include "logd/base/events.h"
 #include "logd/ids/private.h"
 #include "logd/ids/cold.h"
 #include "logd/ids/run.h"
 
-enum {
-    SPEC_WINDOW_MS = 600000,
-    SPEC_MAX_IDS = 4000000,
-    TELL_EVERY_MS = 1000,
-};
+enum { TELL_EVERY_MS = 1000 };
 
 /* --- of the daemon --- */
 
@@ -94,9 +91,9 @@ uint64_t ids_pool_count(struct ids_pool *self)
 
 int ids_spec_read(struct span packed, struct ids_spec *ret_spec)
 {
-    struct ids_spec spec = {.max_ids = SPEC_MAX_IDS};
+    struct ids_spec spec = {.max_ids = SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT};
     uint64_t mode = 0;
-    uint64_t window_ms = SPEC_WINDOW_MS;
+    uint64_t window_ms = SPEC_STREAM_DEDUP_WINDOW_DEFAULT;
     bool for_ever = false;
     int error =
         PB_READ(packed, PB_TO(DEDUP_SPEC__MODE, &mode), PB_TO(DEDUP_SPEC__WINDOW_MS, &window_ms),
@@ -110,7 +107,7 @@ int ids_spec_read(struct span packed, struct ids_spec *ret_spec)
     spec.mode = mode > IDS_REQUIRED ? IDS_OPTIONAL : (enum ids_mode) mode;
     spec.window_us =
         for_ever || window_ms == 0 || window_ms > UINT64_MAX / 1000 ? UINT64_MAX : window_ms * 1000;
-    spec.max_ids = spec.max_ids != 0 ? spec.max_ids : (uint64_t) SPEC_MAX_IDS;
+    spec.max_ids = spec.max_ids != 0 ? spec.max_ids : (uint64_t) SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT;
     *ret_spec = spec;
     return 0;
 }

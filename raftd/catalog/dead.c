@@ -114,7 +114,7 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     spec_init(&stream->spec, SPEC_STREAM);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
-    spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK, 1);
+    spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, 1);
     spec_fill(&stream->spec);
     catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);

@@ -1,5 +1,5 @@
-/* spec: see the header. Fills in defaults, compares, checks limits, and formats values. The tables
- * are in fields.c, the conversion to messages in wire.c. */
+/* spec: see the header. Fills in defaults, compares, checks limits, and formats values. The
+ * conversion to messages is in wire.c. */
 #include "raftd/spec/spec.h"
 
 #include <inttypes.h>
@@ -10,15 +10,33 @@
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/push_secret.h"
 #include "raftd/spec/push.h"
 #include "raftd/spec/subjects.h"
 
+_Static_assert(SPEC_FIELDS_MAX < 64, "each field has a bit in a uint64_t");
+_Static_assert(SPEC_GROUP_FILTER_LIMIT == KEY_FILTER_SIZE_MAX, "logd takes every filter");
+_Static_assert(SPEC_GROUP_PUSH_HEADERS_LIMIT == PUSH_HEADERS_TEXT_MAX, "pushd takes all headers");
+
+static const struct {
+    unsigned count;
+    struct spec_field rows[SPEC_FIELDS_MAX];
+} tables[] = {
+    [SPEC_STREAM] = {SPEC_STREAM_FIELD_COUNT, {SPEC_STREAM_ROWS}},
+    [SPEC_GROUP] = {SPEC_GROUP_FIELD_COUNT, {SPEC_GROUP_ROWS}},
+    [SPEC_EXCHANGE] = {SPEC_EXCHANGE_FIELD_COUNT, {SPEC_EXCHANGE_ROWS}},
+};
+
+const struct spec_field *spec_fields(enum spec_kind kind, unsigned *ret_count)
+{
+    *ret_count = tables[kind].count;
+    return tables[kind].rows;
+}
+
 static const struct spec_field *spec_row(const struct spec *self, unsigned field)
 {
-    unsigned count;
-    const struct spec_field *fields = spec_fields(self->kind, &count);
-    INVARIANT(field < count);
-    return &fields[field];
+    INVARIANT(field < tables[self->kind].count);
+    return &tables[self->kind].rows[field];
 }
 
 static bool spec_type_is_text(enum spec_type type)
@@ -235,7 +253,7 @@ bool spec_uses_keys(const struct spec *self)
     uint64_t waiting = self->numbers[SPEC_GROUP_MAX_WAITING];
     return self->kind == SPEC_GROUP &&
            (spec_is_keyed(self) || self->numbers[SPEC_GROUP_FILTER] != 0 ||
-            (waiting != 0 && waiting != SPEC_WAITING_DEFAULT));
+            (waiting != 0 && waiting != SPEC_GROUP_MAX_WAITING_DEFAULT));
 }
 
 bool spec_uses_labels(const struct spec *self)
@@ -247,32 +265,15 @@ bool spec_uses_labels(const struct spec *self)
 
 /* --- limits --- */
 
-static int spec_refuse_unbuilt(const struct spec *self, unsigned field, struct buf *problem)
-{
-    struct spec normal;
-    spec_init(&normal, self->kind);
-    spec_fill(&normal);
-    buf_printf(problem, "%s: only ", spec_row(self, field)->path);
-    spec_format(&normal, field, problem);
-    buf_append_text(problem, " is supported so far");
-    spec_release(&normal);
-    return ERR_UNSUPPORTED;
-}
-
 static int spec_check_number(const struct spec *self, unsigned field, uint64_t value,
                              struct buf *problem)
 {
     const struct spec_field *row = spec_row(self, field);
     if (value >= row->min && value <= row->max) {
-        return row->built || value == row->normal ? 0 : spec_refuse_unbuilt(self, field, problem);
+        return 0;
     }
-    if (row->min == row->max) {
-        buf_printf(problem, "%s: %" PRIu64 " given; only %" PRIu64 " is possible", row->path, value,
-                   row->min);
-    } else {
-        buf_printf(problem, "%s: %" PRIu64 " given; must be %" PRIu64 " to %" PRIu64, row->path,
-                   value, row->min, row->max);
-    }
+    buf_printf(problem, "%s: %" PRIu64 " given; must be %" PRIu64 " to %" PRIu64, row->path, value,
+               row->min, row->max);
     return ERR_BAD_CONFIG;
 }
 
@@ -296,7 +297,7 @@ static int spec_check_text(const struct spec *self, unsigned field, struct buf *
         buf_printf(problem, "%s: %s", row->path, reason);
         return ERR_BAD_CONFIG;
     }
-    return row->built || text[0] == '\0' ? 0 : spec_refuse_unbuilt(self, field, problem);
+    return 0;
 }
 
 static int spec_check_list(const struct spec *self, unsigned field, struct buf *problem)
@@ -332,9 +333,7 @@ static int spec_check_field(const struct spec *self, unsigned field, struct buf 
 
 int spec_check(const struct spec *self, struct buf *problem)
 {
-    unsigned count;
-    (void) spec_fields(self->kind, &count); /* only the count is needed */
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < tables[self->kind].count; i++) {
         int error = spec_is_given(self, i) ? spec_check_field(self, i, problem) : 0;
         if (error != 0) {
             return error;

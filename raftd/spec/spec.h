@@ -1,10 +1,6 @@
 /* spec: the configuration of a stream, a consumer group or an exchange, as values described by one
- * table: fields, limits, defaults and classes. The functions here all use that table. But a new
- * field is more than a row: it also belongs in an enum below, in client.proto, in the libraries,
- * in common/show/fields.c and in the options of adminctl.
- *
- * A replay of the log uses defaults and classes. So rows may be added, and `built` may become true,
- * but a default or class never changes after a release. */
+ * table: fields, limits, defaults and classes. The functions here all use that table. Its rows,
+ * and the numbers of fields such as SPEC_STREAM_MAX_AGE, come from common/wire/settings.txt. */
 #ifndef RAFTD_SPEC_SPEC_H
 #define RAFTD_SPEC_SPEC_H
 
@@ -14,91 +10,11 @@
 
 #include "common/base/buf.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/settings.h"
 
 enum spec_kind { SPEC_STREAM, SPEC_GROUP, SPEC_EXCHANGE };
 
-enum spec_stream_field {
-    SPEC_STREAM_REPLICAS,
-    SPEC_STREAM_MAX_AGE,
-    SPEC_STREAM_MAX_BYTES,
-    SPEC_STREAM_MAX_RECORDS,
-    SPEC_STREAM_RECORD_MAX,
-    SPEC_STREAM_DESCRIPTION,
-    SPEC_STREAM_DEDUP_MODE,
-    SPEC_STREAM_DEDUP_WINDOW,
-    SPEC_STREAM_DEDUP_MAX_IDS,
-    SPEC_STREAM_DEDUP_REJECT,
-    SPEC_STREAM_DEDUP_SHRINK,
-    SPEC_STREAM_DEDUP_REFRESH,
-    SPEC_STREAM_DEDUP_FOREVER,
-    SPEC_STREAM_RETENTION,
-    SPEC_STREAM_RETENTION_FORCE,
-    SPEC_STREAM_FENCE,
-    SPEC_STREAM_DELETE_GRACE,
-    SPEC_STREAM_RESTORING,
-    SPEC_STREAM_EPOCHS_ABOVE,
-    SPEC_STREAM_LABELS,
-    SPEC_STREAM_SUBJECTS,
-    SPEC_STREAM_RESTORED_END,
-    SPEC_STREAM_FIELD_COUNT
-};
-
-enum spec_group_field {
-    SPEC_GROUP_MODE,
-    SPEC_GROUP_MAX_IN_FLIGHT,
-    SPEC_GROUP_MAX_IN_FLIGHT_MEMBER,
-    SPEC_GROUP_MAX_HOLES,
-    SPEC_GROUP_ACK_WAIT,
-    SPEC_GROUP_START_AT,
-    SPEC_GROUP_START_OFFSET,
-    SPEC_GROUP_START_TS,
-    SPEC_GROUP_START_ALLOW_FUTURE,
-    SPEC_GROUP_DESCRIPTION,
-    SPEC_GROUP_ORDER,
-    SPEC_GROUP_MAX_DELAYED,
-    SPEC_GROUP_BACKOFF,
-    SPEC_GROUP_BACKOFF_JITTER,
-    SPEC_GROUP_DRAIN_TIMEOUT,
-    SPEC_GROUP_INACTIVE_TTL,
-    SPEC_GROUP_DLQ_STREAM,
-    SPEC_GROUP_DLQ_MAX_FAILED,
-    SPEC_GROUP_DLQ_MAX_DISTANCE,
-    SPEC_GROUP_DLQ_MAX_AGE,
-    SPEC_GROUP_DLQ_ON_ERROR,
-    SPEC_GROUP_DLQ_BREAKER_RATIO,
-    SPEC_GROUP_DLQ_BREAKER_WINDOW,
-    SPEC_GROUP_DLQ_BREAKER_MIN,
-    SPEC_GROUP_PUSH_URL,
-    SPEC_GROUP_PUSH_FORMAT,
-    SPEC_GROUP_PUSH_MAKER,
-    SPEC_GROUP_PUSH_MAKER_CREATED,
-    SPEC_GROUP_PUSH_SECRET,
-    SPEC_GROUP_PUSH_OLD_SECRET,
-    SPEC_GROUP_MAX_WAITING,
-    SPEC_GROUP_FILTER,
-    SPEC_GROUP_LABELS,
-    SPEC_GROUP_PUSH_HEADERS,
-    SPEC_GROUP_FIELD_COUNT
-};
-
-enum spec_exchange_field {
-    SPEC_EXCHANGE_MAX_SUBSCRIPTIONS,
-    SPEC_EXCHANGE_MAX_TOPICS,
-    SPEC_EXCHANGE_MAX_FANOUT,
-    SPEC_EXCHANGE_DESCRIPTION,
-    SPEC_EXCHANGE_FIELD_COUNT
-};
-
-enum {
-    SPEC_FIELDS_MAX = 36, /* each has a bit in a uint64_t */
-    SPEC_TEXTS_MAX = 9,
-    SPEC_LIST_MAX = 16, /* values in a list */
-    SPEC_DESCRIPTION_MAX = 1024,
-    SPEC_FENCE_MAX = 128,
-    SPEC_URL_MAX = 2048,
-    SPEC_LABELS_MAX = 8192,
-    SPEC_WAITING_DEFAULT = 100000,
-};
+enum { SPEC_LIST_MAX = 16 }; /* values in a list */
 
 enum spec_class {
     SPEC_DYNAMIC,   /* the field may change at any time */
@@ -143,7 +59,7 @@ struct spec_field {
     uint64_t normal; /* the default; for texts always "" */
     uint64_t min;    /* limits of a number, or of each in a list; for texts in bytes */
     uint64_t max;
-    bool built; /* false: values other than the default are refused as UNSUPPORTED for now */
+    bool is_sparse;              /* left out of messages if it is 0 or empty */
     const char *const *names;    /* SPEC_NAMED: names of the values up to max */
     unsigned slot;               /* texts: index in spec.texts */
     const uint64_t *normal_list; /* lists: the default values */
@@ -178,8 +94,7 @@ const char *spec_class_of(const struct spec *from, const struct spec *to, unsign
 /* Append the value as text for people. */
 void spec_format(const struct spec *self, unsigned field, struct buf *out);
 
-/* Check limits, and that all values are supported. Returns 0, or ERR_BAD_CONFIG or ERR_UNSUPPORTED
- * with path and reason in `problem`. */
+/* Check limits. Returns 0, or ERR_BAD_CONFIG with path and reason in `problem`. */
 int spec_check(const struct spec *self, struct buf *problem);
 
 bool spec_is_keyed(const struct spec *self);

@@ -6,7 +6,7 @@
 
 #include "common/base/span.h"
 
-enum { SUBJECTS_SIZE_MAX = 48 << 10, SUBJECTS_MAX = 1000 };
+enum { SUBJECTS_MAX = 1000 };
 
 /* Returns NULL if the text is valid or empty, otherwise a short reason for people. */
 const char *subjects_check(struct span text);

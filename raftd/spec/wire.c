@@ -126,6 +126,9 @@ static void spec_wire_put(const struct spec *self, unsigned field, const struct 
     const void *pointer = NULL;
     uint64_t value = self->numbers[field];
     size_t count = (size_t) value;
+    if (value == 0 && row->is_sparse) {
+        return;
+    }
     switch (row->type) {
     case SPEC_TEXT:
     case SPEC_NAME:
@@ -142,9 +145,7 @@ static void spec_wire_put(const struct spec *self, unsigned field, const struct 
     case SPEC_NAMED:
         break;
     }
-    /* `restoring` is left out if it is false, as earlier releases do. Otherwise an upgrade would
-     * write a new configuration to the log of every stream. */
-    protobuf_c_boolean has = value != 0 || (!spec_wire_is_start(row) && row->class_ != SPEC_ENDING);
+    protobuf_c_boolean has = true;
     memcpy(message + row->place.has, &has, sizeof(has));
     spec_wire_write(message, &row->place, value);
 }
@@ -171,9 +172,6 @@ static void spec_to_stream(const struct spec *self, struct spec_message *to)
     railgun__dedup_spec__init(&to->dedup);
     unsigned used = spec_to_parts(self, parts);
     to->stream.dedup = (used >> SPEC_PART_DEDUP & 1) != 0 ? &to->dedup : NULL;
-    /* Without these, a stream is written as by earlier releases. */
-    to->stream.labels = self->numbers[SPEC_STREAM_LABELS] != 0 ? to->stream.labels : NULL;
-    to->stream.subjects = self->numbers[SPEC_STREAM_SUBJECTS] != 0 ? to->stream.subjects : NULL;
 }
 
 static void spec_to_group(const struct spec *self, struct spec_message *to)
@@ -192,9 +190,7 @@ static void spec_to_group(const struct spec *self, struct spec_message *to)
     /* Other groups are written as by earlier releases. */
     bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
     to->group.push = (used >> SPEC_PART_PUSH & 1) != 0 && !is_plain ? &to->push : NULL;
-    to->group.filter = self->numbers[SPEC_GROUP_FILTER] != 0 ? to->group.filter : NULL;
-    to->group.labels = self->numbers[SPEC_GROUP_LABELS] != 0 ? to->group.labels : NULL;
-    if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_WAITING_DEFAULT) {
+    if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_GROUP_MAX_WAITING_DEFAULT) {
         to->group.has_max_waiting = false;
     }
 }

@@ -50,6 +50,11 @@ named_tests() {
     done
     return $missing
 }
+fields_are_current() { # the page comes from standard input
+    awk -f common/wire/settings.awk common/wire/settings.txt docs/reference/fields.md |
+        diff /dev/fd/3 - || { echo "the tables of fields are stale: run make fields"; false; }
+} 3<&0
+stale_fields() { grep -v max_holes docs/reference/fields.md | fields_are_current; }
 bad_calls() {
     for file in logd/base/low logd/stream/high; do
         mkdir -p "build/bad/${file%/*}" && gcc -c $here/bad/calls/$file.c -o build/bad/$file.o
@@ -60,6 +65,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     changed=$({ git diff --name-only --diff-filter=d HEAD; git ls-files -o --exclude-standard; } | grep -Ev "^($here/bad|tests/compat)/")
     only() { echo "$changed" | grep -E "$1"; }
     run floors python3 $here/floors.py
+    run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
     run planted python3 tests/planted/planted.py
     run tidy sh $here/tidy.sh
@@ -77,6 +83,7 @@ case ${LINT_ONLY:-all} in all | fast)
     run floors python3 $here/floors.py . "$build"
     refuses floors "may not use" python3 $here/floors.py $here/bad
     refuses floors "low.c: calls high" bad_calls
+    run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
     refuses links "the link missing" python3 $here/links.py $here/bad
     refuses links "has no such heading" python3 $here/links.py $here/bad
@@ -86,6 +93,7 @@ case ${LINT_ONLY:-all} in all | fast)
     run headers sh $here/headers.sh "$gen"
     refuses headers "the guard should be" sh $here/headers.sh "$PWD/$gen" $here/bad
     run symbols sh $here/symbols.sh "$build"
+    refuses fields "are stale" stale_fields
     run named_tests named_tests
     run protocol python3 $here/protocol.py
     refuses protocol "lacks the frame ..Access" sh -c "grep -v Access docs/reference/protocol.md | python3 $here/protocol.py /dev/stdin"

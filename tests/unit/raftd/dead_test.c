@@ -83,7 +83,7 @@ TEST(the_dead_letter_stream_is_created_together_with_the_group)
     ck_assert_uint_eq(dead->spec.numbers[SPEC_STREAM_DEDUP_MODE],
                       RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     ck_assert_uint_eq(dead->spec.numbers[SPEC_STREAM_DEDUP_WINDOW], UINT64_C(2592000000));
-    ck_assert_uint_eq(dead->spec.numbers[SPEC_STREAM_DEDUP_SHRINK], 1);
+    ck_assert_uint_eq(dead->spec.numbers[SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL], 1);
     ck_assert_ptr_nonnull(find_group(catalog, "orders", "g"));
     size_t streams = catalog_stream_count(catalog);
     ck_assert_int_eq(do_dead(catalog, "plain", "dead", 1, true), 0); /* the stream exists */

@@ -464,13 +464,13 @@ TEST(invalid_and_unsupported_values_are_refused_with_their_path)
     ck_assert_int_eq(check_stream(&stream, problem, sizeof(problem)), ERR_BAD_CONFIG);
     dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
 
-    char text[SPEC_DESCRIPTION_MAX + 2];
+    char text[SPEC_STREAM_DESCRIPTION_LIMIT + 2];
     memset(text, 'x', sizeof(text));
-    text[SPEC_DESCRIPTION_MAX + 1] = '\0';
+    text[SPEC_STREAM_DESCRIPTION_LIMIT + 1] = '\0';
     stream.description = text;
     ck_assert_int_eq(check_stream(&stream, problem, sizeof(problem)), ERR_BAD_CONFIG);
     ck_assert_str_eq(problem, "description: has 1025 bytes; the maximum is 1024");
-    text[SPEC_DESCRIPTION_MAX] = '\0';
+    text[SPEC_STREAM_DESCRIPTION_LIMIT] = '\0';
     ck_assert_int_eq(check_stream(&stream, problem, sizeof(problem)), 0);
 
     Railgun__GroupSpec group = RAILGUN__GROUP_SPEC__INIT;

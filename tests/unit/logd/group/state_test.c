@@ -5,6 +5,7 @@
 #include "common/base/rand.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
+#include "common/wire/settings.h"
 #include "tests/lib/test.h"
 
 /* Returns an EntryAcks.OfGroup encoded by protobuf-c. */
@@ -188,7 +189,7 @@ TEST(a_bad_configuration_changes_nothing)
     ck_assert_int_eq(group_state_configure(&state, span_make("\xff", 1), span_make(NULL, 0)),
                      ERR_BAD_FORMAT);
     ck_assert_str_eq(state.name, "");
-    ck_assert_uint_eq(state.limits.in_flight_max, GROUP_IN_FLIGHT_DEFAULT);
+    ck_assert_uint_eq(state.limits.in_flight_max, SPEC_GROUP_MAX_IN_FLIGHT_DEFAULT);
 }
 
 /* Apply the same entries, with saving and loading at a random place. The encoded state must be
