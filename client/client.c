@@ -13,16 +13,16 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/pb.h"
 
+#include "client/base/client.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
+#include "client/conn/outbox.h"
+#include "client/consume/consume.h"
 #include "client/io/io.h"
+#include "client/publish/publish.h"
 #include "client/topics/arrival.h"
 #include "client/topics/replies.h"
-#include "client/base/client.h"
-#include "client/consume/consume.h"
-#include "client/conn/outbox.h"
-#include "client/publish/publish.h"
 #include "client/topics/subscription.h"
 
 enum { US_OF_MS = 1000, NAME_BYTES_MAX = 255 };
@@ -31,6 +31,7 @@ static void client_free(struct rg_client *self)
 {
     fork_unwatch(self);
     publish_release(self);
+    publish_pins_release(self);
     buf_release(&self->committing.scratch);
     outbox_release(self);
     INVARIANT(list_is_empty(&self->asks.open));
@@ -43,8 +44,8 @@ static void client_free(struct rg_client *self)
     names_release(&self->scout.missed);
     names_release(&self->scout.asked);
     login_release(self);
-    (void) pthread_cond_destroy(&self->first_over);     /* no thread waits for it any more */
-    (void) pthread_cond_destroy(&self->keeper.changed); /* no thread waits for it any more */
+    (void) pthread_cond_destroy(&self->first_over);            /* no thread waits for it any more */
+    (void) pthread_cond_destroy(&self->second_sender.changed); /* no thread waits for it any more */
     (void) pthread_mutex_destroy(&self->lock);
     client_close_descriptors(self);
     mem_free(self->name);
@@ -52,17 +53,10 @@ static void client_free(struct rg_client *self)
     mem_free(self);
 }
 
-void client_unref(struct rg_client *self)
-{
-    int state = cancel_disable();
-    client_lock(self);
-    bool is_last = --self->references == 0;
-    client_unlock(self);
-    if (is_last) {
-        client_free(self);
-    }
-    cancel_restore(state);
-}
+static struct reach client_ask_reach(const struct login *login, const struct address *address,
+                                     const struct names *streams, uint32_t timeout_ms);
+
+static const struct client_whole whole = {client_free, session_take_frame, client_ask_reach};
 
 /* --- creating and closing --- */
 
@@ -109,8 +103,9 @@ static struct rg_client *client_new(const struct rg_options *options)
     (void) pthread_mutex_init(&self->lock, &attributes);
     (void) pthread_mutexattr_destroy(&attributes);
     cond_init(&self->first_over);
-    cond_init(&self->keeper.changed);
+    cond_init(&self->second_sender.changed);
     self->references = 1;
+    self->whole = &whole;
     self->options = options_complete(options);
     const char *name = self->options.name != NULL ? self->options.name : "librailgun/" RG_VERSION;
     self->name = mem_strdup(name);
@@ -245,8 +240,8 @@ static int client_connect(const char *addresses, const struct rg_options *option
     return 0;
 }
 
-struct reach client_ask_reach(const struct login *login, const struct address *address,
-                              const struct names *streams, uint32_t timeout_ms)
+static struct reach client_ask_reach(const struct login *login, const struct address *address,
+                                     const struct names *streams, uint32_t timeout_ms)
 {
     struct rg_client *self = client_new(
         &(struct rg_options){.namespace_ = login->namespace_, .connect_timeout_ms = timeout_ms});

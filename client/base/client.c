@@ -168,9 +168,9 @@ int client_check_blocking(struct rg_client *self, const char *function)
     return 0;
 }
 
-void keeper_hurry(struct rg_client *client)
+void second_sender_hurry(struct rg_client *client)
 {
-    struct keeper *self = &client->keeper;
+    struct second_sender *self = &client->second_sender;
     if (!self->is_calling || self->is_hurried) {
         return;
     }
@@ -187,7 +187,7 @@ void client_wake(struct rg_client *self)
     uint64_t one = 1;
     self->is_woken = true;
     if (!self->is_sleeping) {
-        keeper_hurry(self);
+        second_sender_hurry(self);
         return; /* the I/O thread checks is_woken before it sleeps */
     }
     self->is_sleeping = false; /* wake the I/O thread only once */
@@ -211,6 +211,18 @@ uint64_t client_request_deadline(const struct rg_client *self, uint64_t now_us)
 void client_ref(struct rg_client *self)
 {
     self->references++;
+}
+
+void client_unref(struct rg_client *self)
+{
+    int state = cancel_disable();
+    client_lock(self);
+    bool is_last = --self->references == 0;
+    client_unlock(self);
+    if (is_last) {
+        self->whole->destroy(self);
+    }
+    cancel_restore(state);
 }
 
 bool subscriptions_are_full(const struct rg_client *client)

@@ -61,9 +61,10 @@ struct waiter {
 };
 
 /* The thread that sends while the I/O thread is in a callback: io/second_sender.c. */
-struct keeper {
+struct second_sender {
     pthread_t thread;
     pthread_cond_t changed;
+    bool is_wanted; /* a consumer needs the thread: the I/O thread must start it */
     bool is_running;
     bool is_stopping;
     bool is_calling;     /* the I/O thread is in callbacks */
@@ -180,7 +181,7 @@ struct publishing {
     uint64_t next_serial;
     uint64_t producer; /* random; together with a pack's serial, it identifies a publish */
 
-    struct list limited;       /* lanes with packs that wait for their share (publish/share.c) */
+    struct list limited;       /* lanes with packs that wait for their share (queue/share.c) */
     uint64_t unanswered_bytes; /* bytes of unanswered Publish frames on this connection */
     uint64_t unanswered_count;
     uint64_t window_bytes; /* how much of options.window_bytes is used */
@@ -310,11 +311,23 @@ struct state_report {
     int reason;
 };
 
+/* The three things for which a part needs the whole library. client/client.c provides them. */
+struct client_whole {
+    /* The last reference is gone. */
+    void (*destroy)(struct rg_client *client);
+    /* A caller has read this frame instead of the I/O thread (conn/direct_read.c). */
+    int (*take_frame)(struct rg_client *client, const struct frame_view *frame);
+    /* Make a client for this address, only to ask how many of these streams its node reaches. */
+    struct reach (*ask_reach)(const struct login *login, const struct address *address,
+                              const struct names *streams, uint32_t timeout_ms);
+};
+
 struct rg_client {
     pthread_mutex_t lock;
     bool is_forked;         /* the client belongs to the parent of this process: fork.c */
     struct list of_process; /* list of all clients */
     unsigned references;    /* the caller's, and one for each consumer and reader */
+    const struct client_whole *whole;
     struct rg_options options;
     char *name;
     char *namespace_;
@@ -324,7 +337,7 @@ struct rg_client {
     struct names hosts; /* those that the program gave */
 
     pthread_t thread;
-    struct keeper keeper;
+    struct second_sender second_sender;
     int epoll_fd;
     int wake_fd;
     bool is_sleeping; /* the I/O thread is in epoll_wait, or about to be */
@@ -410,12 +423,13 @@ void count_down(void *count);
 /* Between calls of these two functions, the thread cannot be cancelled. */
 int cancel_disable(void);
 void cancel_restore(int state);
-void client_ref(struct rg_client *self); /* lock held */
+void client_ref(struct rg_client *self);   /* lock held */
+void client_unref(struct rg_client *self); /* lock not held; may free the client */
 bool client_is_io_thread(const struct rg_client *self);
 /* Make the I/O thread run another turn. Lock held. */
 void client_wake(struct rg_client *self);
-/* Something must be sent: if the I/O thread stays in a callback, the keeper sends it. */
-void keeper_hurry(struct rg_client *client);
+/* Something must be sent: if the I/O thread stays in a callback, the second sender sends it. */
+void second_sender_hurry(struct rg_client *client);
 /* Like client_wake, but only if the thread would sleep beyond this time. */
 void client_wake_by(struct rg_client *self, uint64_t at_us);
 uint64_t client_request_deadline(const struct rg_client *self, uint64_t now_us);
@@ -497,12 +511,5 @@ int error_note_body(int code, struct span body);
 int error_check_names(const char *stream, const char *group);
 /* Copy a text. The copy is valid until the same thread calls this function again. */
 const char *error_keep_text(const char *text);
-
-/* --- implemented in client/client.c and client/io, but needed below them --- */
-
-void client_unref(struct rg_client *self);
-/* Called on the I/O thread. */
-void keeper_start(struct rg_client *client);
-int session_take_frame(struct rg_client *client, struct span frame);
 
 #endif

@@ -18,8 +18,8 @@
 
 #include "client/base/client.h"
 #include "client/conn/conn.h"
-#include "client/conn/outbox.h"
-#include "client/publish/publish.h"
+#include "client/queue/pack.h"
+#include "client/queue/parcel.h"
 
 enum {
     INBOX_CHUNK_BYTES_MIN = 256 << 10,
@@ -444,10 +444,10 @@ void conn_write_soon(struct rg_client *client)
     if (!conn_has_output(client)) {
         return;
     }
-    if (!client->keeper.is_calling || client->conn.is_writing) {
+    if (!client->second_sender.is_calling || client->conn.is_writing) {
         client_push_out(client);
     } else if (conn_write(client, false) == 0 && client->conn.is_blocked) {
-        keeper_hurry(client); /* try again soon; the I/O thread handles the error */
+        second_sender_hurry(client); /* try again soon; the I/O thread handles the error */
     }
 }
 

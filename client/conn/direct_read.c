@@ -8,13 +8,13 @@
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 
+#include "client/base/client.h"
 #include "client/conn/call.h"
+#include "client/conn/channel.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
-#include "client/topics/replies.h"
-#include "client/base/client.h"
-#include "client/conn/channel.h"
-#include "client/publish/publish.h"
+#include "client/queue/pack.h"
+#include "client/queue/parcel.h"
 
 enum {
     /* A thread that reads cannot be cancelled or signalled, so it reads for at most this long. */
@@ -70,7 +70,7 @@ static bool lead_take(struct rg_client *client, uint64_t corr)
             return true;
         }
         if (result < 0 || frame_parse(frame, &view) < 0 || !lead_may_take(client, &view, corr) ||
-            session_take_frame(client, frame) < 0) {
+            client->whole->take_frame(client, &view) < 0) {
             inbox->start = start; /* the I/O thread parses it again and reports the error */
             return false;
         }
@@ -133,7 +133,7 @@ void lead_wait_for_delivery(struct rg_client *client, uint64_t until_us)
 static void lead_expire(struct rg_client *client, uint64_t corr, uint64_t now_us)
 {
     struct pending *pending = hash64_get(client->pending, corr);
-    if (!client->keeper.is_calling || pending == NULL) {
+    if (!client->second_sender.is_calling || pending == NULL) {
         return;
     }
     if (pending->kind == PENDING_CALL) {

@@ -112,31 +112,6 @@ void acks_reset(struct ack_book *self)
 
 /* --- encoding --- */
 
-void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last)
-{
-    uint8_t bytes[2 * (PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX)];
-    uint8_t *at = pb_put_varint(pb_put_tag(bytes, OFFSET_RANGE__FIRST, PB_VARINT), first);
-    at = pb_put_varint(pb_put_tag(at, OFFSET_RANGE__LAST, PB_VARINT), last);
-    pb_append_bytes(out, number, span_make(bytes, (size_t) (at - bytes)));
-}
-
-void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last)
-{
-    LOCAL_BUF(body);
-    acks_append_range(&body, NACK__RANGE, first, last);
-    if (nack->has_delay) {
-        pb_append_varint(&body, NACK__DELAY_MS, nack->delay_ms);
-    }
-    VIEW_WRITE(&body, nack, .no_count = !nack->count, .unseen = nack->is_unseen);
-    if (nack->reject) {
-        pb_append_varint(&body, NACK__REJECT, 1);
-    }
-    if (nack->reason != NULL) {
-        pb_append_bytes(&body, NACK__REASON, span_of(nack->reason));
-    }
-    pb_append_bytes(out, ACK__NACKS, buf_span(&body));
-}
-
 static void frame_flush(struct rg_consumer *consumer, struct buf *body)
 {
     if (body->size != 0) {
@@ -637,7 +612,8 @@ static void sync_answered(struct call *call)
 {
     const struct sync *sync = call->ud;
     if (call->ret_field == RAILGUN__FRAME__BODY_ACK_OK && sync->seeks == sync->consumer->seeks) {
-        consumer_skip_settled(sync->consumer, buf_span(&call->body), call->ret_body.bytes);
+        consumer_skip_settled(sync->consumer, buf_span(&call->body), call->ret_body.bytes,
+                              acks_resume(&sync->consumer->acks));
     }
 }
 

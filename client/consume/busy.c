@@ -226,7 +226,7 @@ int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms)
     if (result == 0) {
         client_lock(consumer->client);
         consumer->busy.work_ms = limit_ms;
-        keeper_set_ack_wait(consumer, consumer->ack_wait_ms);
+        consumer_set_ack_wait(consumer, consumer->ack_wait_ms);
         client_unlock(consumer->client);
     }
     return result;

@@ -24,26 +24,6 @@ enum { PUSH_US_MAX = 10 * 1000 };
 
 /* --- events --- */
 
-void consumer_schedule(struct rg_consumer *self)
-{
-    if (!list_is_linked(&self->of_busy)) {
-        list_push_back(&self->client->busy, &self->of_busy);
-    }
-}
-
-void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail)
-{
-    if (self->options.on_event == NULL || self->channel.is_leaving) {
-        return;
-    }
-    struct event_item *item = MEM_NEW(struct event_item);
-    item->detail = mem_text(detail.data, detail.size);
-    item->event = event;
-    item->event.detail = item->detail;
-    list_push_back(&self->events, &item->of_queue);
-    consumer_schedule(self);
-}
-
 static void event_free(struct event_item *item)
 {
     mem_free(item->detail);
@@ -51,14 +31,6 @@ static void event_free(struct event_item *item)
 }
 
 /* --- deliveries --- */
-
-void delivery_free(struct delivery *delivery)
-{
-    list_remove(&delivery->of_queue);
-    slice_release(&delivery->body);
-    ranges_destroy(&delivery->skipped);
-    mem_free(delivery);
-}
 
 static void consumer_drop_deliveries(struct rg_consumer *self)
 {
@@ -151,7 +123,7 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
     } else if (type == EVENT(STANDBY)) {
         self->is_active = false;
     } else if (type == EVENT(ACK_WAIT)) {
-        keeper_set_ack_wait(self, event->count);
+        consumer_set_ack_wait(self, event->count);
     }
     atomic_fetch_add(&self->restarts, type == EVENT(SEEK) || type == EVENT(ACTIVE));
     if ((type == EVENT(GAP) || type == EVENT(CORRUPT)) && event->range != NULL &&
@@ -332,13 +304,6 @@ static const struct channel_kind consumer_kind = {
     .attached = consumer_attached,
     .ended = consumer_ended,
 };
-
-struct rg_consumer *consumer_of(struct channel *channel)
-{
-    return channel != NULL && channel->kind == &consumer_kind
-               ? LIST_ENTRY(channel, struct rg_consumer, channel)
-               : NULL;
-}
 
 uint64_t consumers_next_us(const struct rg_client *client)
 {
@@ -573,13 +538,4 @@ void consumers_call_back(struct rg_client *client)
             consumer_schedule(self);
         }
     }
-}
-
-void keeper_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms)
-{
-    consumer->ack_wait_ms = ack_wait_ms;
-    consumer->extend_us = client_now_us() + ack_wait_ms * 1000 / EXTENDS_IN_WAIT;
-    consumer->busy.check_us = 0;
-    keeper_start(consumer->client);
-    (void) pthread_cond_signal(&consumer->client->keeper.changed);
 }

@@ -6,15 +6,15 @@
 
 #include "common/base/ranges.h"
 
-#include "client/conn/channel.h"
-#include "client/base/stream_pin.h"
 #include "client/base/batch_reader.h"
+#include "client/base/stream_pin.h"
+#include "client/conn/channel.h"
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
 
-/* A Deliver frame that waits to be taken. */
 enum { EXTENDS_IN_WAIT = 3 }; /* how often deadlines are extended during each ack_wait */
 
+/* A Deliver frame that waits to be taken. */
 struct delivery {
     struct list of_queue;
     struct slice body;
@@ -137,8 +137,6 @@ struct rg_consumer {
 
 /* --- for the I/O thread; lock held --- */
 
-/* Returns the consumer that this channel belongs to, or NULL. */
-struct rg_consumer *consumer_of(struct channel *channel);
 int consumer_deliver(struct rg_client *client, uint32_t channel, struct span body);
 int consumer_group_event(struct rg_client *client, uint32_t channel, struct span body);
 /* The in-memory group is lost. Everything up to last_offset was acknowledged. */
@@ -150,6 +148,18 @@ bool consumers_are_busy(const struct rg_client *client);
  * the lock during a callback. */
 void consumers_call_back(struct rg_client *client);
 
+/* --- member.c; lock held --- */
+
+/* Returns the consumer that this channel belongs to, or NULL. */
+struct rg_consumer *consumer_of(struct channel *channel);
+/* In strict order, the caller gets no records while a nack waits for its answer. This function ends
+ * the wait. */
+void consumer_rewound(struct rg_consumer *self);
+/* Set the group's ack_wait, and begin the regular checks again. Lock held. */
+void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms);
+/* Append first..last to the body of a frame: as a field with a range, or as a nack. */
+void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last);
+void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last);
 /* It has messages or events for its callbacks. */
 void consumer_schedule(struct rg_consumer *self);
 /* Queue an event for on_event. */
@@ -166,9 +176,6 @@ void consumer_note_ok(struct rg_consumer *self, struct span ok);
 void consumer_void_from(struct rg_consumer *self, uint64_t first);
 /* These messages were taken back because their deadline has passed: do not show them any more. */
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last);
-/* In strict order, the caller gets no records while a nack waits for its answer. This function ends
- * the wait. */
-void consumer_rewound(struct rg_consumer *self);
 
 /* --- skip.c; lock held --- */
 
@@ -186,8 +193,9 @@ void consumer_skip_open(struct rg_consumer *self, struct delivery *delivery);
 bool consumer_skips(const struct rg_consumer *self, uint64_t offset);
 /* This Ack is about to be sent: skip what it gives back. Later copies are new deliveries. */
 void consumer_skip_returned(struct rg_consumer *self, struct span ack);
-/* This Ack has just got this AckOk: skip what it has settled for good. */
-void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer);
+/* This Ack has just got this AckOk: skip what it has settled for good. `resume`: acks_resume. */
+void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer,
+                           uint64_t resume);
 
 /* --- drain.c --- */
 
@@ -200,11 +208,6 @@ void consumer_give_back_queue(struct rg_consumer *self);
 /* Give back the rest of the current delivery. Called by the thread that pulls or pushes, without
  * the lock. */
 void consumer_give_back_walk(struct rg_consumer *self);
-
-/* --- io/second_sender.c --- */
-
-/* Set the group's ack_wait, and begin the regular checks again. Lock held. */
-void keeper_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms);
 
 /* --- pull.c --- */
 
@@ -235,9 +238,6 @@ uint64_t acks_resume(struct ack_book *self);
 void acks_send(struct rg_consumer *consumer);
 /* Like acks_send, for all consumers that are due. */
 void consumers_send_acks(struct rg_client *client, uint64_t now_us);
-/* Append first..last to the body of a frame: as a field with a range, or as a nack. */
-void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last);
-void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last);
 /* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */
 void acks_queue_frame(struct rg_consumer *consumer, struct buf *body);
 /* Take the first part of *first..last that the program holds, and move *first behind it. Returns

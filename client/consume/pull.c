@@ -8,8 +8,8 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "client/conn/conn.h"
 #include "client/conn/call.h"
+#include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
 
@@ -256,14 +256,6 @@ int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait
     return result == ERR_AGAIN ? 0 : result;
 }
 
-void consumer_wake(struct rg_consumer *self)
-{
-    (void) pthread_cond_broadcast(&self->channel.changed);
-    if (self->wake != NULL) {
-        self->wake(self->wake_ud);
-    }
-}
-
 void consumer_free_taken(struct rg_consumer *consumer)
 {
     if (consumer->walk.left == 0) {
@@ -271,23 +263,8 @@ void consumer_free_taken(struct rg_consumer *consumer)
     }
 }
 
-bool consumer_is_cumulative(const struct rg_consumer *consumer)
-{
-    return atomic_load(&consumer->is_strict) && (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0;
-}
-
 struct consumer_losses consumer_losses_of(const struct rg_consumer *consumer)
 {
     return (struct consumer_losses){atomic_load(&consumer->restarts),
                                     atomic_load(&consumer->lost_last)};
-}
-
-void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud)
-{
-    if (consumer != NULL && !consumer->client->is_forked) {
-        client_lock(consumer->client);
-        consumer->wake = wake;
-        consumer->wake_ud = ud;
-        client_unlock(consumer->client);
-    }
 }

@@ -22,7 +22,7 @@ void consumer_note_ok(struct rg_consumer *self, struct span ok)
     self->is_keyed = group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     self->has_gaps = self->is_keyed || group_spec_view(spec).filter.size != 0;
     self->group_drain_ms = drain_ms != 0 ? drain_ms : DRAIN_MS_DEFAULT;
-    keeper_set_ack_wait(self, group_spec_view(spec).ack_wait_ms);
+    consumer_set_ack_wait(self, group_spec_view(spec).ack_wait_ms);
     self->is_active = false;
     self->epoch = 0;
     stream_pin_set(&self->pin, consume_ok_view(ok).stream_id);
@@ -59,15 +59,6 @@ void consumer_void_from(struct rg_consumer *self, uint64_t first)
     consumer_note_stale(self, first, UINT64_MAX);
     acks_void_from(&self->acks, first);
     consumer_rewound(self);
-}
-
-void consumer_rewound(struct rg_consumer *self)
-{
-    if (atomic_exchange(&self->is_rewinding, false) && self->options.on_message != NULL) {
-        consumer_schedule(self); /* continue to push messages */
-        client_wake(self->client);
-    }
-    consumer_wake(self);
 }
 
 const char *rg_consumer_group(const struct rg_consumer *consumer)

@@ -117,10 +117,9 @@ bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t s
 
 /* --- in-memory groups, which are created again at the first offset that is not acknowledged --- */
 
-static void remember(struct rg_consumer *self, struct range done)
+static void remember(struct rg_consumer *self, struct range done, uint64_t resume)
 {
     struct range lowest;
-    uint64_t resume = acks_resume(&self->acks);
     done.first = atomic_load(&self->is_strict) ? 1 : done.first;
     (void) skipped_add(&self->remembered, done, 1, UINT64_MAX); /* all of it is added */
     while (ranges_lowest(self->remembered, &lowest) &&
@@ -166,7 +165,8 @@ static void settled_remove_failed(struct ranges *settled, struct span answer)
     }
 }
 
-void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer)
+void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer,
+                           uint64_t resume)
 {
     struct ranges *settled = ranges_new();
     struct hot_range range;
@@ -184,7 +184,7 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
     for (uint64_t at = 1; ranges_find_from(settled, at, &done); at = done.last + 1) {
         consumer_skip(self, done.first, done.last);
         if (self->options.ephemeral) {
-            remember(self, done);
+            remember(self, done, resume);
         }
     }
     ranges_destroy(&settled);

@@ -2,7 +2,7 @@
  *  1 sleeps until something comes or is due
  *  2 reads once and handles the frames, which changes state and lists but calls no callbacks
  *  3 calls callbacks, with the lock released. They run only here, so one at a time. They may take
- *    long; meanwhile the keeper sends
+ *    long; meanwhile the second sender sends
  *  4 does what was due when the socket was read: connecting, heartbeats, deadlines
  *  5 sends acknowledgements, transactions, then batches, including those that callbacks have added
  *  6 writes, with the lock released, so that publishers can go on */
@@ -13,16 +13,16 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 
+#include "client/base/client.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
+#include "client/conn/outbox.h"
+#include "client/consume/consume.h"
 #include "client/io/io.h"
+#include "client/publish/publish.h"
 #include "client/topics/arrival.h"
 #include "client/topics/replies.h"
-#include "client/base/client.h"
-#include "client/consume/consume.h"
-#include "client/conn/outbox.h"
-#include "client/publish/publish.h"
 #include "client/topics/subscription.h"
 
 enum { IO_SLEEP_US_MAX = 60 * 1000 * 1000, IO_DRAIN_LOOK_US = 200 * 1000, IO_EVENTS = 2 };
@@ -180,13 +180,13 @@ static void io_call_back(struct rg_client *self)
     if (!io_has_calls(self)) {
         return;
     }
-    keeper_begin(self);
+    second_sender_begin(self);
     publish_call_back(self);
     commits_call_back(self);
     io_report_state(self);
     consumers_call_back(self);
     arrivals_call_back(self);
-    keeper_end(self);
+    second_sender_end(self);
     if (self->subs.is_malformed) {
         self->subs.is_malformed = false;
         if (self->conn.fd != -1) {
@@ -198,7 +198,7 @@ static void io_call_back(struct rg_client *self)
 static void io_due(struct rg_client *self, uint64_t now_us)
 {
     reconnect_step(self, now_us);
-    scout_check(self);
+    session_follow_scout(self);
     if (self->conn.fd != -1) {
         int result = session_check(self, now_us);
         if (result == 0) {
@@ -249,6 +249,9 @@ void *io_main(void *ud)
     for (;;) {
         uint32_t ready = io_sleep(self, until_us);
         io_socket(self, ready);
+        if (self->second_sender.is_wanted) {
+            second_sender_start(self);
+        }
         uint64_t looked_us = client_now_us();
         io_call_back(self);
         uint64_t now_us = client_now_us();
@@ -272,7 +275,7 @@ void *io_main(void *ud)
     reconnect_stop(self);
     (void) commits_turn(self, 0); /* ends those that were not sent */
     io_call_back(self);
-    keeper_stop(self);
+    second_sender_stop(self);
     /* keep the client's memory: open consumers and readers may still need it */
     client_close_descriptors(self);
     self->is_stopped = true;

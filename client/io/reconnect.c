@@ -9,14 +9,16 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/scan.h"
 
 #include "client/conn/call.h"
-#include "client/conn/conn.h"
-#include "client/io/io.h"
-#include "client/topics/replies.h"
 #include "client/conn/channel.h"
+#include "client/conn/conn.h"
 #include "client/conn/outbox.h"
+#include "client/io/io.h"
 #include "client/publish/publish.h"
+#include "client/topics/replies.h"
 
 enum { STEADY_US = 1000 * 1000, ATTEMPT_US_MIN = 250 * 1000 };
 
@@ -194,6 +196,34 @@ void reconnect_step(struct rg_client *self, uint64_t now_us)
     }
 }
 
+/* Send Hello. */
+static void reconnect_greet(struct rg_client *client)
+{
+    Railgun__Hello hello = RAILGUN__HELLO__INIT;
+    LOCAL_BUF(body);
+    hello.has_version_min = true;
+    hello.version_min = PROTOCOL_VERSION;
+    hello.has_version_max = true;
+    hello.version_max = PROTOCOL_VERSION;
+    hello.client = client->name;
+    hello.namespace_ = client->namespace_[0] != 0 ? client->namespace_ : NULL;
+    hello.has_heartbeat_ms = true;
+    hello.heartbeat_ms = client->options.heartbeat_ms;
+    hello.has_drops_copies = hello.drops_copies = true;
+    hello.n_streams = client->scout.asked.count;
+    hello.streams = client->scout.asked.items;
+    Railgun__Auth auth = RAILGUN__AUTH__INIT;
+    char mechanism[] = "token";
+    if (client->token != NULL) {
+        auth.mechanism = mechanism;
+        auth.has_data = true;
+        auth.data = (ProtobufCBinaryData){strlen(client->token), (uint8_t *) client->token};
+        hello.auth = &auth;
+    }
+    scan_pack(&body, &hello.base);
+    conn_queue_frame(client, 0, client->next_corr++, RAILGUN__FRAME__BODY_HELLO, buf_span(&body));
+}
+
 void reconnect_writable(struct rg_client *self)
 {
     int error = 0;
@@ -211,13 +241,7 @@ void reconnect_writable(struct rg_client *self)
     }
     self->state = CLIENT_GREETING;
     self->conn.is_blocked = false;
-    session_greet(self);
-}
-
-bool reach_is_foreign(const struct reach *last, const struct reach *next, const char *token)
-{
-    return token == NULL && !uuid_is_nil(&last->cluster) && !uuid_is_nil(&next->cluster) &&
-           !uuid_equal(&last->cluster, &next->cluster);
+    reconnect_greet(self);
 }
 
 void reconnect_up(struct rg_client *self)

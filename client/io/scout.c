@@ -23,7 +23,6 @@ enum {
     PAUSE_US_MIN = 500 * 1000, /* after a search; doubles while searches find nothing */
     PAUSE_US_MAX = 8000 * 1000,
     FORGET_US = 60 * 1000 * 1000, /* after this time without a report, the trouble is over */
-    MOVE_MS = 250,                /* time for other consumers of the client to finish */
 };
 
 /* What the thread needs, copied so that it works without the lock. */
@@ -64,6 +63,17 @@ static void names_add_used(struct names *self, const struct rg_client *client)
 
 /* --- the thread --- */
 
+bool reach_is_foreign(const struct reach *last, const struct reach *next, const char *token)
+{
+    return token == NULL && !uuid_is_nil(&last->cluster) && !uuid_is_nil(&next->cluster) &&
+           !uuid_equal(&last->cluster, &next->cluster);
+}
+
+bool silence_lasts(const struct rg_client *client)
+{
+    return client->silence.pinged_us > client->conn.received_us;
+}
+
 static bool search_is_wanted(const struct search *self)
 {
     const struct rg_client *client = self->client;
@@ -77,13 +87,12 @@ static struct reach search_ask_at(struct search *self, const struct address *add
     client_lock(self->client);
     bool is_wanted = search_is_wanted(self);
     client_unlock(self->client);
-    struct reach there = is_wanted
-                             ? client_ask_reach(&self->login, address, &self->streams, self->ask_ms)
-                             : (struct reach){0};
-    if (reach_is_foreign(&self->here, &there, self->login.token)) {
-        there = (struct reach){0};
+    if (!is_wanted) {
+        return (struct reach){0};
     }
-    return there;
+    struct reach there =
+        self->client->whole->ask_reach(&self->login, address, &self->streams, self->ask_ms);
+    return reach_is_foreign(&self->here, &there, self->login.token) ? (struct reach){0} : there;
 }
 
 static struct reach search_ask(struct search *self, size_t index)
@@ -191,7 +200,11 @@ static void *search_main(void *ud)
         scout->next_us = client_now_us() + scout->pause_us;
     }
     if (self->is_for_silence && search_is_wanted(self)) {
-        silence_searched(client, best != self->count, best);
+        struct silence *silence = &client->silence;
+        silence->has_other = best != self->count;
+        silence->other = best;
+        silence->look_us = client_now_us() + (silence->has_other ? 0 : SILENCE_LOOK_US);
+        client_wake(client);
     } else if (best != self->own && search_is_wanted(self)) {
         scout->has_found = true;
         scout->found = best;
@@ -276,14 +289,6 @@ void scout_find_live(struct rg_client *client)
 {
     if (!client->scout.is_searching) {
         search_start(client, true);
-    }
-}
-
-void scout_check(struct rg_client *client)
-{
-    if (client->scout.has_found && client->state == CLIENT_UP) {
-        client->scout.is_moving = true;
-        session_leave(client, MOVE_MS, MOVE_MS);
     }
 }
 

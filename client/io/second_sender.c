@@ -53,7 +53,7 @@ static void extend_all(struct rg_consumer *self)
 }
 
 /* Extend the deadlines. Returns when to do it again. */
-static uint64_t keeper_extend(struct rg_consumer *self, uint64_t now_us)
+static uint64_t extend_if_due(struct rg_consumer *self, uint64_t now_us)
 {
     if (self->ack_wait_ms == 0 || self->channel.state != CHANNEL_UP) {
         return UINT64_MAX;
@@ -67,9 +67,9 @@ static uint64_t keeper_extend(struct rg_consumer *self, uint64_t now_us)
 }
 
 /* Send everything that is due. Returns when to check again. */
-static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
+static uint64_t second_sender_turn(struct rg_client *client, uint64_t now_us)
 {
-    struct keeper *self = &client->keeper;
+    struct second_sender *self = &client->second_sender;
     uint64_t next_us = now_us + client->heartbeat_us;
     if (client->state != CLIENT_UP && client->state != CLIENT_DRAINING) {
         return next_us;
@@ -78,7 +78,7 @@ static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
         return self->hurried_us + PATIENCE_US;
     }
     if (self->is_hurried) {
-        /* ignore the returned time: the next keeper_hurry checks again */
+        /* ignore the returned time: the next second_sender_hurry checks again */
         (void) publish_turn(client, now_us);
         self->is_hurried = false;
     }
@@ -86,7 +86,7 @@ static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
         struct rg_consumer *consumer = consumer_of(LIST_ENTRY(node, struct channel, of_client));
         if (consumer != NULL) {
             next_us = min_u64(next_us, busy_check(consumer, now_us));
-            next_us = min_u64(next_us, keeper_extend(consumer, now_us));
+            next_us = min_u64(next_us, extend_if_due(consumer, now_us));
         }
     }
     consumers_send_acks(client, now_us);
@@ -98,14 +98,14 @@ static uint64_t keeper_turn(struct rg_client *client, uint64_t now_us)
     return ping_us > now_us && ping_us < next_us ? ping_us : next_us;
 }
 
-static void *keeper_main(void *ud)
+static void *second_sender_main(void *ud)
 {
     struct rg_client *client = ud;
-    struct keeper *self = &client->keeper;
+    struct second_sender *self = &client->second_sender;
     client_lock(client);
     while (!self->is_stopping) {
         uint64_t now_us = client_now_us();
-        uint64_t next_us = keeper_turn(client, now_us);
+        uint64_t next_us = second_sender_turn(client, now_us);
         uint64_t least_us = now_us + PAUSE_US_MIN;
         self->is_watching = now_us < self->hurried_us + WATCH_US;
         if (self->is_watching && next_us > now_us + PATIENCE_US) {
@@ -119,30 +119,31 @@ static void *keeper_main(void *ud)
     return NULL;
 }
 
-void keeper_start(struct rg_client *client)
+void second_sender_start(struct rg_client *client)
 {
-    struct keeper *self = &client->keeper;
+    struct second_sender *self = &client->second_sender;
+    self->is_wanted = false;
     if (!self->is_running) {
         /* If this fails, the next callback tries again. Only long callbacks are affected. */
-        self->is_running = pthread_create(&self->thread, NULL, keeper_main, client) == 0;
+        self->is_running = pthread_create(&self->thread, NULL, second_sender_main, client) == 0;
     }
 }
 
-void keeper_begin(struct rg_client *client)
+void second_sender_begin(struct rg_client *client)
 {
-    keeper_start(client);
-    client->keeper.is_calling = true;
+    second_sender_start(client);
+    client->second_sender.is_calling = true;
 }
 
-void keeper_end(struct rg_client *client)
+void second_sender_end(struct rg_client *client)
 {
-    client->keeper.is_calling = false;
-    client->keeper.is_hurried = false;
+    client->second_sender.is_calling = false;
+    client->second_sender.is_hurried = false;
 }
 
-void keeper_stop(struct rg_client *client)
+void second_sender_stop(struct rg_client *client)
 {
-    struct keeper *self = &client->keeper;
+    struct second_sender *self = &client->second_sender;
     if (!self->is_running) {
         return;
     }

@@ -10,53 +10,26 @@
 #include "common/wire/hot.h"
 #include "common/wire/scan.h"
 
+#include "client/admin/watch.h"
+#include "client/base/client.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
-#include "client/io/io.h"
-#include "client/topics/replies.h"
-#include "client/base/client.h"
 #include "client/consume/consume.h"
+#include "client/io/io.h"
 #include "client/publish/publish.h"
+#include "client/topics/replies.h"
 #include "client/topics/subscription.h"
-#include "client/admin/watch.h"
 
 enum {
-    PROTOCOL_VERSION = 1,
     HEARTBEAT_MS_MIN = 50,
     SILENT_INTERVALS = 3,
     PING_BYTES_MAX = 64 + 2, /* largest size with tag and length */
     FRAME_OVERHEAD = 1024,
     DRAIN_ENDS_MS = 1000,
+    MOVE_MS = 250, /* time for other consumers of the client to finish */
 };
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
-
-void session_greet(struct rg_client *client)
-{
-    Railgun__Hello hello = RAILGUN__HELLO__INIT;
-    LOCAL_BUF(body);
-    hello.has_version_min = true;
-    hello.version_min = PROTOCOL_VERSION;
-    hello.has_version_max = true;
-    hello.version_max = PROTOCOL_VERSION;
-    hello.client = client->name;
-    hello.namespace_ = client->namespace_[0] != 0 ? client->namespace_ : NULL;
-    hello.has_heartbeat_ms = true;
-    hello.heartbeat_ms = client->options.heartbeat_ms;
-    hello.has_drops_copies = hello.drops_copies = true;
-    hello.n_streams = client->scout.asked.count;
-    hello.streams = client->scout.asked.items;
-    Railgun__Auth auth = RAILGUN__AUTH__INIT;
-    char mechanism[] = "token";
-    if (client->token != NULL) {
-        auth.mechanism = mechanism;
-        auth.has_data = true;
-        auth.data = (ProtobufCBinaryData){strlen(client->token), (uint8_t *) client->token};
-        hello.auth = &auth;
-    }
-    scan_pack(&body, &hello.base);
-    conn_queue_frame(client, 0, client->next_corr++, BODY(HELLO), buf_span(&body));
-}
 
 static uint64_t value_or(bool is_given, uint64_t value, uint64_t otherwise)
 {
@@ -152,12 +125,22 @@ static int session_ping(struct rg_client *client, const struct frame_view *view)
     return 0;
 }
 
-void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms)
+/* Leave this server: give the consumers `drain_ms` to finish, and end the connection when nothing
+ * is open, or after `end_ms`. */
+static void session_leave(struct rg_client *client, uint64_t drain_ms, uint64_t end_ms)
 {
     client->drain_deadline_us = client_now_us() + end_ms * 1000;
     /* 1 instead of 0, because 0 would mean the group's drain_timeout_ms */
     consumers_move(client, drain_ms != 0 ? drain_ms : 1);
     client->state = CLIENT_DRAINING;
+}
+
+void session_follow_scout(struct rg_client *client)
+{
+    if (client->scout.has_found && client->state == CLIENT_UP) {
+        client->scout.is_moving = true;
+        session_leave(client, MOVE_MS, MOVE_MS);
+    }
 }
 
 static int session_go_away(struct rg_client *client, struct span body)
@@ -264,7 +247,7 @@ static int session_credit(struct rg_client *client, const struct frame_view *vie
     int result = hot_credit_read(view->body, &credit);
     if (result == 0 && view->channel == 0) {
         uint64_t rate = credit_view(view->body).publish_rate;
-        publish_window(client, credit.bytes);
+        client->limits.publish_window = credit.bytes;
         client->limits.publish_rate = value_or(true, rate, UINT64_MAX);
     }
     return result;
@@ -287,7 +270,7 @@ static int session_cancel(struct rg_client *client, const struct frame_view *vie
     return 0;
 }
 
-static int session_frame(struct rg_client *client, const struct frame_view *view)
+int session_take_frame(struct rg_client *client, const struct frame_view *view)
 {
     if (client->state == CLIENT_GREETING && view->field != BODY(HELLO_OK) &&
         view->field != BODY(ERROR)) {
@@ -323,20 +306,15 @@ static int session_frame(struct rg_client *client, const struct frame_view *view
     }
 }
 
-int session_take_frame(struct rg_client *client, struct span frame)
-{
-    struct frame_view view;
-    int result = frame_parse(frame, &view);
-    return result < 0 ? result : session_frame(client, &view);
-}
-
 int session_take_frames(struct rg_client *client)
 {
     struct span frame;
     int result = 0;
     while (!subscriptions_are_full(client) &&
            (result = inbox_next(&client->conn.inbox, &frame)) == 1) {
-        result = session_take_frame(client, frame);
+        struct frame_view view;
+        result = frame_parse(frame, &view);
+        result = result < 0 ? result : session_take_frame(client, &view);
         if (result < 0) {
             return result;
         }

@@ -20,7 +20,6 @@ enum {
     QUIET_US = 1000 * 1000,      /* ping after this time if a request is open */
     QUIET_IDLE_US = 2000 * 1000, /* or after this if there are only consumers and subscriptions */
     PONG_US = 1000 * 1000,       /* time for the answer, before the nodes are asked */
-    AGAIN_US = 1000 * 1000,      /* between two looks */
 };
 
 /* Is there another node to go to? Clients of the Unix socket want this very node. */
@@ -30,11 +29,6 @@ static bool silence_is_watched(const struct rg_client *client)
            client->scout.reach.node != 0 &&
            client->addresses.items[client->address_index].port != 0 &&
            !subscriptions_are_full(client);
-}
-
-bool silence_lasts(const struct rg_client *client)
-{
-    return client->silence.pinged_us > client->conn.received_us;
 }
 
 /* When the node has been quiet for too long; UINT64_MAX: the client waits for nothing. */
@@ -67,7 +61,7 @@ int silence_check(struct rg_client *client, uint64_t read_us)
     }
     uint64_t now_us = client_now_us();
     uint64_t ping_us = silence_ping_us(client);
-    self->look_us = now_us + AGAIN_US;
+    self->look_us = now_us + SILENCE_LOOK_US;
     if (!silence_lasts(client)) {
         self->has_other = false;
         if (read_us >= ping_us) {
@@ -90,13 +84,4 @@ int silence_check(struct rg_client *client, uint64_t read_us)
 uint64_t silence_next_us(const struct rg_client *client)
 {
     return silence_is_watched(client) ? client->silence.look_us : UINT64_MAX;
-}
-
-void silence_searched(struct rg_client *client, bool has_other, size_t other)
-{
-    struct silence *self = &client->silence;
-    self->has_other = has_other;
-    self->other = other;
-    self->look_us = client_now_us() + (has_other ? 0 : AGAIN_US);
-    client_wake(client);
 }

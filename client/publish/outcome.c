@@ -1,6 +1,5 @@
-/* outcome: sends batches as far as the server's window allows, and ends each with its
- * answer, at its deadline, or as unknown when the connection is lost. Must never exceed the window,
- * and must report every record exactly once. */
+/* outcome: ends each batch with its answer, at its deadline, or as unknown when the connection is
+ * lost. Must report every record exactly once. */
 #include <string.h>
 
 #include "common/base/err.h"
@@ -14,140 +13,12 @@
 #include "client/publish/publish.h"
 
 enum {
-    SEND_BYTES_MAX = 1 << 20, /* largest size of one write */
+
     /* A cluster knows the number of a publish for an hour. Rely on it for half of that. */
     NUMBERS_US = 1800000000,
 };
 
-static struct pack *pack_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct pack, of_queue);
-}
-
-static struct lane *lane_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct lane, of_state);
-}
-
-/* --- sending --- */
-
-void publish_take(struct rg_client *client, struct list *sending)
-{
-    struct pack *pack = NULL;
-    uint64_t taken = 0;
-    while (taken < SEND_BYTES_MAX && (pack = share_next(client)) != NULL) {
-        list_remove(&pack->of_queue);
-        pack->state = PACK_SENDING;
-        if (pack->pin != NULL && !pack->is_unsure) {
-            pack->stream = pack->pin->stream;
-        }
-        share_count(client, pack->share, pack->frame_bytes);
-        taken += pack->frame_bytes;
-        list_push_back(sending, &pack->of_queue);
-    }
-}
-
-void publish_sent(struct rg_client *client, struct pack *pack)
-{
-    /* Sorted by age, and so by deadline: a pack that waited for its share is older than others. */
-    struct list *sent = &client->pub.sent;
-    struct list *at = sent;
-    while (at->previous != sent && pack_of(at->previous)->serial > pack->serial) {
-        at = at->previous;
-    }
-    list_remove(&pack->of_queue);
-    list_push_back(at, &pack->of_queue);
-    pack->state = PACK_SENT;
-}
-
-void publish_window(struct rg_client *client, uint64_t bytes)
-{
-    client->limits.publish_window = bytes;
-}
-
 /* --- results --- */
-
-/* A Publish that was reported as unknown, but whose bytes the server still counts. */
-struct ghost {
-    struct pending pending;
-    struct list of_lost;
-    struct lane *share;
-    uint64_t frame_bytes;
-};
-
-static void ghost_new(struct rg_client *client, const struct pack *pack)
-{
-    struct ghost *ghost = MEM_NEW(struct ghost);
-    ghost->pending = (struct pending){PENDING_GHOST, pack->pending.corr};
-    ghost->frame_bytes = pack->frame_bytes;
-    ghost->share = pack->share;
-    ghost->share->users++;
-    list_push_back(&client->pub.lost, &ghost->of_lost);
-    /* replaces the entry of the pack */
-    (void) hash64_put(client->pending, ghost->pending.corr, &ghost->pending);
-}
-
-static void ghost_free(struct rg_client *client, struct ghost *ghost)
-{
-    share_uncount(client, ghost->share, ghost->frame_bytes);
-    ghost->share->users--;
-    list_remove(&ghost->of_lost);
-    /* cannot fail: the ghost is in the table */
-    (void) hash64_remove(client->pending, ghost->pending.corr);
-    mem_free(ghost);
-}
-
-void publish_ghost_answered(struct rg_client *client, struct pending *pending)
-{
-    ghost_free(client, LIST_ENTRY(pending, struct ghost, pending));
-}
-
-/* A batch is no longer in flight, so others may be sent. */
-static void publish_release_held(struct rg_client *client, struct lane *lane)
-{
-    struct publishing *self = &client->pub;
-    if (list_is_empty(&lane->flight)) {
-        if (lane->state == LANE_HELD) {
-            lane_move(self, lane, LANE_READY);
-        } else if (lane->state == LANE_BUSY) {
-            lane_move(self, lane, LANE_IDLE);
-        }
-    }
-    while (!list_is_empty(&self->held) &&
-           self->in_flight + self->ready_count < CLIENT_IN_FLIGHT_MIN) {
-        lane_move(self, lane_of(self->held.next), LANE_READY);
-    }
-}
-
-void pack_finish(struct rg_client *client, struct pack *pack, int result)
-{
-    struct publishing *self = &client->pub;
-    struct lane *lane = pack->lane;
-
-    pack->result = result;
-    pack->state = PACK_DONE;
-    list_remove(&pack->of_queue);
-    if (hash64_get(client->pending, pack->pending.corr) == &pack->pending) {
-        /* cannot fail: the pack is in the table */
-        (void) hash64_remove(client->pending, pack->pending.corr);
-    }
-    if (pack->kind == PACK_WAITED) {
-        pack->waiter->is_done = true;
-        (void) pthread_cond_signal(&pack->waiter->cond);
-        return;
-    }
-    self->in_flight--;
-    while (!list_is_empty(&lane->flight)) {
-        struct pack *front = LIST_ENTRY(lane->flight.next, struct pack, of_flight);
-        if (front->state != PACK_DONE) {
-            break;
-        }
-        list_remove(&front->of_flight);
-        front->lane = NULL;
-        list_push_back(&self->done, &front->of_queue);
-    }
-    publish_release_held(client, lane);
-}
 
 static int publish_ok(struct rg_client *client, struct pack *pack, struct span body)
 {
@@ -160,7 +31,7 @@ static int publish_ok(struct rg_client *client, struct pack *pack, struct span b
         return ERR_PROTOCOL;
     }
     if (ok.has_window) {
-        publish_window(client, ok.publish_window);
+        client->limits.publish_window = ok.publish_window;
     }
     if (ok.exceptions != 0) {
         pack->answer = session_keep(client, body);
@@ -247,23 +118,6 @@ int publish_answered(struct rg_client *client, struct pack *pack, uint32_t field
     return 0;
 }
 
-bool pack_expire(struct rg_client *client, struct pack *pack, uint64_t now_us)
-{
-    if (now_us < pack->deadline_us || (pack->state != PACK_QUEUED && pack->state != PACK_SENT)) {
-        return false;
-    }
-    if (pack->state == PACK_SENT) {
-        ghost_new(client, pack);
-        pack_finish(client, pack, ERR_TIMEOUT);
-    } else {
-        /* No byte was sent this time. So the pack is certainly not stored, unless it was sent
-         * before. */
-        int error = client->state == CLIENT_UP ? ERR_OVERLOADED : ERR_CLOSED;
-        pack_finish(client, pack, pack->is_unsure ? ERR_TIMEOUT : error);
-    }
-    return true;
-}
-
 int publish_check(struct rg_client *client, uint64_t now_us)
 {
     struct publishing *self = &client->pub;
@@ -316,9 +170,7 @@ void publish_lost(struct rg_client *client)
             pack_finish(client, pack, ERR_TIMEOUT);
         }
     }
-    while (!list_is_empty(&self->lost)) {
-        ghost_free(client, LIST_ENTRY(self->lost.next, struct ghost, of_lost));
-    }
+    ghosts_lost(client);
 }
 
 void publish_stop(struct rg_client *client)

@@ -11,12 +11,6 @@
 
 enum { ID_BYTES_MAX = 128, ROOM_LOOK_US = 500 * 1000 };
 
-uint64_t publish_window_bytes(const struct rg_client *client)
-{
-    uint64_t rate = client->limits.publish_rate;
-    return rate < client->options.window_bytes ? rate : client->options.window_bytes;
-}
-
 static bool publish_is_full(const struct rg_client *client)
 {
     return client->pub.window_bytes >= publish_window_bytes(client) ||

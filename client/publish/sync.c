@@ -155,7 +155,7 @@ static int publish_and_wait(struct rg_client *client, struct span stream,
         return result;
     }
     lane_seal(client, lane); /* so that earlier publishes are sent first */
-    result = pack_submit(client, pack, stream, extra);
+    result = pack_submit(client, pack, lane, extra);
     if (result < 0) {
         return result;
     }
@@ -251,7 +251,7 @@ static int publish_batch(struct rg_client *client, struct span stream,
         pack->lane = lane;
         pack->batch_done = done;
         pack->ud = ud;
-        result = pack_submit(client, pack, lane->name, (struct span){0});
+        result = pack_submit(client, pack, lane, (struct span){0});
     }
     if (result < 0) {
         client->pub.window_bytes = bytes_before;

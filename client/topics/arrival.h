@@ -32,6 +32,11 @@ struct arrival {
     bool has_message;
 };
 
+static inline struct arrival *arrival_of(struct list *node)
+{
+    return LIST_ENTRY(node, struct arrival, of_arrivals);
+}
+
 void arrivals_init(struct rg_client *client);
 void arrivals_release(struct rg_client *client);
 
@@ -45,12 +50,9 @@ void arrival_event(struct rg_subscription *subscription, struct rg_es_event even
  * the arrival takes ownership of the ask. `message` points into the inbox. */
 void arrival_result(struct rg_client *client, struct ask *ask, int result, bool more,
                     struct span message, bool has_message);
-/* The subscription is closing: drop its events. Its queue gets the messages that were not pushed
- * yet. */
-void arrivals_withdraw(struct rg_client *client, struct rg_subscription *subscription);
 /* Drop everything that has arrived for this subscription. */
 void arrivals_drop(struct rg_client *client, const struct rg_subscription *subscription);
-/* Call the callbacks for all arrivals. Releases the lock while they run. */
+/* Call the callbacks for all arrivals (callbacks.c). Releases the lock while they run. */
 void arrivals_call_back(struct rg_client *client);
 bool arrivals_are_waiting(const struct rg_client *client);
 

@@ -13,8 +13,8 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 
-#include "client/topics/arrival.h"
 #include "client/conn/outbox.h"
+#include "client/topics/arrival.h"
 
 static struct ask *ask_of(struct list *node)
 {
@@ -45,12 +45,6 @@ void ask_start(struct rg_client *client, struct ask *ask, uint32_t field, struct
     self->count++;
     deadline_start(client, &ask->deadline, deadline_us, ask_on_due);
     outbox_post(client, ask->parcel);
-}
-
-void ask_sent(struct ask *ask)
-{
-    ask->is_sent = true;
-    ask->parcel = NULL;
 }
 
 /* Was any byte of the ask passed to the system? Exact only if no thread is writing, for example

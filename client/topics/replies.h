@@ -3,29 +3,7 @@
 #ifndef CLIENT_TOPICS_REPLIES_H
 #define CLIENT_TOPICS_REPLIES_H
 
-#include "client/base/client.h"
-
-struct parcel;
-
-enum ask_kind { ASK_REQUEST, ASK_RECEIPT, ASK_REPLY };
-
-struct ask {
-    struct pending pending;
-    struct list of_asks;
-    struct deadline deadline;
-    enum ask_kind kind;
-    /* the parcel with the request, until it is completely passed to the system */
-    struct parcel *parcel;
-    bool is_sent;          /* the request was completely passed to the system */
-    struct waiter *waiter; /* the waiting caller; NULL: call `done` */
-    rg_reply_fn *done;
-    void *ud;
-    /* for a waiting caller: the result and the answer's body (Result, EsPublishOk, ReplyOk,
-     * Error) */
-    int result;
-    uint32_t ret_field;
-    struct slice ret_body;
-};
+#include "client/queue/parcel.h"
 
 enum { ASKS_OPEN_MAX = 65536 };
 
@@ -35,8 +13,6 @@ enum { ASKS_OPEN_MAX = 65536 };
  * The frame consists of `head` (encoded fields) and `message` (a `messages` field, or empty). */
 void ask_start(struct rg_client *client, struct ask *ask, uint32_t field, struct span head,
                struct span message, uint64_t deadline_us);
-/* The last byte of the ask was passed to the system. */
-void ask_sent(struct ask *ask);
 /* End the ask if it was not sent yet. Returns false if it was sent or has ended. */
 bool ask_withdraw(struct rg_client *client, uint64_t corr, int result);
 /* Is the ask with this correlation number still open? */

@@ -59,21 +59,6 @@ void subscription_delivered(struct rg_subscription *self, size_t count)
     self->credit_left -= count < self->credit_left ? count : self->credit_left;
 }
 
-int subscription_push(struct rg_subscription *self, struct span *messages, size_t *ret_count)
-{
-    static const struct es_limits limits = ES_LIMITS_NONE;
-    struct es_message message;
-    size_t count = 0;
-    int result = 0;
-    while (!self->channel.is_leaving && (result = es_next(messages, &limits, &message)) == 1) {
-        struct rg_es_delivery delivery = delivery_of(&message);
-        self->options.on_message(self->options.ud, self, &delivery);
-        count++;
-    }
-    *ret_count = count;
-    return result < 0 ? ERR_PROTOCOL : 0;
-}
-
 int subscription_group_event(struct rg_subscription *self, struct span body)
 {
     LOCAL_MESSAGE(Railgun__GroupEvent, group_event);
@@ -339,6 +324,20 @@ static void subscription_return_unseen(struct rg_subscription *self)
     struct span rest = buf_span(&unseen);
     while (rest.size != 0 && subscription_return_some(self, buf_span(&head), &rest)) {
     }
+}
+
+/* The subscription is closing: drop its events. Its queue gets the messages that were not pushed
+ * yet. */
+static void arrivals_withdraw(struct rg_client *client, struct rg_subscription *subscription)
+{
+    LIST_FOREACH (&client->subs.arrivals, node) {
+        struct arrival *arrival = arrival_of(node);
+        if (arrival->kind == ARRIVAL_MESSAGES && arrival->subscription == subscription) {
+            list_remove(&arrival->of_arrivals);
+            subscription_queue(subscription, arrival);
+        }
+    }
+    arrivals_drop(client, subscription);
 }
 
 /* Unsubscribe, and give back all messages. Lock held. */

@@ -2,8 +2,8 @@
 #ifndef CLIENT_TOPICS_SUBSCRIPTION_H
 #define CLIENT_TOPICS_SUBSCRIPTION_H
 
-#include "client/topics/arrival.h"
 #include "client/conn/channel.h"
+#include "client/topics/arrival.h"
 
 struct rg_subscription {
     struct channel channel;
@@ -40,9 +40,6 @@ void subscriptions_leave_groups(struct rg_client *client, uint64_t deadline_us);
 
 /* Call it when this many messages were delivered. */
 void subscription_delivered(struct rg_subscription *self, size_t count);
-/* Push messages from the front of a delivery, until the end or until the subscription is closed.
- * Returns 0 or ERR_PROTOCOL, in both cases with *ret_count. Lock not held. */
-int subscription_push(struct rg_subscription *self, struct span *messages, size_t *ret_count);
 /* Add an arrival to the queue for pulling, which then owns it. */
 void subscription_queue(struct rg_subscription *self, struct arrival *arrival);
 /* A subscription starts or stops waiting for the answer to its Cancel. During that time, the socket

@@ -26,6 +26,7 @@ ELSEWHERE = {
     "adminctl/store": "adminctl/manual adminctl/key_file system/store/lost system/store/check",
     "adminctl/stream": "adminctl/manual adminctl/compare system/group/group",
     "client/base": "client/client client/url client/read",
+    "client/queue": "client/publish client/outbox client/repeat",
     "client/conn": "client/client client/outbox client/slow",
     "client/io": "client/client client/nodes client/repeat",
     "client/topics": "client/ephemeral client/subscription client/request",

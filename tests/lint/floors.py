@@ -1,4 +1,4 @@
-"""Check who may include and call whom, and that no headers include each other in a circle.
+"""Check who may include and call whom, and that headers and calls form no circles.
 
 floors.txt is the table; floors_open.txt lists what still breaks it and must become less.
 Calls are read from the objects, so they are checked only if OBJECT_DIR is given.
@@ -13,6 +13,7 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 INCLUDE = re.compile(r'^ *# *include *"([^"]+)"', re.M)
+Call = tuple[Path, str, list[Path]]  # a file, a name that it uses, and the files that define that
 
 
 def rows(path: Path) -> list[list[str]]:
@@ -25,7 +26,8 @@ class Layers:
 
     def __init__(self, table: list[list[str]]) -> None:
         self.modules = {row[1]: row[2:] for row in table if row[0] == "modules"}
-        self.folders = {row[0]: row[1:] for row in table if row[0] != "modules"}
+        self.folders = {row[0]: row[1:] for row in table if row[0] not in ("modules", "acyclic")}
+        self.acyclic = [folder for row in table if row[0] == "acyclic" for folder in row[1:]]
 
     def split(self, folder: str) -> tuple[str, str]:
         """Split a folder into its name in the table and the name of its module, or ""."""
@@ -52,8 +54,8 @@ def includes(root: Path, file: Path) -> list[Path]:
     return [Path(name) if "/" in name else file.parent / name for name in names]
 
 
-def calls_above(layers: Layers, sources: list[Path], objects: Path) -> set[tuple[str, str]]:
-    """Return each source file and name of a function or variable that it may not use."""
+def calls_of(sources: list[Path], objects: Path) -> list[Call]:
+    """Return each use of a function or variable that another source file defines."""
     source_of = {f"{objects / source.with_suffix('.o')}:": source for source in sources}
     command = ["nm", "-gAP", *(name[:-1] for name in source_of)]
     table = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
@@ -62,14 +64,24 @@ def calls_above(layers: Layers, sources: list[Path], objects: Path) -> set[tuple
     for file, name, kind in symbols:
         if kind != "U":
             homes.setdefault(name, []).append(source_of[file])
-    above = set()
+    calls = []
     for file, name, kind in symbols:
         source = source_of[file]
         tops = (source.parts[0], "common")
         linked = [home for home in homes.get(name, []) if home.parts[0] in tops]
-        if kind == "U" and linked and not any(layers.allow(source, home) for home in linked):
-            above.add((str(source), name))
-    return above
+        if kind == "U" and linked:
+            calls.append((source, name, linked))
+    return calls
+
+
+def has_circle(graph: dict[Path, list[Path]], what: str) -> bool:
+    """Print one circle of the graph, and return whether there is one."""
+    try:
+        TopologicalSorter(graph).prepare()
+    except CycleError as error:
+        print(f"{what} each other in a circle:", *reversed(error.args[1]))
+        return True
+    return False
 
 
 def main(root: Path, objects: Path | None) -> int:
@@ -82,20 +94,21 @@ def main(root: Path, objects: Path | None) -> int:
     files = sorted(p.relative_to(root) for name in folders for p in (root / name).glob("*.[ch]"))
     graph = {file: includes(root, file) for file in files}
     above = {(str(f), str(used)) for f in files for used in graph[f] if not layers.allow(f, used)}
+    called: dict[Path, list[Path]] = {}
     if objects:
         sources = [file for file in files if file.suffix == ".c" and file.parts[0] != "examples"]
-        above |= calls_above(layers, sources, objects)
+        for source, name, homes in calls_of(sources, objects):
+            if not any(layers.allow(source, home) for home in homes):
+                above.add((str(source), name))
+            if any(source.is_relative_to(folder) for folder in layers.acyclic):
+                called.setdefault(source, []).extend(homes)
     for file, name in sorted(above - known):
         verb = "includes" if "/" in name else "calls"
         print(f"{file}: {verb} {name}: it may not use that folder (tests/lint/floors.txt)")
     for file, name in sorted(known - above):
         print(f"{file}: does not use {name} any more: remove it from {known_list}")
-    try:
-        TopologicalSorter(graph).prepare()
-    except CycleError as error:
-        print("headers include each other in a circle:", *error.args[1])
-        return 1
-    return int(above != known)
+    circles = [has_circle(graph, "headers include"), has_circle(called, "files call")]
+    return int(any(circles) or above != known)
 
 
 if __name__ == "__main__":

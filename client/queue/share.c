@@ -1,8 +1,10 @@
 /* share: divides the client's window and the server's among the streams, so that one stream
- * that does not answer holds up no other. Must keep the order of the packs of each stream. */
-#include "client/publish/publish.h"
+ * that does not answer holds up no other. Must keep the order of the packs of each stream, and
+ * must never exceed the server's window. */
+#include "client/queue/pack.h"
 
 enum {
+    SEND_BYTES_MAX = 1 << 20, /* largest size of one write */
     /* A stream may have this many times as much unanswered as is free in the server's window. */
     SHARE_FACTOR = 3,
     /* The same for the number of packs, because the server reads nothing more from a connection
@@ -10,11 +12,6 @@ enum {
     PACKS_MAX = 12288,
     STALLED_US = 500 * 1000, /* the age of a pack from which the reserve may be used */
 };
-
-static struct pack *pack_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct pack, of_queue);
-}
 
 /* --- the server's window --- */
 
@@ -86,7 +83,8 @@ bool publish_may_send(const struct rg_client *client)
                                       pack_may_go(client, pack_of(queue->next))));
 }
 
-struct pack *share_next(struct rg_client *client)
+/* The pack to send next, which is still in its list; NULL: none may be sent now. */
+static struct pack *share_next(struct rg_client *client)
 {
     struct list *queue = &client->pub.queue;
     while (!list_is_empty(queue) && pack_must_wait(client, pack_of(queue->next))) {
@@ -102,20 +100,20 @@ struct pack *share_next(struct rg_client *client)
                                                                               : NULL;
 }
 
-void share_count(struct rg_client *client, struct lane *lane, uint64_t frame_bytes)
+void publish_take(struct rg_client *client, struct list *sending)
 {
-    client->pub.unanswered_bytes += frame_bytes;
-    client->pub.unanswered_count++;
-    lane->unanswered_bytes += frame_bytes;
-    lane->unanswered_count++;
-}
-
-void share_uncount(struct rg_client *client, struct lane *lane, uint64_t frame_bytes)
-{
-    client->pub.unanswered_bytes -= frame_bytes;
-    client->pub.unanswered_count--;
-    lane->unanswered_bytes -= frame_bytes;
-    lane->unanswered_count--;
+    struct pack *pack = NULL;
+    uint64_t taken = 0;
+    while (taken < SEND_BYTES_MAX && (pack = share_next(client)) != NULL) {
+        list_remove(&pack->of_queue);
+        pack->state = PACK_SENDING;
+        if (pack->pin != NULL && !pack->is_unsure) {
+            pack->stream = pack->pin->stream;
+        }
+        share_count(client, pack->share, pack->frame_bytes);
+        taken += pack->frame_bytes;
+        list_push_back(sending, &pack->of_queue);
+    }
 }
 
 void shares_expire(struct rg_client *client, uint64_t now_us)
@@ -157,6 +155,12 @@ void shares_requeue(struct rg_client *client)
 }
 
 /* --- the client's window --- */
+
+uint64_t publish_window_bytes(const struct rg_client *client)
+{
+    uint64_t rate = client->limits.publish_rate;
+    return rate < client->options.window_bytes ? rate : client->options.window_bytes;
+}
 
 uint64_t shares_reserve_us(const struct rg_client *client)
 {

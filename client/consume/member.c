@@ -1,0 +1,115 @@
+/* member: what all files of a consumer need: waking the threads that serve it, queueing its events,
+ * and encoding its offsets. Calls no other file of this room. */
+#include "common/base/mem.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
+
+struct rg_consumer *consumer_of(struct channel *channel)
+{
+    return channel != NULL && channel->kind->request == RAILGUN__FRAME__BODY_CONSUME
+               ? LIST_ENTRY(channel, struct rg_consumer, channel)
+               : NULL;
+}
+
+void delivery_free(struct delivery *delivery)
+{
+    list_remove(&delivery->of_queue);
+    slice_release(&delivery->body);
+    ranges_destroy(&delivery->skipped);
+    mem_free(delivery);
+}
+
+bool consumer_is_cumulative(const struct rg_consumer *consumer)
+{
+    return atomic_load(&consumer->is_strict) && (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0;
+}
+
+/* --- waking --- */
+
+void consumer_schedule(struct rg_consumer *self)
+{
+    if (!list_is_linked(&self->of_busy)) {
+        list_push_back(&self->client->busy, &self->of_busy);
+    }
+}
+
+void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail)
+{
+    if (self->options.on_event == NULL || self->channel.is_leaving) {
+        return;
+    }
+    struct event_item *item = MEM_NEW(struct event_item);
+    item->detail = mem_text(detail.data, detail.size);
+    item->event = event;
+    item->event.detail = item->detail;
+    list_push_back(&self->events, &item->of_queue);
+    consumer_schedule(self);
+}
+
+void consumer_wake(struct rg_consumer *self)
+{
+    (void) pthread_cond_broadcast(&self->channel.changed);
+    if (self->wake != NULL) {
+        self->wake(self->wake_ud);
+    }
+}
+
+void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud)
+{
+    if (consumer != NULL && !consumer->client->is_forked) {
+        client_lock(consumer->client);
+        consumer->wake = wake;
+        consumer->wake_ud = ud;
+        client_unlock(consumer->client);
+    }
+}
+
+void consumer_rewound(struct rg_consumer *self)
+{
+    if (atomic_exchange(&self->is_rewinding, false) && self->options.on_message != NULL) {
+        consumer_schedule(self); /* continue to push messages */
+        client_wake(self->client);
+    }
+    consumer_wake(self);
+}
+
+void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms)
+{
+    consumer->ack_wait_ms = ack_wait_ms;
+    consumer->extend_us = client_now_us() + ack_wait_ms * 1000 / EXTENDS_IN_WAIT;
+    consumer->busy.check_us = 0;
+    consumer->client->second_sender.is_wanted = true;
+    (void) pthread_cond_signal(&consumer->client->second_sender.changed);
+}
+
+/* --- encoding --- */
+
+void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last)
+{
+    uint8_t bytes[2 * (PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX)];
+    uint8_t *at = pb_put_varint(pb_put_tag(bytes, OFFSET_RANGE__FIRST, PB_VARINT), first);
+    at = pb_put_varint(pb_put_tag(at, OFFSET_RANGE__LAST, PB_VARINT), last);
+    pb_append_bytes(out, number, span_make(bytes, (size_t) (at - bytes)));
+}
+
+void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last)
+{
+    LOCAL_BUF(body);
+    acks_append_range(&body, NACK__RANGE, first, last);
+    if (nack->has_delay) {
+        pb_append_varint(&body, NACK__DELAY_MS, nack->delay_ms);
+    }
+    VIEW_WRITE(&body, nack, .no_count = !nack->count, .unseen = nack->is_unseen);
+    if (nack->reject) {
+        pb_append_varint(&body, NACK__REJECT, 1);
+    }
+    if (nack->reason != NULL) {
+        pb_append_bytes(&body, NACK__REASON, span_of(nack->reason));
+    }
+    pb_append_bytes(out, ACK__NACKS, buf_span(&body));
+}
