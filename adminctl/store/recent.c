@@ -8,7 +8,6 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "adminctl/base/ctl.h"
@@ -76,7 +75,7 @@ int recents_read(struct ctl *ctl, struct recents **ret_recents)
 /* The server may take only the first records of a request. The others are sent again. */
 static void send_piece(struct refill *self)
 {
-    const struct hot_time *times = (const void *) self->times.data;
+    const struct time_mark_view *times = (const void *) self->times.data;
     LOCAL_BUF(request);
     uint64_t base = self->next;
     while (self->result == 0 && self->next < base + self->count) {
@@ -110,7 +109,7 @@ bool refill_add(void *ud, const struct chunk_batch *batch)
 {
     struct refill *self = ud;
     while (self->result == 0 && self->next + self->count < batch->base + batch->count) {
-        struct hot_time time = {.after = self->count, .ts_us = batch->ts_us};
+        struct time_mark_view time = {.after = self->count, .ts_us = batch->ts_us};
         struct span records;
         uint32_t count = 0;
         if (batch_slice(batch->batch, (uint32_t) (self->next + self->count - batch->base),

@@ -18,7 +18,7 @@ struct refill {
     uint64_t next; /* the server has everything below this offset */
     int result;
     /* the next request: */
-    struct buf times; /* struct hot_time */
+    struct buf times; /* struct time_mark_view */
     struct buf batch;
     uint32_t count;
 };

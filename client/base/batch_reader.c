@@ -12,14 +12,14 @@ static void walk_next_mark(struct walk *self)
 {
     struct span bytes;
     self->has_mark = pb_next_bytes(&self->marks, self->marks_field, &bytes) &&
-                     hot_time_read(bytes, &self->mark) == 0;
+                     time_mark_view_check(bytes, &self->mark) == 0;
 }
 
 static void walk_next_redelivered(struct walk *self)
 {
     struct span bytes;
     self->has_redelivered = pb_next_bytes(&self->redeliveries, DELIVER__REDELIVERED, &bytes) &&
-                            hot_redelivered_read(bytes, &self->redelivered) == 0;
+                            redelivered_view_check(bytes, &self->redelivered) == 0;
 }
 
 static void walk_open(struct walk *self, struct slice *body, const struct hot_delivery *delivery,
@@ -38,7 +38,7 @@ static void walk_open(struct walk *self, struct slice *body, const struct hot_de
         .redeliveries = body->bytes,
     };
     *body = (struct slice){0};
-    if (delivery->has_times) {
+    if (delivery->times.count != 0) {
         walk_next_mark(self);
     }
 }
@@ -47,7 +47,7 @@ void walk_open_deliver(struct walk *self, struct slice *body, const struct hot_d
 {
     walk_open(self, body, delivery, DELIVER__TIMES);
     self->epoch = delivery->epoch;
-    if (delivery->has_redelivered) {
+    if (delivery->redelivered.count != 0) {
         walk_next_redelivered(self);
     }
 }

@@ -22,12 +22,12 @@ struct walk {
     struct span marks;
     uint32_t marks_field;
     bool has_mark;
-    struct hot_time mark; /* the next time mark */
-    uint64_t ts_us;       /* time of the current record */
+    struct time_mark_view mark; /* the next time mark */
+    uint64_t ts_us;             /* time of the current record */
     struct span redeliveries;
     bool has_redelivered;
     /* the range of redelivered records that contains the current record, or the next range */
-    struct hot_redelivered redelivered;
+    struct redelivered_view redelivered;
 };
 
 /* Begin to walk over a message. The walk must be empty, and takes ownership of `body`. `delivery`:

@@ -61,13 +61,9 @@ bool consumer_skips(const struct rg_consumer *self, uint64_t offset)
 
 void consumer_skip_returned(struct rg_consumer *self, struct span ack)
 {
-    struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack = false;
-    while (hot_ack_next(&ack, &is_nack, &range, &nack) == 1) {
-        if (is_nack) {
-            consumer_skip(self, nack.range.first, nack.range.last);
-        }
+    VIEW_EACH (nack, nack, ack_view(ack).nacks) {
+        struct offset_range_view range = offset_range_view(nack.range);
+        consumer_skip(self, range.first, range.last);
     }
 }
 
@@ -169,15 +165,15 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
                            uint64_t resume)
 {
     struct ranges *settled = ranges_new();
-    struct hot_range range;
-    struct hot_nack nack;
+    struct ack_view sent = ack_view(ack);
     struct range done;
-    bool is_nack = false;
-    while (hot_ack_next(&ack, &is_nack, &range, &nack) == 1) {
-        if (!is_nack) {
+    for (struct hot_range range; hot_range_next(&sent.ranges, &range);) {
+        ranges_set(settled, range.first, range.last, 0);
+    }
+    VIEW_EACH (nack, nack, sent.nacks) {
+        if (nack.reject) {
+            struct offset_range_view range = offset_range_view(nack.range);
             ranges_set(settled, range.first, range.last, 0);
-        } else if (nack.reject) {
-            ranges_set(settled, nack.range.first, nack.range.last, 0);
         }
     }
     settled_remove_failed(settled, answer);

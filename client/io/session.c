@@ -243,7 +243,7 @@ static int session_error(struct rg_client *client, const struct frame_view *view
 
 static int session_credit(struct rg_client *client, const struct frame_view *view)
 {
-    struct hot_credit credit;
+    struct credit_view credit;
     int result = hot_credit_read(view->body, &credit);
     if (result == 0 && view->channel == 0) {
         uint64_t rate = credit_view(view->body).publish_rate;

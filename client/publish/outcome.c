@@ -22,18 +22,18 @@ enum {
 
 static int publish_ok(struct rg_client *client, struct pack *pack, struct span body)
 {
-    struct hot_publish_ok ok;
-    int result = hot_publish_ok_read(body, &ok);
+    struct publish_ok_view ok;
+    int result = publish_ok_view_check(body, &ok);
     if (result < 0) {
         return result;
     }
-    if ((uint64_t) ok.count + ok.exceptions != pack->count) {
+    if ((uint64_t) ok.count + ok.exceptions.count != pack->count) {
         return ERR_PROTOCOL;
     }
-    if (ok.has_window) {
+    if (ok.has_publish_window) {
         client->limits.publish_window = ok.publish_window;
     }
-    if (ok.exceptions != 0) {
+    if (ok.exceptions.count != 0) {
         pack->answer = session_keep(client, body);
     }
     pack->published =
@@ -198,8 +198,8 @@ static void exceptions_read(const struct pack *pack, struct rg_record_result *re
     struct span rest = pack->answer.bytes;
     struct pb_field field;
     while (pb_next(&rest, &field) == 1) {
-        struct hot_result one;
-        if (field.number == PUBLISH_OK__EXCEPTIONS && hot_result_read(field.bytes, &one) == 0 &&
+        struct record_result_view one;
+        if (field.number == PUBLISH_OK__EXCEPTIONS && record_result_view_check(field.bytes, &one) == 0 &&
             one.record < pack->count) {
             int code = one.code != 0 && one.code < 1000 ? -(int) one.code : ERR_INTERNAL;
             results[one.record] = (struct rg_record_result){code, one.offset, one.ts_us};
@@ -227,9 +227,9 @@ void pack_note_refusal(const struct pack *pack)
 {
     struct span rest = pack->answer.owner != NULL ? pack->answer.bytes : (struct span){0};
     struct pb_field field;
-    struct hot_result one;
+    struct record_result_view one;
     while (pb_next(&rest, &field) == 1) {
-        if (field.number != PUBLISH_OK__EXCEPTIONS || hot_result_read(field.bytes, &one) != 0 ||
+        if (field.number != PUBLISH_OK__EXCEPTIONS || record_result_view_check(field.bytes, &one) != 0 ||
             one.code == (uint32_t) -ERR_DUPLICATE) {
             continue;
         }
@@ -259,10 +259,10 @@ void pack_note_failure(const struct rg_client *client, const struct pack *pack)
 static void refusal_note(struct span *rest, uint32_t record, int code)
 {
     struct pb_field field;
-    struct hot_result one;
+    struct record_result_view one;
     struct span why = span_of(rg_error_text(code));
     while (pb_next(rest, &field) == 1) {
-        if (field.number == PUBLISH_OK__EXCEPTIONS && hot_result_read(field.bytes, &one) == 0 &&
+        if (field.number == PUBLISH_OK__EXCEPTIONS && record_result_view_check(field.bytes, &one) == 0 &&
             one.record == record) {
             why = one.detail.size > 0 ? one.detail : why;
             break;

@@ -120,7 +120,7 @@ bool ask_withdraw(struct rg_client *client, uint64_t corr, int result)
 static int ask_note(const struct rg_client *client, const struct ask *ask)
 {
     int result = ask->result;
-    struct es_result answer;
+    struct result_view answer;
     if (result == 0) {
         return 0;
     }
@@ -128,7 +128,7 @@ static int ask_note(const struct rg_client *client, const struct ask *ask)
         return error_note_body(result, ask->ret_body.bytes);
     }
     if (ask->ret_field == RAILGUN__FRAME__BODY_RESULT &&
-        es_result_read(ask->ret_body.bytes, &answer) == 0 && answer.detail.size != 0) {
+        result_view_check(ask->ret_body.bytes, &answer) == 0 && answer.detail.size != 0) {
         return error_note(result, "%.*s", (int) answer.detail.size,
                           (const char *) answer.detail.data);
     }
@@ -179,9 +179,9 @@ int ask_and_wait(struct rg_client *client, struct ask *ask, uint32_t field, stru
 static int ask_result(struct rg_client *client, struct ask *ask, struct span body)
 {
     static const struct es_limits limits = ES_LIMITS_NONE;
-    struct es_result answer;
+    struct result_view answer;
     struct es_message message;
-    int result = es_result_read(body, &answer);
+    int result = result_view_check(body, &answer);
     if (result == 0) {
         result = es_message_read(answer.message, &limits, &message);
     }

@@ -154,9 +154,9 @@ static int reply_take(struct span body, void **ret_payload, size_t *ret_size)
                                .key_bytes_max = UINT32_MAX,
                                .headers_max = UINT32_MAX,
                                .header_bytes_max = UINT32_MAX};
-    struct es_result answer;
+    struct result_view answer;
     struct es_message message;
-    if (es_result_read(body, &answer) < 0 ||
+    if (result_view_check(body, &answer) < 0 ||
         es_message_read(answer.message, &limits, &message) < 0) {
         return error_note(ERR_PROTOCOL, "the reply cannot be read");
     }

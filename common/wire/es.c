@@ -1,5 +1,5 @@
 /* es: reads frames of ephemeral messages in place. Owns nothing, allocates nothing. Must always
- * read the same values as protobuf-c; es.h and hot.h say where it is stricter. Messages with topic,
+ * read the same values as protobuf-c; es.h says where it is stricter. Messages with topic,
  * payload and key in this order have a fast path; all others go through pb_next. es_write.c writes
  * the frames. */
 #include "common/wire/es.h"
@@ -266,32 +266,6 @@ int es_header_next(struct span *rest, struct span *ret_name, struct span *ret_va
 
 /* --- frames --- */
 
-static bool is_varint(const struct pb_field *field)
-{
-    return field->type == PB_VARINT;
-}
-
-static bool is_bytes(const struct pb_field *field)
-{
-    return field->type == PB_BYTES;
-}
-
-static bool is_text(const struct pb_field *field)
-{
-    return field->type == PB_BYTES && pb_is_text(field->bytes);
-}
-
-/* Take the EsMessage of a frame, which may appear only once. */
-static bool message_take(const struct pb_field *field, bool *has_message, struct span *ret_message)
-{
-    if (!is_bytes(field) || *has_message) {
-        return false;
-    }
-    *has_message = true;
-    *ret_message = field->bytes;
-    return true;
-}
-
 int es_publish_read(struct span body, struct es_publish *ret_publish)
 {
     struct es_publish publish = {0};
@@ -315,7 +289,7 @@ int es_publish_read(struct span body, struct es_publish *ret_publish)
             break;
         }
         if (field.number == ES_PUBLISH__EXCHANGE) {
-            if (!is_text(&field)) {
+            if (field.type != PB_BYTES || !pb_is_text(field.bytes)) {
                 return ERR_PROTOCOL;
             }
             publish.exchange = field.bytes;
@@ -325,171 +299,23 @@ int es_publish_read(struct span body, struct es_publish *ret_publish)
     return 0;
 }
 
-int es_request_read(struct span body, struct es_request *ret_request)
-{
-    struct es_request request = {0};
-    struct pb_field field;
-    int result = 0;
-
-    while ((result = pb_next(&body, &field)) == 1) {
-        bool valid = true;
-        switch (field.number) {
-        case REQUEST__EXCHANGE:
-            valid = is_text(&field);
-            request.exchange = field.bytes;
-            break;
-        case REQUEST__TIMEOUT_MS:
-            valid = is_varint(&field);
-            request.timeout_ms = (uint32_t) field.value;
-            break;
-        case REQUEST__MAX_REPLIES:
-            valid = is_varint(&field);
-            request.max_replies = (uint32_t) field.value;
-            break;
-        case REQUEST__RESPONSE:
-            valid = is_text(&field);
-            request.response = field.bytes;
-            break;
-        case REQUEST__MESSAGE:
-            valid = message_take(&field, &request.has_message, &request.message);
-            break;
-        default:
-            break;
-        }
-        if (!valid) {
-            return ERR_PROTOCOL;
-        }
-    }
-    if (result == 0) {
-        *ret_request = request;
-    }
-    return result;
-}
-
-int es_reply_read(struct span body, struct es_reply *ret_reply)
-{
-    struct es_reply reply = {0};
-    struct pb_field field;
-    int result = 0;
-
-    while ((result = pb_next(&body, &field)) == 1) {
-        bool valid = true;
-        if (field.number == REPLY__REPLY_TO) {
-            valid = is_bytes(&field);
-            reply.reply_to = field.bytes;
-        } else if (field.number == REPLY__MESSAGE) {
-            valid = message_take(&field, &reply.has_message, &reply.message);
-        }
-        if (!valid) {
-            return ERR_PROTOCOL;
-        }
-    }
-    if (result == 0) {
-        *ret_reply = reply;
-    }
-    return result;
-}
-
-int es_result_read(struct span body, struct es_result *ret_result)
-{
-    struct es_result answer = {0};
-    struct pb_field field;
-    int result = 0;
-
-    while ((result = pb_next(&body, &field)) == 1) {
-        bool valid = true;
-        switch (field.number) {
-        case RESULT__CODE:
-            valid = is_varint(&field);
-            answer.code = (uint32_t) field.value;
-            break;
-        case RESULT__MORE:
-            valid = is_varint(&field);
-            answer.more = field.value != 0;
-            break;
-        case RESULT__REPLIES:
-            valid = is_varint(&field);
-            answer.replies = (uint32_t) field.value;
-            break;
-        case RESULT__DETAIL:
-            valid = is_text(&field);
-            answer.detail = field.bytes;
-            break;
-        case RESULT__MESSAGE:
-            valid = message_take(&field, &answer.has_message, &answer.message);
-            break;
-        default:
-            break;
-        }
-        if (!valid) {
-            return ERR_PROTOCOL;
-        }
-    }
-    if (result == 0) {
-        *ret_result = answer;
-    }
-    return result;
-}
-
 /* --- blocks --- */
 
-/* Take the ids of a block, which must be in one field. */
-static bool ids_take(const struct pb_field *field, struct es_block *block)
+/* The ids must be in one packed field, which is left in ids.packed. */
+static int block_read(struct span body, struct es_block_view *ret_block)
 {
-    if (!is_bytes(field) || block->ids.data != NULL || field->bytes.size % 8 != 0) {
-        return false;
+    struct es_block_view block;
+    struct pb_field ids = {.type = PB_BYTES};
+    if (es_block_view_check(body, &block) != 0 || pb_next(&block.ids.rest, &ids) < 0 ||
+        ids.type != PB_BYTES || block.ids.rest.size != 0) {
+        return ERR_PROTOCOL;
     }
-    block->ids = field->bytes;
-    block->id_count = (uint32_t) (field->bytes.size / 8);
-    return true;
+    block.ids.packed = ids.bytes;
+    *ret_block = block;
+    return 0;
 }
 
-static int block_read(struct span body, struct es_block *ret_block)
-{
-    struct es_block block = {0};
-    struct pb_field field;
-    bool has_messages = false;
-    int result = 0;
-
-    while ((result = pb_next(&body, &field)) == 1) {
-        bool valid = true;
-        switch (field.number) {
-        case ES_BLOCK__IDS:
-            valid = ids_take(&field, &block);
-            break;
-        case ES_BLOCK__COUNT:
-            valid = is_varint(&field);
-            block.count = (uint32_t) field.value;
-            break;
-        case ES_BLOCK__IS_GROUP:
-            valid = is_varint(&field);
-            block.is_group = field.value != 0;
-            break;
-        case ES_BLOCK__REQUEST:
-            valid = field.type == PB_FIXED64;
-            block.request = field.value;
-            break;
-        case ES_BLOCK__TIMEOUT_MS:
-            valid = is_varint(&field);
-            block.timeout_ms = (uint32_t) field.value;
-            break;
-        case ES_BLOCK__MESSAGES:
-            valid = message_take(&field, &has_messages, &block.messages);
-            break;
-        default:
-            break;
-        }
-        if (!valid) {
-            return ERR_PROTOCOL;
-        }
-    }
-    if (result == 0) {
-        *ret_block = block;
-    }
-    return result;
-}
-
-int es_block_next(struct span *rest, struct es_block *ret_block)
+int es_block_next(struct span *rest, struct es_block_view *ret_block)
 {
     struct span after = *rest;
     struct pb_field field;
@@ -498,7 +324,7 @@ int es_block_next(struct span *rest, struct es_block *ret_block)
         if (field.number != ES_FORWARD__BLOCKS) {
             continue;
         }
-        if (!is_bytes(&field) || block_read(field.bytes, ret_block) < 0) {
+        if (field.type != PB_BYTES || block_read(field.bytes, ret_block) < 0) {
             return ERR_PROTOCOL;
         }
         *rest = after;
@@ -510,7 +336,7 @@ int es_block_next(struct span *rest, struct es_block *ret_block)
     return result;
 }
 
-uint64_t es_block_id(const struct es_block *block, uint32_t index)
+uint64_t es_block_id(const struct es_block_view *block, uint32_t index)
 {
-    return bytes_get_u64(block->ids.data + (size_t) index * 8);
+    return bytes_get_u64(block->ids.packed.data + (size_t) index * 8);
 }

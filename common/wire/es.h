@@ -1,7 +1,7 @@
 /* es: reads and writes frames of ephemeral messages in place. EsPublish and EsDeliver have the same
  * `messages` fields, so whole messages pass from one to the other as bytes.
  *
- * The readers are as strict as those of hot.h, with these differences:
+ * The readers are as strict as a view's _check, with these differences:
  * - in EsPublish the exchange must come before the messages;
  * - in EsMessage only headers may appear more than once;
  * - the ids of an EsBlock must be packed and appear once;
@@ -16,7 +16,8 @@
 
 #include "common/base/buf.h"
 #include "common/base/span.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
+#include "common/wire/router.view.h"
 
 struct es_limits {
     uint64_t message_bytes_max; /* default 1 MiB: size of the encoded EsMessage */
@@ -85,47 +86,10 @@ void es_append_raw(struct buf *out, struct span topic, struct span payload, stru
                    struct span headers, struct span reply_to);
 void es_header_append(struct buf *headers, struct span name, struct span value);
 
-struct es_request {
-    struct span exchange;
-    uint32_t timeout_ms;  /* 0: not given */
-    uint32_t max_replies; /* 0: not given */
-    struct span response;
-    bool has_message;
-    struct span message; /* EsMessage */
-};
-/* The next three functions return `message` unchecked. Read it with es_message_read. */
-int es_request_read(struct span body, struct es_request *ret_request);
-
-struct es_reply {
-    struct span reply_to;
-    bool has_message;
-    struct span message;
-};
-int es_reply_read(struct span body, struct es_reply *ret_reply);
-
-struct es_result {
-    uint32_t code;
-    bool more;
-    uint32_t replies;
-    struct span detail;
-    bool has_message;
-    struct span message;
-};
-int es_result_read(struct span body, struct es_result *ret_result);
-
 /* A block of EsForward. Start with *rest = the body. es_block_next returns 1 for a block, 0 at the
  * end, or ERR_PROTOCOL. It does not check `messages`: use es_next. */
-struct es_block {
-    struct span ids; /* the IDs as fixed64, read with es_block_id */
-    uint32_t id_count;
-    uint32_t count;
-    bool is_group;
-    uint64_t request; /* 0: none */
-    uint32_t timeout_ms;
-    struct span messages; /* `messages` fields */
-};
-int es_block_next(struct span *rest, struct es_block *ret_block);
-uint64_t es_block_id(const struct es_block *block, uint32_t index);
+int es_block_next(struct span *rest, struct es_block_view *ret_block);
+uint64_t es_block_id(const struct es_block_view *block, uint32_t index);
 /* Append one block. `ids` are in the machine's byte order. `messages` are fields written by
  * es_append. */
 void es_block_append(struct buf *out, const uint64_t *ids, uint32_t id_count, uint32_t count,

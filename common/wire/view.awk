@@ -1,5 +1,6 @@
 # view: reads NAME.pb-c.c, which protoc-c generated, and writes NAME.view.h and NAME.view.c beside
-# it. view.h describes the result. frame.c reads a Frame, and batch.c checks a RecordBatch.
+# it. view.h describes the result. frame.c reads a Frame, batch.c checks a RecordBatch, and es.c
+# checks the messages of topics.
 BEGIN {
     c_type["BOOL"] = "bool"
     c_type["UINT32"] = "uint32_t"
@@ -72,7 +73,7 @@ view != "" && /^    "/ {
     row = row ", " member(is_repeated ? "struct view_list" : c_type[kind], name)
     row = row ", " (is_repeated ? 0 : member("bool", "has_" name))
     row = row ", " (oneof ~ /_case$/ ? member("uint32_t", oneof) : 0)
-    if (kind == "MESSAGE" && nested != "record_batch_view" && nested != "frame_view") {
+    if (kind == "MESSAGE" && nested !~ /^(frame|record_batch|es_message|es_deliver)_view$/) {
         print "extern const struct view_type " nested "_type;" > source
         row = row ", " member("const struct " nested " *", name "_view") ", &" nested "_type"
     }

@@ -19,7 +19,7 @@
  *   that has bytes instead of a number, or the reverse.
  * - _check is for bytes from a client. It accepts only what protobuf-c accepts, also in nested
  *   messages; a fuzzer compares the two. It is stricter in the same ways as scan_check. It does not
- *   look into a RecordBatch: use batch_check.
+ *   look into a RecordBatch, an EsMessage or an EsDeliver: use batch.h or es.h.
  * After an error, the view has the fields that came before the fault.
  *
  * _write appends the fields in the order of their numbers, and returns all bytes of `out`. It

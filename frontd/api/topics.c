@@ -267,9 +267,9 @@ static void subscribe(struct web_call *call)
 
 static void request_answer(struct web_call *call, const struct web_answer *answer)
 {
-    struct es_result result;
+    struct result_view result;
     LOCAL_BUF(out);
-    if (answer->type != BODY(RESULT) || es_result_read(answer->body, &result) != 0) {
+    if (answer->type != BODY(RESULT) || result_view_check(answer->body, &result) != 0) {
         return;
     }
     struct span message = answer->batch.size != 0 ? answer->batch : result.message;

@@ -16,7 +16,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
-#include "common/wire/hot.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
 enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
@@ -238,12 +237,12 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
     uint64_t remaining = deliver_view(answer->body).remaining;
     struct span rest = answer->body;
     struct span bytes;
-    struct hot_redelivered again = {0};
+    struct redelivered_view again = {0};
     struct nats_message message;
     self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk);) {
         while (again.last < walk.offset && pb_next_bytes(&rest, DELIVER__REDELIVERED, &bytes)) {
-            (void) hot_redelivered_read(bytes, &again);
+            (void) redelivered_view_check(bytes, &again);
         }
         bool is_again = again.first <= walk.offset && walk.offset <= again.last;
         uint64_t attempt = is_again ? (uint64_t) again.failed + 1 : 1;

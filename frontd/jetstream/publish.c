@@ -9,7 +9,6 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
-#include "common/wire/hot.h"
 
 #include "frontd/session/auth.h"
 
@@ -58,11 +57,11 @@ static void store_failed(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
-static void exception_next(struct span *rest, struct hot_result *ret_result)
+static void exception_next(struct span *rest, struct record_result_view *ret_result)
 {
     struct span bytes;
     if (!pb_next_bytes(rest, PUBLISH_OK__EXCEPTIONS, &bytes) ||
-        hot_result_read(bytes, ret_result) != 0) {
+        record_result_view_check(bytes, ret_result) != 0) {
         ret_result->record = UINT32_MAX;
     }
 }
@@ -71,7 +70,7 @@ static void stored(struct jet_call *call, const struct jet_answer *answer)
 {
     struct span items = buf_span(&call->items);
     struct span exceptions = answer->body;
-    struct hot_result exception = {0};
+    struct record_result_view exception = {0};
     struct pb_field item;
     LOCAL_BUF(out);
     if (answer->error != 0) {

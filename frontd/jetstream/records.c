@@ -31,13 +31,14 @@ bool jet_walk_next(struct jet_walk *self)
 {
     struct span rest = self->times;
     struct span bytes;
-    struct hot_time time;
+    struct time_mark_view time;
     if (batch_next(&self->batch, &self->record) != 1) {
         return false;
     }
     while (self->next_time_at <= self->taken) {
         self->next_time_at = UINT32_MAX;
-        if (pb_next_bytes(&rest, self->times_field, &bytes) && hot_time_read(bytes, &time) == 0) {
+        if (pb_next_bytes(&rest, self->times_field, &bytes) &&
+            time_mark_view_check(bytes, &time) == 0) {
             self->next_time_at = time.after;
             if (time.after <= self->taken) {
                 self->ts_us = time.ts_us;

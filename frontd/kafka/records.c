@@ -200,11 +200,11 @@ static void write_record(const struct batch_record *record, int64_t number, int6
 }
 
 /* Read the next time of storing. After the last one, `after` is never reached. */
-static struct hot_time next_time(struct span *meta)
+static struct time_mark_view next_time(struct span *meta)
 {
-    struct hot_time time = {0};
+    struct time_mark_view time = {0};
     struct span mark;
-    if (!pb_next_bytes(meta, READ_OK__TIMES, &mark) || hot_time_read(mark, &time) != 0) {
+    if (!pb_next_bytes(meta, READ_OK__TIMES, &mark) || time_mark_view_check(mark, &time) != 0) {
         time.after = UINT32_MAX;
     }
     return time;

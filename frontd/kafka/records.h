@@ -30,7 +30,7 @@ struct kafka_page {
     int64_t epoch;        /* for kafka_records_write */
     int64_t count;        /* of those taken */
     int64_t stored_ms;
-    struct hot_time next;
+    struct time_mark_view next;
 };
 
 /* `meta` has the other fields of the ReadOk. */

@@ -229,7 +229,7 @@ static struct asked *asked_take(struct asked_set *self)
 }
 
 struct asked *asked_open(struct asked_set *self, struct session *session,
-                         const struct frame_view *view, const struct es_request *request)
+                         const struct frame_view *view, const struct request_view *request)
 {
     struct frontd *frontd = self->frontd;
     uint64_t timeout_ms =

@@ -75,7 +75,7 @@ void asked_refuse(struct session *session, const struct frame_view *view, int er
 /* Add a request in state UNSENT and start its timer. `request` must be valid, except for its
  * message. Returns NULL if limits.open_requests is reached. */
 struct asked *asked_open(struct asked_set *self, struct session *session,
-                         const struct frame_view *view, const struct es_request *request);
+                         const struct frame_view *view, const struct request_view *request);
 /* The session's first request that was not sent, or NULL. */
 struct asked *asked_first_unsent(const struct session *session);
 /* Free a request that was not sent, without a Result. */

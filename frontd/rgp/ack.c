@@ -103,16 +103,16 @@ static int consumer_tell(struct session *self, const struct frame_view *view, ui
 
 int handle_ack(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct hot_ack ack;
+    struct ack_view ack;
     (void) owner;
-    if (hot_ack_read(view->body, &ack) != 0) {
+    if (ack_view_check(view->body, &ack) != 0) {
         return ERR_PROTOCOL;
     }
     if (view->corr != 0) {
         return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
                             ack.sync ? sync_done : ack_done);
     }
-    if ((uint64_t) ack.ranges + ack.nacks > HOT_ACK_RANGES_MAX) {
+    if ((uint64_t) ack.ranges.count + ack.nacks.count > HOT_ACK_RANGES_MAX) {
         /* logd would refuse it, and without an answer the consumer would keep its messages for
          * ever */
         conn_fail(self->conn, ERR_TOO_LARGE, "more than 65,536 ranges and nacks in one Ack");
@@ -136,7 +136,7 @@ int handle_extend(struct session *self, const struct frame_view *view, struct pa
 
 int handle_credit(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct hot_credit credit;
+    struct credit_view credit;
     (void) owner;
     if (hot_credit_read(view->body, &credit) != 0) {
         return ERR_PROTOCOL;
@@ -157,7 +157,7 @@ static_assert(PULL__MESSAGES == CREDIT__MESSAGES && PULL__BYTES == CREDIT__BYTES
 
 int handle_pull(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct hot_credit credit;
+    struct credit_view credit;
     (void) owner;
     if (scan_check(view->body, &railgun__pull__descriptor, NULL) != 0 ||
         hot_credit_read(view->body, &credit) != 0) {

@@ -23,7 +23,7 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-static const char *publish_problem(const struct session *self, const struct hot_publish *publish,
+static const char *publish_problem(const struct session *self, const struct publish_view *publish,
                                    int *ret_error)
 {
     *ret_error = ERR_BAD_REQUEST;
@@ -52,7 +52,7 @@ static const char *publish_problem(const struct session *self, const struct hot_
 
 /* An earlier release would ignore `after`, and lose event_ms and is_null when it copies records. */
 static int publish_need_level(struct session *self, const struct frame_view *view,
-                              const struct hot_publish *publish)
+                              const struct publish_view *publish)
 {
     if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS) {
         return 0;
@@ -69,12 +69,12 @@ static int publish_need_level(struct session *self, const struct frame_view *vie
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
-    struct hot_publish publish;
+    struct publish_view publish;
     const struct catalog_stream *stream = NULL;
     struct request *request = NULL;
     int error = 0;
 
-    if (hot_publish_read(view->body, &publish) != 0) {
+    if (publish_view_check(view->body, &publish) != 0) {
         return ERR_PROTOCOL;
     }
     if (self->publish_bytes > frontd->settings->publish_window_bytes) {
@@ -89,20 +89,20 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
                                      ERR_ENSURE_FIRST, &stream);
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
     if (result == 0) {
-        result = stored_admit(self, view, stream, publish.is_again);
+        result = stored_admit(self, view, stream, publish.again);
     }
     if (result == 0 && publish.needs_dedup && !catalog_stream_has_dedup(stream)) {
         return session_refuse(self, view, ERR_BAD_REQUEST,
                               "the stream has no deduplication; only a new stream can get it, "
                               "with the field dedup.mode");
     }
-    if (result == 0 && publish.is_again && !publish.needs_dedup && !publish.has_after &&
+    if (result == 0 && publish.again && !publish.needs_dedup && !publish.has_after &&
         !stream->is_replicated) {
         return session_refuse(self, view, ERR_TIMEOUT, "it was sent before, and may be stored");
     }
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_PUBLISHES,
-                               publish.is_again ? ERR_TIMEOUT : ERR_NO_QUORUM);
+                               publish.again ? ERR_TIMEOUT : ERR_NO_QUORUM);
     }
     if (result == 0) {
         result = session_request(self, view, publish_done, &request);

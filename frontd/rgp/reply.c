@@ -12,7 +12,7 @@
 #include "frontd/session/auth.h"
 
 /* Like request_check in request.c. */
-static int reply_check(const struct es_reply *reply, const char **ret_problem)
+static int reply_check(const struct reply_view *reply, const char **ret_problem)
 {
     struct es_limits limits = es_limits_default();
     struct es_message message;
@@ -34,7 +34,7 @@ static int reply_check(const struct es_reply *reply, const char **ret_problem)
 
 /* A reply to a topic is published there, with the rights of the responder. */
 static int reply_publish(struct session *self, const struct frame_view *view,
-                         const struct es_reply *reply)
+                         const struct reply_view *reply)
 {
     struct span subject = span_make(reply->reply_to.data + 1, reply->reply_to.size - 1);
     struct span key;
@@ -66,11 +66,11 @@ static int reply_publish(struct session *self, const struct frame_view *view,
 
 int handle_reply(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct es_reply reply;
+    struct reply_view reply;
     struct reply_to address;
     const char *problem = NULL;
     char text[128];
-    int result = es_reply_read(view->body, &reply);
+    int result = reply_view_check(view->body, &reply);
     if (result != 0) {
         return result;
     }

@@ -23,7 +23,7 @@ enum { REPLY_TO_FIELD_SIZE_MAX = 2 + REPLY_TO_SIZE_MAX };
 
 /* Check a request. Returns 0 if it is valid. After ERR_PROTOCOL, the caller closes the connection.
  * After other errors, it refuses the request, with *ret_problem as detail (may be NULL). */
-static int request_check(struct session *session, const struct es_request *request,
+static int request_check(struct session *session, const struct request_view *request,
                          const char **ret_problem)
 {
     static const char no_reply_to[] = "reply_to: only the server may set it";
@@ -156,7 +156,7 @@ static int request_route(struct asked *asked, struct exchange *exchange, struct 
 }
 
 /* Return values: see request_route. */
-static int request_go(struct asked *asked, const struct es_request *request,
+static int request_go(struct asked *asked, const struct request_view *request,
                       const char **ret_problem)
 {
     struct session *session = asked->session;
@@ -184,9 +184,9 @@ static int request_step(struct session *session, const struct frame_view *view,
                         struct payload *owner)
 {
     struct asked *asked = asked_first_unsent(session);
-    struct es_request request;
+    struct request_view request;
     const char *problem = NULL;
-    int result = es_request_read(view->body, &request);
+    int result = request_view_check(view->body, &request);
     (void) owner; /* the message is sent as a copy, with its address */
     INVARIANT(result == 0);
     INVARIANT(asked != NULL);
@@ -212,9 +212,9 @@ static void request_look_up(struct session *session, const struct frame_view *vi
     struct es_limits limits = es_limits_default();
     struct exchange *exchange = NULL;
     const struct route *route = NULL;
-    struct es_request request;
+    struct request_view request;
     struct es_message message;
-    if (es_request_read(view->body, &request) == 0 &&
+    if (request_view_check(view->body, &request) == 0 &&
         es_message_read(request.message, &limits, &message) == 0 &&
         exchanges_ref(frontd->exchanges, session->namespace_, request.exchange, &exchange) == 0) {
         /* only starts the lookup */
@@ -244,9 +244,9 @@ static const struct inlet_kind request_kind = {request_step, request_look_up, re
 int handle_request(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
-    struct es_request request;
+    struct request_view request;
     const char *problem = NULL;
-    int result = es_request_read(view->body, &request);
+    int result = request_view_check(view->body, &request);
     if (result != 0) {
         return result;
     }

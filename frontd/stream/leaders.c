@@ -271,7 +271,7 @@ void leaders_put_origin(struct buf *meta, uint64_t producer, uint64_t number, ui
 }
 
 void leaders_publish(struct leaders *self, struct request *request, const struct bus_outgoing *out,
-                     const struct hot_publish *publish)
+                     const struct publish_view *publish)
 {
     struct buf *meta = &request->meta;
     uint64_t producer = publish->producer;

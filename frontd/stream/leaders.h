@@ -25,7 +25,7 @@ void leaders_ask(struct leaders *self, struct request *request, const struct bus
                  uint64_t timeout_ms, bool is_safe);
 /* Like leaders_ask, for a publish: it is stored once, however often it is sent. */
 void leaders_publish(struct leaders *self, struct request *request, const struct bus_outgoing *out,
-                     const struct hot_publish *publish);
+                     const struct publish_view *publish);
 
 /* Append to a LogPublish the numbers by which the stream recognises it if it is sent again. */
 void leaders_put_origin(struct buf *meta, uint64_t producer, uint64_t number, uint64_t oldest);

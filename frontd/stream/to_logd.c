@@ -245,7 +245,7 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
 /* --- requests --- */
 
 void to_logd_publish(struct to_logd *self, struct request *request,
-                     const struct catalog_stream *stream, const struct hot_publish *publish,
+                     const struct catalog_stream *stream, const struct publish_view *publish,
                      const struct slice *batch)
 {
     struct buf *meta = &self->frontd->scratch;

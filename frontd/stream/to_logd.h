@@ -60,7 +60,7 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
 
 /* Takes the request. The batch is not copied. */
 void to_logd_publish(struct to_logd *self, struct request *request,
-                     const struct catalog_stream *stream, const struct hot_publish *publish,
+                     const struct catalog_stream *stream, const struct publish_view *publish,
                      const struct slice *batch);
 /* Takes the request, which changes nothing or may be repeated. `wait_ms` is added to the request
  * timeout. */

@@ -50,7 +50,7 @@ static void forget_until(struct departed *self, uint64_t now_ms)
         if (leaver->until_ms > now_ms) {
             return;
         }
-        struct es_block block;
+        struct es_block_view block;
         for (struct span rest = buf_span(&leaver->blocks); es_block_next(&rest, &block) == 1;) {
             count_dropped(leaver, block.count);
         }
@@ -66,7 +66,7 @@ static void forget_until(struct departed *self, uint64_t now_ms)
 
 /* Returns false if the block must wait. */
 static bool pass_on(struct frontd *frontd, const struct leaver *leaver,
-                    const struct es_block *block)
+                    const struct es_block_view *block)
 {
     const struct route *route = NULL;
     struct switch_result result;
@@ -95,7 +95,7 @@ static void departed_fire(struct wheel_timer *timer, void *ud)
         struct leaver *leaver = LIST_ENTRY(node, struct leaver, of_waiting);
         struct span rest = buf_span(&leaver->blocks);
         size_t left = rest.size;
-        struct es_block block;
+        struct es_block_view block;
         while (es_block_next(&rest, &block) == 1 && pass_on(self->frontd, leaver, &block)) {
             left = rest.size;
         }

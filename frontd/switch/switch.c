@@ -246,11 +246,12 @@ static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *ru
     return taken;
 }
 
-static uint32_t forward_plain(struct frontd *frontd, const struct es_block *block, struct run *run)
+static uint32_t forward_plain(struct frontd *frontd, const struct es_block_view *block,
+                              struct run *run)
 {
     uint32_t receivers = 0;
-    run->is_shared = block->id_count > 1;
-    for (uint32_t i = 0; i < block->id_count; i++) {
+    run->is_shared = block->ids.count > 1;
+    for (uint32_t i = 0; i < block->ids.count; i++) {
         struct subscription *to = subscriptions_find(frontd->subscriptions, es_block_id(block, i));
         if (to != NULL && subscription_offer(to, run) != 0) {
             receivers++;
@@ -262,11 +263,11 @@ static uint32_t forward_plain(struct frontd *frontd, const struct es_block *bloc
 void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_message *message)
 {
     struct span rest = message->body.bytes;
-    struct es_block block;
+    struct es_block_view block;
     while (es_block_next(&rest, &block) == 1) {
         bool is_request = block.request != 0;
         uint32_t receivers = 0;
-        if (block.id_count != 0 && (!is_request || block.count == 1) &&
+        if (block.ids.count != 0 && (!is_request || block.count == 1) &&
             messages_are_sound(block.messages, block.count)) {
             struct run run = {
                 .messages = block.messages,
@@ -281,7 +282,7 @@ void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_me
             run_release(&run);
         }
         /* Report every expected receiver that did not get the request. */
-        uint32_t expected = block.is_group ? 1 : block.id_count;
+        uint32_t expected = block.is_group ? 1 : block.ids.count;
         for (; is_request && receivers < expected; receivers++) {
             frontd->request_events->on_undelivered(frontd->responses, from, block.request);
         }

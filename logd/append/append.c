@@ -15,6 +15,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "logd/append/private.h"
+#include "common/wire/fields.h"
 #include "logd/base/kinds.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
@@ -475,11 +476,11 @@ static void append_describe_fault(char *detail, size_t capacity, int error, uint
                     err_text(error)); /* a long text is truncated */
 }
 
-static void publish_take_expect(struct publish *publish, const struct hot_expect *expect)
+static void publish_take_expect(struct publish *publish, const struct expect_view *expect)
 {
     publish->expect = *expect;
     publish->expect.last_id = (struct span){0}; /* it points into the message: copy it */
-    if (expect->kind == HOT_EXPECT_LAST_ID) {
+    if (expect->what_case == EXPECT__LAST_ID) {
         buf_append(&publish->last_id, expect->last_id);
     }
 }

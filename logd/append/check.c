@@ -19,7 +19,7 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
     while ((more = pb_next(&meta, &field)) == 1) {
         switch (field.number) {
         case LOG_PUBLISH__EXPECT:
-            if (field.type != PB_BYTES || hot_expect_read(field.bytes, &result.expect) != 0) {
+            if (field.type != PB_BYTES || expect_view_check(field.bytes, &result.expect) != 0) {
                 return ERR_PROTOCOL;
             }
             break;
@@ -78,7 +78,7 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
         ret_error->error = ERR_STREAM_DELETED;
     } else if (stream->is_restoring) {
         *ret_error = (struct answer_error){.error = ERR_READ_ONLY, .detail = STREAM_IS_RESTORING};
-    } else if (meta->expect.kind == HOT_EXPECT_NEXT_OFFSET && meta->expect.next_offset == 0) {
+    } else if (meta->expect.what_case == EXPECT__NEXT_OFFSET && meta->expect.next_offset == 0) {
         *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
                                            .detail = "expect.next_offset: offsets begin with 1"};
     } else if (stream_is_other(stream, meta->stream_id)) {
@@ -136,18 +136,17 @@ static bool publish_last_id_is(const struct publish *publish)
 
 bool publish_check_expect(const struct publish *publish)
 {
-    const struct hot_expect *expect = &publish->expect;
+    const struct expect_view *expect = &publish->expect;
     uint64_t next = publish->stream->next_proposed;
-    switch (expect->kind) {
-    case HOT_EXPECT_NEXT_OFFSET:
+    switch (expect->what_case) {
+    case EXPECT__NEXT_OFFSET:
         return expect->next_offset == next;
-    case HOT_EXPECT_NO_STREAM:
-        return expect->wanted == (next == 1);
-    case HOT_EXPECT_STREAM_EXISTS:
-        return expect->wanted != (next == 1);
-    case HOT_EXPECT_LAST_ID:
+    case EXPECT__NO_STREAM:
+        return expect->no_stream == (next == 1);
+    case EXPECT__STREAM_EXISTS:
+        return expect->stream_exists != (next == 1);
+    case EXPECT__LAST_ID:
         return publish_last_id_is(publish);
-    case HOT_EXPECT_NONE:
     default:
         return true;
     }

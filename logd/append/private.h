@@ -36,7 +36,7 @@ struct publish {
     uint32_t count;      /* records in `batch`; once in flight: records stored */
     struct stream *stream;
     struct slice batch; /* once in flight: what was proposed */
-    struct hot_expect expect;
+    struct expect_view expect;
     struct buf last_id; /* owns expect.last_id */
     uint64_t fence_version;
     uint64_t held_for; /* the publish waits until the record at this offset is committed */
@@ -89,7 +89,7 @@ void publish_refuse(struct append *self, struct publish *publish, const struct a
 
 /* --- check.c --- */
 struct publish_meta {
-    struct hot_expect expect;
+    struct expect_view expect;
     struct span fence;
     struct span stream_id;
     bool atomic;

@@ -60,18 +60,24 @@ static void reject_range(struct groups *self, struct member *member, struct rang
     }
 }
 
-static void nack_handle(struct groups *self, struct member *member, const struct hot_nack *said,
+static struct range range_of(const struct nack_view *nack)
+{
+    struct offset_range_view range = offset_range_view(nack->range);
+    return (struct range){.first = range.first, .last = range.last};
+}
+
+static void nack_handle(struct groups *self, struct member *member, const struct nack_view *said,
                         bool is_request)
 {
     struct group_nack nack = {.no_count = said->no_count,
                               .is_unseen = said->unseen,
-                              .has_delay = said->has_delay,
+                              .has_delay = said->has_delay_ms,
                               .delay_ms = said->delay_ms};
     if (!is_request && nack.delay_ms > GROUP_DELAY_MS_MAX) {
         /* this nack gets no answer, so it cannot be refused: use the longest delay */
         nack.delay_ms = GROUP_DELAY_MS_MAX;
     }
-    struct range range = {.first = said->range.first, .last = said->range.last};
+    struct range range = range_of(said);
     group_blame(member->hosted->group, said->reason, span_of(member->name));
     if (said->reject) {
         reject_range(self, member, range, is_request);
@@ -80,51 +86,37 @@ static void nack_handle(struct groups *self, struct member *member, const struct
     }
 }
 
-static void ack_ranges(struct groups *self, struct member *member, const struct hot_ack *ack)
+static void ack_ranges(struct groups *self, struct member *member, const struct ack_view *ack)
 {
-    struct span rest = ack->body;
     struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack;
-    while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
-        if (!is_nack && ack->late) {
+    for (struct view_list ranges = ack->ranges; hot_range_next(&ranges, &range);) {
+        if (ack->late) {
             group_claim(member->hosted->group, &member->share, range.first, range.last);
         }
-        if (!is_nack) {
-            group_handle_range(member->hosted->group, &member->share, GROUP_ACK, range.first,
-                               range.last, &self->results);
-        }
+        group_handle_range(member->hosted->group, &member->share, GROUP_ACK, range.first,
+                           range.last, &self->results);
     }
 }
 
-static void ack_nacks(struct groups *self, struct member *member, const struct hot_ack *ack,
+static void ack_nacks(struct groups *self, struct member *member, const struct ack_view *ack,
                       bool is_request)
 {
-    struct span rest = ack->body;
-    struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack;
-    while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
-        if (is_nack && ack->late && !nack.no_count) {
-            group_claim(member->hosted->group, &member->share, nack.range.first, nack.range.last);
+    VIEW_EACH (nack, nack, ack->nacks) {
+        if (ack->late && !nack.no_count) {
+            struct range range = range_of(&nack);
+            group_claim(member->hosted->group, &member->share, range.first, range.last);
         }
-        if (is_nack) {
-            nack_handle(self, member, &nack, is_request);
-        }
+        nack_handle(self, member, &nack, is_request);
     }
 }
 
 /* Collect all ranges that the frame acknowledges. In strict order, a range covers everything below
  * it. */
-static struct ranges *ack_covered(const struct group *group, const struct hot_ack *ack)
+static struct ranges *ack_covered(const struct group *group, const struct ack_view *ack)
 {
     struct ranges *covered = ranges_new();
-    struct span rest = ack->body;
-    struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack;
-    while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
-        if (!is_nack && range.first != 0 && range.first <= range.last) {
+    VIEW_EACH (offset_range, range, ack->ranges) {
+        if (range.first != 0 && range.first <= range.last) {
             ranges_set(covered, exclusive_is_strict(group) ? 1 : range.first, range.last, 0);
         }
     }
@@ -137,17 +129,14 @@ static struct ranges *ack_covered(const struct group *group, const struct hot_ac
 /* If a nack was refused, the member keeps the message. But if the same frame also acknowledges this
  * message, return it, so that it does not count as acknowledged. */
 static void ack_return_refused(struct groups *self, struct member *member,
-                               const struct hot_ack *ack)
+                               const struct ack_view *ack)
 {
     struct ranges *covered = NULL;
-    struct span rest = ack->body;
-    struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack;
-    while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
+    VIEW_EACH (nack, nack, ack->nacks) {
+        struct range range = range_of(&nack);
         struct range held;
         struct range both;
-        while (is_nack && held_next(member, &nack.range.first, nack.range.last, &held)) {
+        while (held_next(member, &range.first, range.last, &held)) {
             covered = covered != NULL ? covered : ack_covered(member->hosted->group, ack);
             if (ranges_find_from(covered, held.first, &both) && both.first <= held.last) {
                 group_handle_range(member->hosted->group, &member->share, GROUP_NACK, held.first,
@@ -161,10 +150,10 @@ static void ack_return_refused(struct groups *self, struct member *member,
 /* Handle all nacks first, wherever they are in the frame, because a message that is both returned
  * and acknowledged must be delivered again, unless the frame is late. In strict order, a range also
  * acknowledges everything below it. */
-static void ack_walk(struct groups *self, struct member *member, const struct hot_ack *ack,
+static void ack_walk(struct groups *self, struct member *member, const struct ack_view *ack,
                      bool is_request)
 {
-    if (ack->nacks > 0) {
+    if (ack->nacks.count > 0) {
         ack_nacks(self, member, ack, is_request);
         ack_return_refused(self, member, ack);
     }
@@ -180,12 +169,12 @@ static void ack_walk(struct groups *self, struct member *member, const struct ho
 void member_handle_ack(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
-    struct hot_ack ack;
+    struct ack_view ack;
     if (member->hosted == NULL) {
         answer(self, message, member->cancel_error, "the consumer was cancelled");
         return;
     }
-    if (hot_ack_read(message->meta, &ack) < 0) {
+    if (ack_view_check(message->meta, &ack) < 0) {
         answer(self, message, ERR_BAD_REQUEST, "Ack");
         return;
     }
@@ -197,7 +186,7 @@ void member_handle_ack(struct member *member, struct bus_message *message)
         answer(self, message, ERR_BAD_REQUEST, "up_to: not for a transactional consumer");
         return;
     }
-    if ((uint64_t) ack.ranges + ack.nacks > HOT_ACK_RANGES_MAX) {
+    if ((uint64_t) ack.ranges.count + ack.nacks.count > HOT_ACK_RANGES_MAX) {
         answer(self, message, ERR_TOO_LARGE, "too many ranges in one Ack");
         return;
     }

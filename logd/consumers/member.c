@@ -245,7 +245,7 @@ void member_handle_detach(struct member *member, struct bus_message *message)
 void member_handle_credit(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
-    struct hot_credit credit;
+    struct credit_view credit;
     if (member->hosted == NULL) {
         return; /* the member was cancelled: see members_tell_cancelled */
     }

@@ -88,9 +88,9 @@ static int acked_read(const struct pb_field *field, struct hot_range *ret_range)
 }
 
 /* An Attempt has the same fields as a Redelivered. */
-static int attempt_read(const struct pb_field *field, struct hot_redelivered *ret_attempt)
+static int attempt_read(const struct pb_field *field, struct redelivered_view *ret_attempt)
 {
-    if (field->type != PB_BYTES || hot_redelivered_read(field->bytes, ret_attempt) < 0 ||
+    if (field->type != PB_BYTES || redelivered_view_check(field->bytes, ret_attempt) < 0 ||
         !range_is_sound(ret_attempt->first, ret_attempt->last)) {
         return ERR_BAD_FORMAT;
     }
@@ -137,7 +137,7 @@ static int apply_resumed(struct group_state *self, const struct pb_field *field)
 
 static int apply_attempts(struct group_state *self, const struct pb_field *field)
 {
-    struct hot_redelivered tried;
+    struct redelivered_view tried;
     int error = attempt_read(field, &tried);
     if (error == 0 && self != NULL) {
         group_state_try(self, tried.first, tried.last,

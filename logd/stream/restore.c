@@ -9,7 +9,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/large.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -36,7 +35,7 @@ struct restoring {
     uint32_t records;   /* number of records that were proposed */
     struct span times;
     bool has_mark;
-    struct hot_time mark; /* the next time */
+    struct time_mark_view mark; /* the next time */
     uint64_t ts_us;
     uint64_t index; /* of the last entry that was proposed; 0: none */
 };
@@ -50,7 +49,7 @@ static int next_mark(struct restoring *self)
     while ((more = pb_next(&self->times, &field)) == 1) {
         if (field.number == RESTORE__TIMES && field.type == PB_BYTES) {
             self->has_mark = true;
-            return hot_time_read(field.bytes, &self->mark);
+            return time_mark_view_check(field.bytes, &self->mark);
         }
     }
     return more;

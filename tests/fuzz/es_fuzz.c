@@ -188,8 +188,8 @@ static int publish_compare(struct span body, const ProtobufCMessage *base, bool 
 static int request_compare(struct span body, const ProtobufCMessage *base, bool *ret_is_opaque_bad)
 {
     const Railgun__Request *theirs = (const Railgun__Request *) base;
-    struct es_request request;
-    int result = es_request_read(body, &request);
+    struct request_view request;
+    int result = request_view_check(body, &request);
     if (result != 0) {
         return result;
     }
@@ -207,8 +207,8 @@ static int request_compare(struct span body, const ProtobufCMessage *base, bool 
 static int reply_compare(struct span body, const ProtobufCMessage *base, bool *ret_is_opaque_bad)
 {
     const Railgun__Reply *theirs = (const Railgun__Reply *) base;
-    struct es_reply reply;
-    int result = es_reply_read(body, &reply);
+    struct reply_view reply;
+    int result = reply_view_check(body, &reply);
     if (result != 0) {
         return result;
     }
@@ -223,8 +223,8 @@ static int reply_compare(struct span body, const ProtobufCMessage *base, bool *r
 static int result_compare(struct span body, const ProtobufCMessage *base, bool *ret_is_opaque_bad)
 {
     const Railgun__Result *theirs = (const Railgun__Result *) base;
-    struct es_result ours;
-    int result = es_result_read(body, &ours);
+    struct result_view ours;
+    int result = result_view_check(body, &ours);
     if (result != 0) {
         return result;
     }
@@ -247,12 +247,12 @@ static bool deliver_is_theirs(struct span bytes)
     return theirs != NULL;
 }
 
-static void block_compare(const struct es_block *ours, const Railgun__EsBlock *theirs)
+static void block_compare(const struct es_block_view *ours, const Railgun__EsBlock *theirs)
 {
-    INVARIANT(ours->id_count == theirs->n_ids && ours->count == theirs->count);
+    INVARIANT(ours->ids.count == theirs->n_ids && ours->count == theirs->count);
     INVARIANT(ours->is_group == (theirs->is_group != 0) && ours->request == theirs->request);
     INVARIANT(ours->timeout_ms == theirs->timeout_ms);
-    for (uint32_t i = 0; i < ours->id_count; i++) {
+    for (uint32_t i = 0; i < ours->ids.count; i++) {
         INVARIANT(es_block_id(ours, i) == theirs->ids[i]);
     }
 }
@@ -260,7 +260,7 @@ static void block_compare(const struct es_block *ours, const Railgun__EsBlock *t
 static int forward_compare(struct span body, const ProtobufCMessage *base, bool *ret_is_opaque_bad)
 {
     const Railgun__EsForward *theirs = (const Railgun__EsForward *) base;
-    struct es_block block;
+    struct es_block_view block;
     size_t count = 0;
     int result = 0;
     while ((result = es_block_next(&body, &block)) == 1) {

@@ -34,22 +34,22 @@ static struct span part_next(struct span *rest, uint32_t number)
 
 static void expect_compare(struct span body, const Railgun__Expect *theirs)
 {
-    struct hot_expect expect;
-    INVARIANT(hot_expect_read(body, &expect) == 0);
-    INVARIANT((int) expect.kind == (int) theirs->what_case);
-    switch (expect.kind) {
-    case HOT_EXPECT_NONE:
+    struct expect_view expect;
+    INVARIANT(expect_view_check(body, &expect) == 0);
+    INVARIANT((int) expect.what_case == (int) theirs->what_case);
+    switch (expect.what_case) {
+    default:
         break;
-    case HOT_EXPECT_NEXT_OFFSET:
+    case EXPECT__NEXT_OFFSET:
         INVARIANT(expect.next_offset == theirs->next_offset);
         break;
-    case HOT_EXPECT_NO_STREAM:
-        INVARIANT(expect.wanted == (theirs->no_stream != 0));
+    case EXPECT__NO_STREAM:
+        INVARIANT(expect.no_stream == (theirs->no_stream != 0));
         break;
-    case HOT_EXPECT_STREAM_EXISTS:
-        INVARIANT(expect.wanted == (theirs->stream_exists != 0));
+    case EXPECT__STREAM_EXISTS:
+        INVARIANT(expect.stream_exists == (theirs->stream_exists != 0));
         break;
-    case HOT_EXPECT_LAST_ID:
+    case EXPECT__LAST_ID:
         INVARIANT(is_same(expect.last_id, 1, theirs->last_id));
         break;
     }
@@ -58,8 +58,8 @@ static void expect_compare(struct span body, const Railgun__Expect *theirs)
 static int publish_compare(struct span body, const ProtobufCMessage *message,
                            struct span *ret_batch)
 {
-    struct hot_publish publish;
-    int result = hot_publish_read(body, &publish);
+    struct publish_view publish;
+    int result = publish_view_check(body, &publish);
     if (result != 0) {
         return result;
     }
@@ -82,9 +82,9 @@ static int publish_compare(struct span body, const ProtobufCMessage *message,
 static int publish_ok_compare(struct span body, const ProtobufCMessage *message,
                               struct span *ret_batch)
 {
-    struct hot_publish_ok ok;
+    struct publish_ok_view ok;
     (void) ret_batch;
-    int result = hot_publish_ok_read(body, &ok);
+    int result = publish_ok_view_check(body, &ok);
     if (result != 0) {
         return result;
     }
@@ -93,13 +93,13 @@ static int publish_ok_compare(struct span body, const ProtobufCMessage *message,
     INVARIANT(ok.base_offset == theirs->base_offset);
     INVARIANT(ok.count == theirs->count);
     INVARIANT(ok.ts_us == theirs->ts_us);
-    INVARIANT(ok.has_window == (theirs->has_publish_window != 0));
+    INVARIANT(ok.has_publish_window == (theirs->has_publish_window != 0));
     INVARIANT(ok.publish_window == theirs->publish_window);
-    INVARIANT(ok.exceptions == theirs->n_exceptions);
+    INVARIANT(ok.exceptions.count == theirs->n_exceptions);
     for (size_t i = 0; i < theirs->n_exceptions; i++) {
         const Railgun__RecordResult *expected = theirs->exceptions[i];
-        struct hot_result exception;
-        INVARIANT(hot_result_read(part_next(&body, 4), &exception) == 0);
+        struct record_result_view exception;
+        INVARIANT(record_result_view_check(part_next(&body, 4), &exception) == 0);
         INVARIANT(exception.record == expected->record && exception.code == expected->code);
         INVARIANT(exception.has_offset == (expected->has_offset != 0));
         INVARIANT(exception.offset == expected->offset && exception.ts_us == expected->ts_us);
@@ -112,8 +112,8 @@ static void times_compare(struct span body, uint32_t number, Railgun__TimeMark *
                           size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        struct hot_time time;
-        INVARIANT(hot_time_read(part_next(&body, number), &time) == 0);
+        struct time_mark_view time;
+        INVARIANT(time_mark_view_check(part_next(&body, number), &time) == 0);
         INVARIANT(time.after == theirs[i]->after && time.ts_us == theirs[i]->ts_us);
     }
 }
@@ -151,14 +151,14 @@ static int deliver_compare(struct span body, const ProtobufCMessage *message,
     const Railgun__Deliver *theirs = (const Railgun__Deliver *) message;
     INVARIANT(delivery.epoch == theirs->epoch && delivery.base_offset == theirs->base_offset);
     INVARIANT(delivery.count == theirs->count);
-    INVARIANT(delivery.has_times == (theirs->n_times != 0));
-    INVARIANT(delivery.has_redelivered == (theirs->n_redelivered != 0));
+    INVARIANT(delivery.times.count == theirs->n_times);
+    INVARIANT(delivery.redelivered.count == theirs->n_redelivered);
     offsets_compare(&delivery, theirs->skips, theirs->n_skips);
     times_compare(body, 4, theirs->times, theirs->n_times);
     for (size_t i = 0; i < theirs->n_redelivered; i++) {
         const Railgun__Redelivered *expected = theirs->redelivered[i];
-        struct hot_redelivered redelivered;
-        INVARIANT(hot_redelivered_read(part_next(&body, 5), &redelivered) == 0);
+        struct redelivered_view redelivered;
+        INVARIANT(redelivered_view_check(part_next(&body, 5), &redelivered) == 0);
         INVARIANT(redelivered.first == expected->first && redelivered.last == expected->last);
         INVARIANT(redelivered.attempt == expected->attempt &&
                   redelivered.failed == expected->failed);
@@ -183,7 +183,7 @@ static int read_ok_compare(struct span body, const ProtobufCMessage *message,
     INVARIANT(delivery.next_offset == theirs->next_offset);
     INVARIANT(delivery.first_offset == theirs->first_offset);
     INVARIANT(delivery.end_offset == theirs->end_offset);
-    INVARIANT(delivery.has_times == (theirs->n_times != 0));
+    INVARIANT(delivery.times.count == theirs->n_times);
     INVARIANT(is_same(delivery.stream_id, theirs->has_stream_id, theirs->stream_id));
     offsets_compare(&delivery, theirs->skips, theirs->n_skips);
     INVARIANT(delivery.is_filtered == (theirs->filtered != 0));
@@ -199,9 +199,9 @@ static bool is_same_range(const struct hot_range *ours, const Railgun__OffsetRan
 
 static int ack_compare(struct span body, const ProtobufCMessage *message, struct span *ret_batch)
 {
-    struct hot_ack ack;
+    struct ack_view ack;
     (void) ret_batch;
-    int result = hot_ack_read(body, &ack);
+    int result = ack_view_check(body, &ack);
     if (result != 0) {
         return result;
     }
@@ -209,37 +209,34 @@ static int ack_compare(struct span body, const ProtobufCMessage *message, struct
     const Railgun__Ack *theirs = (const Railgun__Ack *) message;
     INVARIANT(ack.has_up_to == (theirs->has_up_to != 0) && ack.up_to == theirs->up_to);
     INVARIANT(ack.sync == (theirs->sync != 0) && ack.epoch == theirs->epoch);
-    INVARIANT(ack.ranges == theirs->n_ranges && ack.nacks == theirs->n_nacks);
-    struct span rest = ack.body;
+    INVARIANT(ack.ranges.count == theirs->n_ranges && ack.nacks.count == theirs->n_nacks);
     size_t ranges = 0;
     size_t nacks = 0;
-    bool is_nack = false;
     struct hot_range range;
-    struct hot_nack nack;
-    while ((result = hot_ack_next(&rest, &is_nack, &range, &nack)) == 1) {
-        if (!is_nack) {
-            INVARIANT(ranges < theirs->n_ranges);
-            INVARIANT(is_same_range(&range, theirs->ranges[ranges]));
-            ranges++;
-            continue;
-        }
+    while (hot_range_next(&ack.ranges, &range)) {
+        INVARIANT(ranges < theirs->n_ranges);
+        INVARIANT(is_same_range(&range, theirs->ranges[ranges]));
+        ranges++;
+    }
+    VIEW_EACH (nack, nack, ack.nacks) {
         INVARIANT(nacks < theirs->n_nacks);
         const Railgun__Nack *expected = theirs->nacks[nacks];
-        INVARIANT(is_same_range(&nack.range, expected->range));
-        INVARIANT(nack.has_delay == (expected->has_delay_ms != 0));
+        INVARIANT(hot_range_read(nack.range, &range) == 0 &&
+                  is_same_range(&range, expected->range));
+        INVARIANT(nack.has_delay_ms == (expected->has_delay_ms != 0));
         INVARIANT(nack.delay_ms == expected->delay_ms);
         INVARIANT(nack.no_count == (expected->no_count != 0));
         INVARIANT(nack.reject == (expected->reject != 0));
         INVARIANT(is_same_text(nack.reason, expected->reason));
         nacks++;
     }
-    INVARIANT(result == 0 && ranges == theirs->n_ranges && nacks == theirs->n_nacks);
+    INVARIANT(ranges == theirs->n_ranges && nacks == theirs->n_nacks);
     return 0;
 }
 
 static int credit_compare(struct span body, const ProtobufCMessage *message, struct span *ret_batch)
 {
-    struct hot_credit credit;
+    struct credit_view credit;
     (void) ret_batch;
     int result = hot_credit_read(body, &credit);
     if (result != 0) {

@@ -46,8 +46,8 @@ static uint32_t attempt_of(struct span deliver, uint64_t offset)
 {
     struct pb_field field;
     while (pb_next(&deliver, &field) > 0) {
-        struct hot_redelivered again;
-        if (field.number == 5 && hot_redelivered_read(field.bytes, &again) == 0 &&
+        struct redelivered_view again;
+        if (field.number == 5 && redelivered_view_check(field.bytes, &again) == 0 &&
             again.first <= offset && offset <= again.last) {
             return again.attempt;
         }

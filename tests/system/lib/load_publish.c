@@ -7,7 +7,7 @@
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/frame.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "tests/lib/test.h"
@@ -92,11 +92,11 @@ static uint64_t duplicates_base(struct span body, uint32_t count)
     uint64_t base = 0;
     uint32_t seen = 0;
     while (pb_next(&body, &field) == 1) {
-        struct hot_result result;
+        struct record_result_view result;
         if (field.number != 4) {
             continue;
         }
-        ck_assert(hot_result_read(field.bytes, &result) == 0);
+        ck_assert(record_result_view_check(field.bytes, &result) == 0);
         ck_assert(result.code == -ERR_DUPLICATE && result.record == seen);
         base = seen == 0 ? result.offset : base;
         ck_assert(result.offset == base + seen);
@@ -109,15 +109,15 @@ static uint64_t duplicates_base(struct span body, uint32_t count)
 static void producer_answered(struct producer *self, const struct raw_frame *frame)
 {
     unsigned slot = (unsigned) (frame->corr % WINDOW_MAX);
-    struct hot_publish_ok ok;
+    struct publish_ok_view ok;
     if (frame->corr == 0 || self->open[slot].corr != frame->corr) {
         return; /* a GoAway or a similar frame */
     }
     enum outcome outcome = OUTCOME_FAIL;
     if (frame->field == RAW_PUBLISH_OK) {
-        ck_assert(hot_publish_ok_read(frame->body, &ok) == 0);
+        ck_assert(publish_ok_view_check(frame->body, &ok) == 0);
         outcome = OUTCOME_OK;
-        if (ok.exceptions != 0) {
+        if (ok.exceptions.count != 0) {
             ok.base_offset = duplicates_base(frame->body, self->open[slot].count);
             history_publish_duplicate(self->load->history, self->open[slot].batch);
         }

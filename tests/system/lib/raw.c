@@ -401,7 +401,7 @@ uint64_t raw_publish(struct raw *self, const char *stream, const char *payload, 
     struct buf body = {0};
     struct buf frame = {0};
     struct raw_frame answer;
-    struct hot_publish_ok ok = {0};
+    struct publish_ok_view ok = {0};
     uint64_t corr = ++self->corr;
 
     batch_append(&batch, span_of(payload), (struct span){0}, (struct span){0}, (struct span){0});
@@ -416,7 +416,7 @@ uint64_t raw_publish(struct raw *self, const char *stream, const char *payload, 
     *ret_code = raw_code_of(&answer);
     if (*ret_code == 0) {
         ck_assert_uint_eq(answer.field, RAW_PUBLISH_OK);
-        ck_assert_int_eq(hot_publish_ok_read(answer.body, &ok), 0);
+        ck_assert_int_eq(publish_ok_view_check(answer.body, &ok), 0);
     }
     return ok.base_offset;
 }
@@ -547,8 +547,8 @@ bool raw_deliver(struct raw *self, uint32_t channel, double seconds, struct raw_
     struct span rest = frame.body;
     struct pb_field field;
     while (pb_next(&rest, &field) > 0) {
-        struct hot_redelivered again;
-        if (field.number == 5 && hot_redelivered_read(field.bytes, &again) == 0 &&
+        struct redelivered_view again;
+        if (field.number == 5 && redelivered_view_check(field.bytes, &again) == 0 &&
             again.first <= ret->base && again.last >= ret->base) {
             ret->attempt = again.attempt;
             ret->failed = again.failed;

@@ -192,11 +192,11 @@ static void handle_hello(struct fake *fake, const struct frame_view *view)
 
 uint32_t fake_count(struct span publish_body)
 {
-    struct hot_publish publish;
+    struct publish_view publish;
     struct batch_limits limits = batch_limits_default();
     struct batch_summary summary = {0};
     uint32_t record = 0;
-    if (hot_publish_read(publish_body, &publish) != 0 ||
+    if (publish_view_check(publish_body, &publish) != 0 ||
         batch_check(publish.batch, &limits, &summary, &record) != 0) {
         return 0;
     }
@@ -205,9 +205,9 @@ uint32_t fake_count(struct span publish_body)
 
 static void handle_publish(struct fake *fake, const struct frame_view *view)
 {
-    struct hot_publish publish;
+    struct publish_view publish;
     uint32_t count = fake_count(view->body);
-    if (fake->keep && hot_publish_read(view->body, &publish) == 0) {
+    if (fake->keep && publish_view_check(view->body, &publish) == 0) {
         buf_append(&fake->stored, publish.batch);
         buf_printf(&fake->stream_log, "%.*s:%u ", (int) publish.stream.size,
                    (const char *) publish.stream.data, count);
@@ -265,20 +265,21 @@ static void handle_consume(struct fake *fake, const struct frame_view *view)
 
 static void handle_ack(struct fake *fake, const struct frame_view *view)
 {
-    struct hot_ack ack;
-    struct span rest;
-    struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack = false;
-    ck_assert_int_eq(hot_ack_read(view->body, &ack), 0);
-    rest = ack.body;
-    while (hot_ack_next(&rest, &is_nack, &range, &nack) == 1) {
-        const struct hot_range *shown = is_nack ? &nack.range : &range;
+    struct ack_view ack;
+    struct pb_field field;
+    ck_assert_int_eq(ack_view_check(view->body, &ack), 0);
+    for (struct span rest = view->body; pb_next(&rest, &field) == 1;) {
+        bool is_nack = field.number == ack.nacks.number;
+        if (!is_nack && field.number != ack.ranges.number) {
+            continue;
+        }
+        struct offset_range_view shown =
+            offset_range_view(is_nack ? nack_view(field.bytes).range : field.bytes);
         buf_printf(&fake->ack_log, "%s%" PRIu64 "-%" PRIu64 " ",
                    is_nack    ? "n"
                    : ack.sync ? "s"
                               : "",
-                   shown->first, shown->last);
+                   shown.first, shown.last);
     }
     if (view->corr != 0) {
         fake_send(fake, view->channel, view->corr, BODY(ACK_OK), (struct span){0});
@@ -287,7 +288,7 @@ static void handle_ack(struct fake *fake, const struct frame_view *view)
 
 static void handle_default(struct fake *fake, const struct frame_view *view)
 {
-    struct hot_credit credit;
+    struct credit_view credit;
     switch (view->field) {
     case BODY(HELLO):
         handle_hello(fake, view);

@@ -92,9 +92,9 @@ static void take_subscribe(struct fake *fake, const struct frame_view *view)
 static void take_request(struct fake *fake, const struct frame_view *view)
 {
     struct es_limits limits = es_limits_default();
-    struct es_request request;
+    struct request_view request;
     struct es_message message;
-    ck_assert_int_eq(es_request_read(view->body, &request), 0);
+    ck_assert_int_eq(request_view_check(view->body, &request), 0);
     ck_assert_int_eq(es_message_read(request.message, &limits, &message), 0);
     log_text(fake, span_of("req "));
     log_message(fake, &message);
@@ -105,9 +105,9 @@ static void take_request(struct fake *fake, const struct frame_view *view)
 static void take_reply(struct fake *fake, const struct frame_view *view)
 {
     struct es_limits limits = es_limits_default();
-    struct es_reply reply;
+    struct reply_view reply;
     struct es_message message;
-    ck_assert_int_eq(es_reply_read(view->body, &reply), 0);
+    ck_assert_int_eq(reply_view_check(view->body, &reply), 0);
     ck_assert_int_eq(es_message_read(reply.message, &limits, &message), 0);
     log_text(fake, span_of("rep "));
     log_text(fake, reply.reply_to);

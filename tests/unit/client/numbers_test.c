@@ -1,7 +1,7 @@
 /* After the loss of a connection, the client connects again and repeats numbered publishes. This is
  * safe, because a cluster stores each number only once. */
 #include "common/base/err.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -35,11 +35,11 @@ static bool greet(struct fake *fake, const struct frame_view *view)
 static bool take_publish(struct fake *fake, const struct frame_view *view)
 {
     struct seen *seen = fake->ud;
-    struct hot_publish publish;
-    ck_assert_int_eq(hot_publish_read(view->body, &publish), 0);
+    struct publish_view publish;
+    ck_assert_int_eq(publish_view_check(view->body, &publish), 0);
     uint64_t *last = &seen->last[span_is(publish.stream, "a")];
     seen->publishes++;
-    seen->again += publish.is_again;
+    seen->again += publish.again;
     seen->is_ordered = seen->is_ordered && publish.number > *last &&
                        publish.oldest <= publish.number && publish.producer != 0 &&
                        (seen->producer == 0 || seen->producer == publish.producer);

@@ -9,7 +9,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 #include "tests/unit/client/fake.h"
@@ -181,16 +181,16 @@ TEST(thousands_of_streams_at_once)
 
 static bool take_rich(struct fake *fake, const struct frame_view *view)
 {
-    struct hot_publish publish;
+    struct publish_view publish;
     struct batch_record record;
     struct span name;
     struct span value;
-    ck_assert_int_eq(hot_publish_read(view->body, &publish), 0);
+    ck_assert_int_eq(publish_view_check(view->body, &publish), 0);
     ck_assert(publish.atomic);
     ck_assert(publish.has_expect);
-    struct hot_expect expect;
-    ck_assert_int_eq(hot_expect_read(publish.expect, &expect), 0);
-    ck_assert_int_eq(expect.kind, HOT_EXPECT_NEXT_OFFSET);
+    struct expect_view expect;
+    ck_assert_int_eq(expect_view_check(publish.expect, &expect), 0);
+    ck_assert_int_eq(expect.what_case, EXPECT__NEXT_OFFSET);
     ck_assert_uint_eq(expect.next_offset, 42);
     ck_assert_int_eq(batch_next(&publish.batch, &record), 1);
     ck_assert(span_is(record.payload, "payload"));

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 #include "tests/lib/test.h"
@@ -36,8 +36,8 @@ static bool answer_list(struct fake *fake, const struct frame_view *view)
 static bool take_publish(struct fake *fake, const struct frame_view *view)
 {
     struct current *current = fake->ud;
-    struct hot_publish publish;
-    ck_assert_int_eq(hot_publish_read(view->body, &publish), 0);
+    struct publish_view publish;
+    ck_assert_int_eq(publish_view_check(view->body, &publish), 0);
     current->publishes++;
     memset(current->first, 0, sizeof current->first);
     if (publish.stream_id.size != 0) {
@@ -62,8 +62,8 @@ static bool take_publish(struct fake *fake, const struct frame_view *view)
 static bool store_without_dedup(struct fake *fake, const struct frame_view *view)
 {
     struct current *current = fake->ud;
-    struct hot_publish publish;
-    ck_assert_int_eq(hot_publish_read(view->body, &publish), 0);
+    struct publish_view publish;
+    ck_assert_int_eq(publish_view_check(view->body, &publish), 0);
     current->publishes++;
     if (publish.needs_dedup) {
         fake_send_error(fake, 0, view->corr, ERR_BAD_REQUEST, "the stream has no deduplication");

@@ -65,10 +65,10 @@ static uint64_t ask(struct rg_client *client, struct seen *seen,
 static bool echo(struct fake *fake, const struct frame_view *view)
 {
     struct es_limits limits = es_limits_default();
-    struct es_request request;
+    struct request_view request;
     struct es_message message;
     char text[64];
-    ck_assert_int_eq(es_request_read(view->body, &request), 0);
+    ck_assert_int_eq(request_view_check(view->body, &request), 0);
     ck_assert_int_eq(es_message_read(request.message, &limits, &message), 0);
     (void) snprintf(text, sizeof(text), "%.*s/%.*s", (int) message.topic.size,
                     (const char *) message.topic.data, (int) message.payload.size,

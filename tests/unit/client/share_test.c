@@ -1,6 +1,6 @@
 /* One client publishes to a stream that does not answer, and to one that does. */
 #include "client/railgun.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "tests/lib/test.h"
 #include "tests/unit/client/fake.h"
 
@@ -11,9 +11,9 @@ static const struct rg_message message = {.payload = {bytes, sizeof(bytes)}};
 
 static bool ignore_dead(struct fake *fake, const struct frame_view *view)
 {
-    struct hot_publish publish;
+    struct publish_view publish;
     (void) fake;
-    return hot_publish_read(view->body, &publish) == 0 && span_is(publish.stream, "dead");
+    return publish_view_check(view->body, &publish) == 0 && span_is(publish.stream, "dead");
 }
 
 /* A publish that waited for the dead stream would end with an error when its time is over. */

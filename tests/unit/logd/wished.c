@@ -8,7 +8,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/hot.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "tests/lib/test.h"
@@ -139,9 +139,9 @@ const char *wished_answer(struct answer *answer)
     at = (size_t) snprintf(text, sizeof(text), "+%" PRIu64 "@%" PRIu64, meta_number(rest, 2),
                            meta_number(rest, 1));
     while (pb_next(&rest, &field) == 1) {
-        struct hot_result result;
+        struct record_result_view result;
         if (field.number == 4) {
-            ck_assert_int_eq(hot_result_read(field.bytes, &result), 0);
+            ck_assert_int_eq(record_result_view_check(field.bytes, &result), 0);
             at += (size_t) snprintf(text + at, sizeof(text) - at, " %u=%s", result.record,
                                     err_name(-(int) result.code));
             if (result.has_offset) {

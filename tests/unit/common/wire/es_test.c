@@ -342,7 +342,7 @@ TEST(a_request_is_read)
 {
     Railgun__EsMessage message = RAILGUN__ES_MESSAGE__INIT;
     Railgun__Request request = RAILGUN__REQUEST__INIT;
-    struct es_request ours = {.timeout_ms = 99};
+    struct request_view ours = {.timeout_ms = 99};
     message.topic = text_topic;
     request.exchange = text_exchange;
     request.has_timeout_ms = request.has_max_replies = 1;
@@ -351,7 +351,7 @@ TEST(a_request_is_read)
     request.response = text_key;
     request.message = &message;
     struct buf body = packed(&request.base);
-    ck_assert_int_eq(es_request_read(buf_span(&body), &ours), 0);
+    ck_assert_int_eq(request_view_check(buf_span(&body), &ours), 0);
     ck_assert(span_is(ours.exchange, text_exchange) && span_is(ours.response, text_key));
     ck_assert(ours.timeout_ms == 250 && ours.max_replies == 3 && ours.has_message);
     struct es_limits limits = es_limits_default();
@@ -360,11 +360,11 @@ TEST(a_request_is_read)
     ck_assert(span_is(read.topic, text_topic));
     buf_release(&body);
 
-    ck_assert_int_eq(es_request_read(none, &ours), 0);
+    ck_assert_int_eq(request_view_check(none, &ours), 0);
     ck_assert(!ours.has_message && ours.timeout_ms == 0 && ours.response.size == 0);
-    ck_assert_int_eq(es_request_read(SPAN(0x7a, 0, 0x7a, 0), &ours), ERR_PROTOCOL);
-    ck_assert_int_eq(es_request_read(SPAN(0x22, 1, 0xff), &ours), ERR_PROTOCOL);
-    ck_assert_int_eq(es_request_read(SPAN(0x12, 0), &ours), ERR_PROTOCOL);
+    ck_assert_int_eq(request_view_check(SPAN(0x7a, 0, 0x7a, 0), &ours), ERR_PROTOCOL);
+    ck_assert_int_eq(request_view_check(SPAN(0x22, 1, 0xff), &ours), ERR_PROTOCOL);
+    ck_assert_int_eq(request_view_check(SPAN(0x12, 0), &ours), ERR_PROTOCOL);
 }
 
 TEST(a_reply_and_a_result_are_read)
@@ -372,17 +372,17 @@ TEST(a_reply_and_a_result_are_read)
     Railgun__EsMessage message = RAILGUN__ES_MESSAGE__INIT;
     Railgun__Reply reply = RAILGUN__REPLY__INIT;
     Railgun__Result result = RAILGUN__RESULT__INIT;
-    struct es_reply our_reply;
-    struct es_result our_result;
+    struct reply_view our_reply;
+    struct result_view our_result;
     reply.has_reply_to = 1;
     reply.reply_to = bytes_of(text_reply);
     reply.message = &message;
     struct buf body CLOSED_BY(buf_release) = packed(&reply.base);
-    ck_assert_int_eq(es_reply_read(buf_span(&body), &our_reply), 0);
+    ck_assert_int_eq(reply_view_check(buf_span(&body), &our_reply), 0);
     ck_assert(span_is(our_reply.reply_to, text_reply) && our_reply.has_message);
     ck_assert_uint_eq(our_reply.message.size, 0);
-    ck_assert_int_eq(es_reply_read(SPAN(0x7a, 0, 0x7a, 0), &our_reply), ERR_PROTOCOL);
-    ck_assert_int_eq(es_reply_read(SPAN(0x08, 0), &our_reply), ERR_PROTOCOL);
+    ck_assert_int_eq(reply_view_check(SPAN(0x7a, 0, 0x7a, 0), &our_reply), ERR_PROTOCOL);
+    ck_assert_int_eq(reply_view_check(SPAN(0x08, 0), &our_reply), ERR_PROTOCOL);
     buf_release(&body);
 
     result.has_code = result.has_more = result.has_replies = 1;
@@ -391,12 +391,12 @@ TEST(a_reply_and_a_result_are_read)
     result.replies = 2;
     result.detail = text_key;
     body = packed(&result.base);
-    ck_assert_int_eq(es_result_read(buf_span(&body), &our_result), 0);
+    ck_assert_int_eq(result_view_check(buf_span(&body), &our_result), 0);
     ck_assert(our_result.code == 504 && our_result.more && our_result.replies == 2);
     ck_assert(span_is(our_result.detail, text_key) && !our_result.has_message);
-    ck_assert_int_eq(es_result_read(SPAN(0x12, 0), &our_result), ERR_PROTOCOL);
-    ck_assert_int_eq(es_result_read(SPAN(0x22, 1, 0xff), &our_result), ERR_PROTOCOL);
-    ck_assert_int_eq(es_result_read(SPAN(0x7a, 0, 0x7a, 0), &our_result), ERR_PROTOCOL);
+    ck_assert_int_eq(result_view_check(SPAN(0x12, 0), &our_result), ERR_PROTOCOL);
+    ck_assert_int_eq(result_view_check(SPAN(0x22, 1, 0xff), &our_result), ERR_PROTOCOL);
+    ck_assert_int_eq(result_view_check(SPAN(0x7a, 0, 0x7a, 0), &our_result), ERR_PROTOCOL);
 }
 
 TEST(blocks_are_written_and_read_as_protobuf_does)
@@ -422,23 +422,23 @@ TEST(blocks_are_written_and_read_as_protobuf_does)
     railgun__es_forward__free_unpacked(theirs, NULL);
     buf_release(&again);
 
-    struct es_block block;
+    struct es_block_view block;
     struct span rest = buf_span(&body);
     ck_assert_int_eq(es_block_next(&rest, &block), 1);
-    ck_assert(block.id_count == 3 && block.count == 2 && block.is_group);
+    ck_assert(block.ids.count == 3 && block.count == 2 && block.is_group);
     ck_assert(block.request == 77 && block.timeout_ms == 5000);
     for (uint32_t i = 0; i < 3; i++) {
         ck_assert(es_block_id(&block, i) == ids[i]);
     }
     ck_assert(span_equal(block.messages, buf_span(&messages)));
     ck_assert_int_eq(es_block_next(&rest, &block), 1);
-    ck_assert(block.id_count == 1 && block.count == 0 && !block.is_group && block.request == 0);
+    ck_assert(block.ids.count == 1 && block.count == 0 && !block.is_group && block.request == 0);
     ck_assert_int_eq(es_block_next(&rest, &block), 0);
 }
 
 TEST(a_block_is_refused_as_a_whole)
 {
-    struct es_block block = {.count = 99};
+    struct es_block_view block = {.count = 99};
     struct span rest = SPAN(0x0a, 3, 0x0a, 1, 0); /* IDs of 1 byte */
     ck_assert_int_eq(es_block_next(&rest, &block), ERR_PROTOCOL);
     rest = SPAN(0x0a, 4, 0x0a, 0, 0x0a, 0); /* the field `ids` appears twice */
@@ -454,5 +454,5 @@ TEST(a_block_is_refused_as_a_whole)
     ck_assert_uint_eq(block.count, 99);
     rest = SPAN(0x10, 1, 0x0a, 2, 0x48, 1); /* newer fields */
     ck_assert_int_eq(es_block_next(&rest, &block), 1);
-    ck_assert(block.count == 0 && block.id_count == 0);
+    ck_assert(block.count == 0 && block.ids.count == 0);
 }

@@ -2,6 +2,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "tests/lib/test.h"
@@ -52,58 +53,58 @@ static struct buf publish_packed(void)
 TEST(a_publish_is_read_in_place)
 {
     struct buf body CLOSED_BY(buf_release) = publish_packed();
-    struct hot_publish publish;
-    struct hot_expect expect;
-    ck_assert_int_eq(hot_publish_read(buf_span(&body), &publish), 0);
+    struct publish_view publish;
+    struct expect_view expect;
+    ck_assert_int_eq(publish_view_check(buf_span(&body), &publish), 0);
     ck_assert(span_is(publish.stream, stream_name));
     ck_assert(span_is(publish.fence, fence));
     ck_assert(span_is(publish.stream_id, sixteen));
     ck_assert(publish.has_batch && publish.has_expect && !publish.atomic);
     ck_assert_uint_eq(publish.batch.size, 2 * (2 + 2 + strlen(fence)));
     ck_assert(publish.batch.data > body.data && publish.batch.data < body.data + body.size);
-    ck_assert_int_eq(hot_expect_read(publish.expect, &expect), 0);
-    ck_assert_int_eq((int) expect.kind, HOT_EXPECT_NEXT_OFFSET);
+    ck_assert_int_eq(expect_view_check(publish.expect, &expect), 0);
+    ck_assert_int_eq((int) expect.what_case, EXPECT__NEXT_OFFSET);
     ck_assert_uint_eq(expect.next_offset, 42);
 }
 
 TEST(an_empty_publish_has_the_defaults)
 {
-    struct hot_publish publish = {.has_batch = true};
-    ck_assert_int_eq(hot_publish_read(span_make(NULL, 0), &publish), 0);
+    struct publish_view publish = {.has_batch = true};
+    ck_assert_int_eq(publish_view_check(span_make(NULL, 0), &publish), 0);
     ck_assert(publish.atomic && !publish.has_batch && !publish.has_expect);
     ck_assert(publish.stream.size == 0 && publish.batch.size == 0);
 }
 
 TEST(an_empty_batch_is_a_batch)
 {
-    struct hot_publish publish;
-    ck_assert_int_eq(hot_publish_read(SPAN(0x12, 0), &publish), 0);
+    struct publish_view publish;
+    ck_assert_int_eq(publish_view_check(SPAN(0x12, 0), &publish), 0);
     ck_assert(publish.has_batch && publish.batch.size == 0);
 }
 
 TEST(the_last_of_a_scalar_given_twice_counts)
 {
-    struct hot_publish publish;
-    ck_assert_int_eq(hot_publish_read(SPAN(0x0a, 1, 'a', 0x28, 0, 0x0a, 1, 'b', 0x28, 2), &publish),
-                     0);
+    struct publish_view publish;
+    ck_assert_int_eq(
+        publish_view_check(SPAN(0x0a, 1, 'a', 0x28, 0, 0x0a, 1, 'b', 0x28, 2), &publish), 0);
     ck_assert(span_is(publish.stream, "b") && publish.atomic);
 }
 
 TEST(a_sub_message_given_twice_is_refused)
 {
-    struct hot_publish publish;
+    struct publish_view publish;
     struct hot_delivery delivery;
-    struct hot_ack ack;
-    ck_assert_int_eq(hot_publish_read(SPAN(0x12, 0, 0x12, 0), &publish), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_publish_read(SPAN(0x1a, 0, 0x1a, 0), &publish), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_publish_read(SPAN(0x12, 0, 0x1a, 0), &publish), 0);
+    struct ack_view ack;
+    ck_assert_int_eq(publish_view_check(SPAN(0x12, 0, 0x12, 0), &publish), ERR_PROTOCOL);
+    ck_assert_int_eq(publish_view_check(SPAN(0x1a, 0, 0x1a, 0), &publish), ERR_PROTOCOL);
+    ck_assert_int_eq(publish_view_check(SPAN(0x12, 0, 0x1a, 0), &publish), 0);
     ck_assert_int_eq(hot_deliver_read(SPAN(0x7a, 0, 0x7a, 0), &delivery), ERR_PROTOCOL);
     ck_assert_int_eq(hot_read_ok_read(SPAN(0x7a, 0, 0x7a, 0), &delivery), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_ack_read(SPAN(0x1a, 4, 0x0a, 0, 0x0a, 0), &ack), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_ack_read(SPAN(0x1a, 2, 0x0a, 0, 0x1a, 2, 0x0a, 0), &ack), 0);
+    ck_assert_int_eq(ack_view_check(SPAN(0x1a, 4, 0x0a, 0, 0x0a, 0), &ack), ERR_PROTOCOL);
+    ck_assert_int_eq(ack_view_check(SPAN(0x1a, 2, 0x0a, 0, 0x1a, 2, 0x0a, 0), &ack), 0);
 }
 
-/* Check that the linked protobuf-c behaves as hot.h says about version 1.4.1. */
+/* Check that the linked protobuf-c behaves as scan.h says about version 1.4.1. */
 TEST(protobuf_c_behaves_as_documented)
 {
     static const struct {
@@ -125,10 +126,10 @@ TEST(protobuf_c_behaves_as_documented)
         {2, {0x0b, 0x0c}, false}, /* a group */
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct hot_publish publish;
+        struct publish_view publish;
         Railgun__Publish *theirs = railgun__publish__unpack(NULL, cases[i].size, cases[i].bytes);
         ck_assert_msg((theirs != NULL) == cases[i].accepts, "case %zu", i);
-        ck_assert_msg(hot_publish_read(span_make(cases[i].bytes, cases[i].size), &publish) ==
+        ck_assert_msg(publish_view_check(span_make(cases[i].bytes, cases[i].size), &publish) ==
                           ERR_PROTOCOL,
                       "case %zu", i);
         if (theirs != NULL) {
@@ -139,18 +140,18 @@ TEST(protobuf_c_behaves_as_documented)
 
 TEST(an_expectation_is_the_last_one_given)
 {
-    struct hot_expect expect;
-    ck_assert_int_eq(hot_expect_read(span_make(NULL, 0), &expect), 0);
-    ck_assert_int_eq((int) expect.kind, HOT_EXPECT_NONE);
-    ck_assert_int_eq(hot_expect_read(SPAN(0x08, 7, 0x10, 1), &expect), 0);
-    ck_assert(expect.kind == HOT_EXPECT_NO_STREAM && expect.wanted && expect.next_offset == 0);
-    ck_assert_int_eq(hot_expect_read(SPAN(0x10, 1, 0x18, 0), &expect), 0);
-    ck_assert(expect.kind == HOT_EXPECT_STREAM_EXISTS && !expect.wanted);
-    ck_assert_int_eq(hot_expect_read(SPAN(0x18, 1, 0x22, 1, 'x'), &expect), 0);
-    ck_assert(expect.kind == HOT_EXPECT_LAST_ID && span_is(expect.last_id, "x"));
-    ck_assert_int_eq(hot_expect_read(SPAN(0x22, 1, 'x', 0x0a, 0), &expect), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_expect_read(SPAN(0x20, 0), &expect), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_expect_read(SPAN(0x12, 0), &expect), ERR_PROTOCOL);
+    struct expect_view expect;
+    ck_assert_int_eq(expect_view_check(span_make(NULL, 0), &expect), 0);
+    ck_assert_int_eq((int) expect.what_case, 0);
+    ck_assert_int_eq(expect_view_check(SPAN(0x08, 7, 0x10, 1), &expect), 0);
+    ck_assert(expect.what_case == EXPECT__NO_STREAM && expect.no_stream);
+    ck_assert_int_eq(expect_view_check(SPAN(0x10, 1, 0x18, 0), &expect), 0);
+    ck_assert(expect.what_case == EXPECT__STREAM_EXISTS && !expect.stream_exists);
+    ck_assert_int_eq(expect_view_check(SPAN(0x18, 1, 0x22, 1, 'x'), &expect), 0);
+    ck_assert(expect.what_case == EXPECT__LAST_ID && span_is(expect.last_id, "x"));
+    ck_assert_int_eq(expect_view_check(SPAN(0x22, 1, 'x', 0x0a, 0), &expect), ERR_PROTOCOL);
+    ck_assert_int_eq(expect_view_check(SPAN(0x20, 0), &expect), ERR_PROTOCOL);
+    ck_assert_int_eq(expect_view_check(SPAN(0x12, 0), &expect), ERR_PROTOCOL);
 }
 
 TEST(a_publish_ok_and_its_exceptions_are_read)
@@ -174,18 +175,18 @@ TEST(a_publish_ok_and_its_exceptions_are_read)
     ok.exceptions = pointers;
     struct buf body CLOSED_BY(buf_release) = packed(&ok.base);
 
-    struct hot_publish_ok ours;
-    ck_assert_int_eq(hot_publish_ok_read(buf_span(&body), &ours), 0);
+    struct publish_ok_view ours;
+    ck_assert_int_eq(publish_ok_view_check(buf_span(&body), &ours), 0);
     ck_assert(ours.base_offset == UINT64_C(1) << 40 && ours.count == UINT32_MAX);
-    ck_assert(ours.ts_us == UINT64_MAX && ours.has_window && ours.publish_window == 0);
-    ck_assert_uint_eq(ours.exceptions, 2);
+    ck_assert(ours.ts_us == UINT64_MAX && ours.has_publish_window && ours.publish_window == 0);
+    ck_assert_uint_eq(ours.exceptions.count, 2);
     struct span rest = buf_span(&body);
     struct pb_field field;
-    struct hot_result read[2];
+    struct record_result_view read[2];
     size_t count = 0;
     while (pb_next(&rest, &field) == 1) {
         if (field.number == 4) {
-            ck_assert_int_eq(hot_result_read(field.bytes, &read[count]), 0);
+            ck_assert_int_eq(record_result_view_check(field.bytes, &read[count]), 0);
             count++;
         }
     }
@@ -193,16 +194,16 @@ TEST(a_publish_ok_and_its_exceptions_are_read)
     ck_assert(read[0].record == 3 && read[0].code == 200 && read[0].has_offset);
     ck_assert(read[0].offset == UINT64_MAX && read[0].ts_us == 0 && read[0].detail.size == 0);
     ck_assert(!read[1].has_offset && read[1].ts_us == 5 && span_is(read[1].detail, fence));
-    ck_assert_int_eq(hot_publish_ok_read(span_make(NULL, 0), &ours), 0);
-    ck_assert(!ours.has_window && ours.exceptions == 0);
+    ck_assert_int_eq(publish_ok_view_check(span_make(NULL, 0), &ours), 0);
+    ck_assert(!ours.has_publish_window && ours.exceptions.count == 0);
 }
 
 TEST(a_uint32_keeps_the_low_bits_of_its_varint)
 {
-    struct hot_publish_ok ok;
+    struct publish_ok_view ok;
     struct buf body CLOSED_BY(buf_release) = {0};
     pb_append_varint(&body, 2, (UINT64_C(1) << 32) + 5);
-    ck_assert_int_eq(hot_publish_ok_read(buf_span(&body), &ok), 0);
+    ck_assert_int_eq(publish_ok_view_check(buf_span(&body), &ok), 0);
     ck_assert_uint_eq(ok.count, 5);
 }
 
@@ -235,17 +236,17 @@ TEST(a_deliver_and_its_parts_are_read)
     struct hot_delivery ours;
     ck_assert_int_eq(hot_deliver_read(buf_span(&body), &ours), 0);
     ck_assert(ours.epoch == 9 && ours.base_offset == 10 && ours.count == 3);
-    ck_assert(ours.has_times && ours.has_redelivered && ours.batch.size == 0);
+    ck_assert(ours.times.count == 1 && ours.redelivered.count == 1 && ours.batch.size == 0);
     struct span rest = buf_span(&body);
     struct pb_field field;
     while (pb_next(&rest, &field) == 1) {
-        struct hot_time time;
-        struct hot_redelivered redelivered;
+        struct time_mark_view time;
+        struct redelivered_view redelivered;
         if (field.number == 4) {
-            ck_assert_int_eq(hot_time_read(field.bytes, &time), 0);
+            ck_assert_int_eq(time_mark_view_check(field.bytes, &time), 0);
             ck_assert(time.after == 2 && time.ts_us == 77);
         } else if (field.number == 5) {
-            ck_assert_int_eq(hot_redelivered_read(field.bytes, &redelivered), 0);
+            ck_assert_int_eq(redelivered_view_check(field.bytes, &redelivered), 0);
             ck_assert(redelivered.first == 10 && redelivered.last == 12);
             ck_assert(redelivered.attempt == 3 && redelivered.failed == 1);
         }
@@ -273,7 +274,7 @@ TEST(a_read_ok_is_read)
     ck_assert_int_eq(hot_read_ok_read(buf_span(&body), &ours), 0);
     ck_assert(ours.base_offset == 1 && ours.count == 2 && ours.next_offset == 3);
     ck_assert(ours.first_offset == 4 && ours.end_offset == 5 && span_is(ours.stream_id, sixteen));
-    ck_assert(!ours.has_times && !ours.has_redelivered && ours.epoch == 0);
+    ck_assert(ours.times.count == 0 && ours.redelivered.count == 0 && ours.epoch == 0);
 }
 
 static struct buf ack_packed(void)
@@ -306,38 +307,34 @@ static struct buf ack_packed(void)
 TEST(an_ack_is_read_and_walked_in_order)
 {
     struct buf body CLOSED_BY(buf_release) = ack_packed();
-    struct hot_ack ack;
+    struct ack_view ack;
     struct hot_range range;
-    struct hot_nack nack;
-    bool is_nack = true;
-    ck_assert_int_eq(hot_ack_read(buf_span(&body), &ack), 0);
+    struct nack_view nack;
+    ck_assert_int_eq(ack_view_check(buf_span(&body), &ack), 0);
     ck_assert(ack.has_up_to && ack.up_to == 0 && ack.sync && ack.epoch == 4);
-    ck_assert(ack.ranges == 2 && ack.nacks == 1);
-    struct span rest = ack.body;
-    ck_assert_int_eq(hot_ack_next(&rest, &is_nack, &range, &nack), 1);
-    ck_assert(!is_nack && range.first == 1 && range.last == 3);
-    ck_assert_int_eq(hot_ack_next(&rest, &is_nack, &range, &nack), 1);
-    ck_assert(!is_nack && range.first == 11 && range.last == 13);
-    ck_assert_int_eq(hot_ack_next(&rest, &is_nack, &range, &nack), 1);
-    ck_assert(is_nack && nack.range.first == 11 && nack.has_delay && nack.delay_ms == 0);
+    ck_assert(ack.ranges.count == 2 && ack.nacks.count == 1);
+    ck_assert(hot_range_next(&ack.ranges, &range) && range.first == 1 && range.last == 3);
+    ck_assert(hot_range_next(&ack.ranges, &range) && range.first == 11 && range.last == 13);
+    ck_assert(!hot_range_next(&ack.ranges, &range));
+    ck_assert(view_next_message(&ack.nacks, &nack_view_type, &nack));
+    ck_assert(offset_range_view(nack.range).first == 11 && nack.has_delay_ms && nack.delay_ms == 0);
     ck_assert(nack.reject && !nack.no_count && span_is(nack.reason, fence));
-    ck_assert_int_eq(hot_ack_next(&rest, &is_nack, &range, &nack), 0);
+    ck_assert(!view_next_message(&ack.nacks, &nack_view_type, &nack));
 }
 
 TEST(an_ack_is_refused_as_a_whole)
 {
-    struct hot_ack ack = {.ranges = 99};
-    ck_assert_int_eq(hot_ack_read(SPAN(0x0a, 2, 0x08, 1, 0x0a, 2, 0x0a, 0), &ack), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_ack_read(SPAN(0x0a, 2, 0x08, 1, 0x1a, 2, 0x12, 0), &ack), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_ack_read(SPAN(0x0a, 2, 0x08, 1, 0x08, 1), &ack), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_ack_read(SPAN(0x1a, 3, 0x2a, 1, 0xff), &ack), ERR_PROTOCOL);
-    ck_assert_uint_eq(ack.ranges, 99);
+    struct ack_view ack;
+    ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x0a, 2, 0x0a, 0), &ack), ERR_PROTOCOL);
+    ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x1a, 2, 0x12, 0), &ack), ERR_PROTOCOL);
+    ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x08, 1), &ack), ERR_PROTOCOL);
+    ck_assert_int_eq(ack_view_check(SPAN(0x1a, 3, 0x2a, 1, 0xff), &ack), ERR_PROTOCOL);
 }
 
 TEST(a_range_and_a_credit_are_read)
 {
     struct hot_range range;
-    struct hot_credit credit;
+    struct credit_view credit;
     ck_assert_int_eq(hot_range_read(SPAN(0x10, 9, 0x08, 3), &range), 0);
     ck_assert(range.first == 3 && range.last == 9);
     ck_assert_int_eq(hot_range_read(span_make(NULL, 0), &range), 0);
@@ -353,27 +350,27 @@ TEST(a_range_and_a_credit_are_read)
 static void read_all(struct span bytes)
 {
     struct span copy = exact_copy(bytes);
-    struct hot_publish publish;
-    struct hot_publish_ok ok;
+    struct publish_view publish;
+    struct publish_ok_view ok;
     struct hot_delivery delivery;
-    struct hot_ack ack;
-    struct hot_nack nack;
+    struct ack_view ack;
+    struct nack_view nack;
     struct hot_range range;
-    struct hot_credit credit;
-    bool is_nack = false;
-    (void) hot_publish_read(copy, &publish);
-    (void) hot_publish_ok_read(copy, &ok);
+    struct credit_view credit;
+    (void) publish_view_check(copy, &publish);
+    (void) publish_ok_view_check(copy, &ok);
     (void) hot_deliver_read(copy, &delivery);
     (void) hot_read_ok_read(copy, &delivery);
     (void) hot_credit_read(copy, &credit);
-    if (hot_ack_read(copy, &ack) == 0) {
-        struct span rest = ack.body;
+    if (ack_view_check(copy, &ack) == 0) {
         uint32_t parts = 0;
-        int result = 0;
-        while ((result = hot_ack_next(&rest, &is_nack, &range, &nack)) == 1) {
+        while (hot_range_next(&ack.ranges, &range)) {
             parts++;
         }
-        ck_assert(result == 0 && parts == ack.ranges + ack.nacks);
+        for (struct span bytes_of_nack; view_next_bytes(&ack.nacks, &bytes_of_nack); parts++) {
+            ck_assert_int_eq(nack_view_check(bytes_of_nack, &nack), 0);
+        }
+        ck_assert(parts == ack.ranges.count + ack.nacks.count);
     }
     exact_free(copy);
 }
@@ -424,4 +421,6 @@ TEST(skips_that_do_not_fit_the_records_are_refused)
     ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 1, 0x32, 1, 1), &delivery), ERR_PROTOCOL);
     ck_assert_int_eq(hot_read_ok_read(SPAN(0x10, 2, 0x42, 2, 0, 0x80), &delivery), ERR_PROTOCOL);
     ck_assert_int_eq(hot_read_ok_read(SPAN(0x10, 1, 0x40, 0), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 1, 0x30, 0, 0x32, 1, 0), &delivery), ERR_PROTOCOL);
+    ck_assert_int_eq(hot_deliver_read(SPAN(0x18, 1, 0x32, 1, 0, 0x32, 0), &delivery), ERR_PROTOCOL);
 }

@@ -79,7 +79,7 @@ static void on_credit(void *ud, struct bus_link *link)
 static void take_forward(struct side *self, struct bus_message *message)
 {
     struct span rest = message->body.bytes;
-    struct es_block block;
+    struct es_block_view block;
     int result = 0;
     buf_append_byte(&self->types, 'F');
     while ((result = es_block_next(&rest, &block)) == 1) {

@@ -33,14 +33,14 @@ static void model_read(struct client *client, struct asked_model *models, size_t
 {
     const struct sent *sent = NULL;
     while ((sent = client_next(client)) != NULL) {
-        struct es_result result;
+        struct result_view result;
         if (sent->field != RAILGUN__FRAME__BODY_RESULT) {
             continue;
         }
         ck_assert(sent->corr >= 1 && sent->corr <= count);
         struct asked_model *model = &models[sent->corr - 1];
         ck_assert(model->asker == client);
-        ck_assert(es_result_read(buf_span(&sent->body), &result) == 0);
+        ck_assert(result_view_check(buf_span(&sent->body), &result) == 0);
         ck_assert(model->ends == 0);
         if (result.has_message) {
             ck_assert(result.code == 0);

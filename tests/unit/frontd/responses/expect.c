@@ -6,20 +6,20 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/pb.h"
 
-struct es_result result_next(struct client *client, uint64_t corr)
+struct result_view result_next(struct client *client, uint64_t corr)
 {
-    struct es_result result;
+    struct result_view result;
     const struct sent *sent = client_next(client);
     ck_assert_ptr_nonnull(sent);
     ck_assert_uint_eq(sent->field, RAILGUN__FRAME__BODY_RESULT);
     ck_assert_uint_eq(sent->corr, corr);
-    ck_assert_int_eq(es_result_read(buf_span(&sent->body), &result), 0);
+    ck_assert_int_eq(result_view_check(buf_span(&sent->body), &result), 0);
     return result;
 }
 
 void expect_end(struct client *client, uint64_t corr, int error, uint32_t replies)
 {
-    struct es_result result = result_next(client, corr);
+    struct result_view result = result_next(client, corr);
     ck_assert_int_eq(-(int) result.code, error);
     ck_assert(!result.more);
     ck_assert_uint_eq(result.replies, replies);
@@ -31,7 +31,7 @@ void expect_reply(struct client *client, uint64_t corr, const char *payload, boo
 {
     struct es_limits limits = es_limits_default();
     struct es_message message;
-    struct es_result result = result_next(client, corr);
+    struct result_view result = result_next(client, corr);
     ck_assert_uint_eq(result.code, 0);
     ck_assert(result.more == is_more);
     ck_assert_uint_eq(result.replies, replies);

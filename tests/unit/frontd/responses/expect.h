@@ -5,7 +5,7 @@
 #include "tests/unit/frontd/responses/fake.h"
 
 /* Returns the next frame, which must be a Result of this request. */
-struct es_result result_next(struct client *client, uint64_t corr);
+struct result_view result_next(struct client *client, uint64_t corr);
 /* The next frame must be the final Result of this request, with this code and number of replies. */
 void expect_end(struct client *client, uint64_t corr, int error, uint32_t replies);
 void expect_reply(struct client *client, uint64_t corr, const char *payload, bool is_more,

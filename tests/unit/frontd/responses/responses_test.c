@@ -292,8 +292,8 @@ TEST(responders_are_lost_with_their_frontd)
     expect_end(asker, 1, ERR_RESPONDER_LOST, 0);
     expect_nothing(asker);
     fake_kill(2, false);
-    struct es_result first = result_next(asker, asker->sent[asker->seen].corr);
-    struct es_result second = result_next(asker, asker->sent[asker->seen].corr);
+    struct result_view first = result_next(asker, asker->sent[asker->seen].corr);
+    struct result_view second = result_next(asker, asker->sent[asker->seen].corr);
     ck_assert_int_eq(-(int) first.code, ERR_RESPONDER_LOST);
     ck_assert_int_eq(-(int) second.code, ERR_RESPONDER_LOST);
     expect_nothing(asker);

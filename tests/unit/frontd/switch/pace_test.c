@@ -42,7 +42,7 @@ static void stall(struct conn *conn, struct subscription *subscription)
 static uint32_t forwarded_to(uint64_t id)
 {
     struct span rest = buf_span(&fake.neighbours[1].forwards);
-    struct es_block block;
+    struct es_block_view block;
     uint32_t count = 0;
     while (es_block_next(&rest, &block) == 1) {
         count += es_block_id(&block, 0) == id ? block.count : 0;

@@ -150,11 +150,11 @@ TEST(remote_members_get_messages_only_without_credit_at_local_ones)
     struct switch_result result = pass(&f, 10, 0);
     ck_assert(result.is_forwarded);
     struct span rest = buf_span(&fake.neighbours[1].forwards);
-    struct es_block block;
+    struct es_block_view block;
     uint32_t count = 0;
     while (es_block_next(&rest, &block) == 1) {
         ck_assert(block.is_group);
-        ck_assert_uint_eq(block.id_count, 1);
+        ck_assert_uint_eq(block.ids.count, 1);
         ck_assert_uint_eq(block.count, 5);
         count += block.count;
     }
@@ -183,7 +183,7 @@ TEST(remote_members_without_credit_get_no_messages)
 {
     struct fixture f CLOSED_BY(close_group);
     uint64_t far[] = {1001, 1002};
-    struct es_block block;
+    struct es_block_view block;
     open_group(&f, (struct fake_options){.needs_credit = true});
     fake.neighbours[1].is_up = true;
     fake_route_group(f.route, "workers", false, 1, far, 2);
@@ -235,9 +235,9 @@ TEST(a_frontd_gets_one_copy_for_all_its_subscriptions)
     struct switch_result result = pass(&f, 7, 0);
     ck_assert_uint_eq(result.receivers, 2);
     struct span rest = buf_span(&fake.neighbours[3].forwards);
-    struct es_block block;
+    struct es_block_view block;
     ck_assert_int_eq(es_block_next(&rest, &block), 1);
-    ck_assert_uint_eq(block.id_count, 2);
+    ck_assert_uint_eq(block.ids.count, 2);
     ck_assert_uint_eq(block.count, 7);
     ck_assert(!block.is_group);
     ck_assert_int_eq(es_block_next(&rest, &block), 0);
