@@ -75,14 +75,11 @@ static void offer(struct completing *self, const char *prefix, const char *word,
 
 static void offer_names(struct completing *self, Railgun__Kind kind, const char *stream)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
     LOCAL_MESSAGE(Railgun__ListOk, answer);
-    request.has_kind = true;
-    request.kind = kind;
-    memcpy(&request.stream, &stream, sizeof(request.stream)); /* casts away const */
-    memcpy(&request.prefix, &self->typed, sizeof(request.prefix));
+    Railgun__List request = {MESSAGE(list), WITH(kind, kind), .stream = borrowed(stream),
+                             .prefix = borrowed(self->typed)};
     self->ctl->timeout_ms = NAMES_TIMEOUT_MS;
-    if (ASK(self->ctl, ASK_LIST, &request, railgun__list_ok, NULL, &answer) != 0) {
+    if (ASK(self->ctl, &request, NULL, &answer) != 0) {
         return;
     }
     for (size_t i = 0; i < answer->n_items; i++) {

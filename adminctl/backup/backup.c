@@ -62,7 +62,7 @@ static int describe_group(struct writing *self, const char *name)
     group->has_note = answer->group->has_note;
     group->has_note_floor = answer->group->has_note_floor;
     group->note_floor = answer->group->note_floor;
-    buf_append(&group->note, span_make(answer->group->note.data, answer->group->note.len));
+    buf_append(&group->note, bytes_of(answer->group->note));
     group->spec = answer->group->spec;
     answer->group->spec = NULL;
     return 0;
@@ -77,8 +77,8 @@ static int describe_groups(struct writing *self)
         int error = rg_group_list(self->ctl->client, self->backup.name,
                                   after.size > 0 ? buf_text(&after) : NULL, 0, &groups);
         if (error < 0) {
-            result = ctl_fail(self->ctl, error, rg_last_error(self->ctl->client),
-                              "cannot list the groups of stream '%s'", self->backup.name);
+            result = CTL_FAIL_CALL(self->ctl, error, "cannot list the groups of stream '%s'",
+                                   self->backup.name);
             break;
         }
         for (size_t i = 0; i < groups.count && result == 0; i++) {
@@ -117,7 +117,7 @@ static int describe(struct writing *self)
             ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",
                        backup->name);
     }
-    (void) uuid_from_bytes(span_make(stream->stream_id.data, stream->stream_id.len),
+    (void) uuid_from_bytes(bytes_of(stream->stream_id),
                            &backup->stream_id); /* the server sends it */
     backup->version = stream->version;
     backup->first_offset = stream->first_offset;
@@ -251,8 +251,8 @@ static int take_records(struct writing *self, bool *ret_is_overtaken)
     *ret_is_overtaken =
         error == RG_ERR_OUT_OF_RANGE || (error == RG_ERR_TIMEOUT && is_emptied(self));
     if (error < 0 && !*ret_is_overtaken) {
-        result = ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot read stream '%s'%s",
-                          backup->name,
+        result =
+            CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'%s", backup->name,
                           error == RG_ERR_CORRUPT
                               ? "; `adminctl stream export` writes all records that can be read"
                               : "");
@@ -324,16 +324,14 @@ static int write_archive(struct writing *self)
 
 static int show(const struct writing *self, const char *path)
 {
-    struct output *out = output_new(self->ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(self->ctl);
     output_text(out, "stream", span_of(self->backup.name));
     output_text(out, "file", span_of(path));
     output_number(out, "records", self->pace.count);
     output_number(out, "first_offset", self->backup.first_offset);
     output_number(out, "next_offset", self->backup.next_offset);
     output_number(out, "groups", self->backup.group_count);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int write_file(struct writing *self, const char *path)

@@ -70,8 +70,7 @@ static int export_run(struct ctl *ctl, const char *stream, const char *path,
         result = rg_reader_open(ctl->client, stream, *from, &reader);
     }
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot export stream '%s'",
-                        stream);
+        return CTL_FAIL_CALL(ctl, result, "cannot export stream '%s'", stream);
     }
     if (path != NULL) {
         result = write_to(&file, path);

@@ -32,30 +32,28 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     request->has_kind = request->has_version = request->has_mode = true;
     if (request->stream == NULL ||
         (!request->stream->has_replicas && request->stream->subjects == NULL)) {
-        return ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
+        return ASK(ctl, request, what, ret_answer);
     }
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
-                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+    int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
     if (error == ERR_BAD_CONFIG && request->stream->subjects != NULL && refusal != NULL &&
         refusal->detail != NULL && strstr(refusal->detail, "overlap") != NULL) {
         ctl_note("stream '%s' gets no subjects, because another stream has some of them", stream);
         request->stream->subjects = NULL;
         SCAN_FREE(&refusal);
-        error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
-                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+        error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
     }
     if (!request->stream->has_replicas || (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED)) {
-        return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+        return ask_explain(ctl, error, refusal, what);
     }
     request->stream->has_replicas = false;
-    int result = ASK(ctl, ASK_ENSURE, request, railgun__ensure_ok, what, ret_answer);
+    int result = ASK(ctl, request, what, ret_answer);
     if (result == 0) {
         const char *other = ctl->namespace_;
         ctl_note("stream '%s' had five replicas, which need five nodes and level 3. When the "
                  "cluster has them: adminctl %s%s%sstream set %s --replicas 5",
-                 stream, other != NULL ? "-N " : "", other != NULL ? other : "",
-                 other != NULL ? " " : "", stream);
+                 stream, other != NULL ? "-N " : "", or_empty(other), other != NULL ? " " : "",
+                 stream);
     }
     return result;
 }
@@ -90,12 +88,11 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
 int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup *backup,
                         const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec spec = *backup->spec;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.version = backup->version;
-    request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
+    Railgun__Ensure request = {MESSAGE(ensure), .kind = RAILGUN__KIND__KIND_STREAM,
+                               .version = backup->version,
+                               .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY};
     put_origin(&request, origin);
     request.stream = &spec;
     request.stream->has_epochs_above = true;
@@ -111,20 +108,19 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
         return result;
     }
     *ret_is_new = answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
-    (void) uuid_from_bytes(span_make(answer->stream_id.data, answer->stream_id.len),
-                           ret_id); /* the server sends it */
+    (void) uuid_from_bytes(bytes_of(answer->stream_id), ret_id); /* the server sends it */
     return 0;
 }
 
 int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.version = version;
-    request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
-    request.stream = &spec;
+    Railgun__Ensure request = {
+        MESSAGE(ensure),    .kind = RAILGUN__KIND__KIND_STREAM,
+        .version = version, .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+        .stream = &spec,
+    };
     spec.has_restoring = true;
     int result = ensure(ctl, stream, &request, &answer);
     if (result != 0) {
@@ -136,8 +132,7 @@ int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
     rg_reader_close(&reader);
     return error == 0 || error == RG_ERR_DENIED /* the user need not be allowed to read */
                ? 0
-               : ctl_fail(ctl, error, rg_last_error(ctl->client),
-                          "stream '%s' is restored, but cannot be used", stream);
+               : CTL_FAIL_CALL(ctl, error, "stream '%s' is restored, but cannot be used", stream);
 }
 
 /* Returns 0 or an rg_err. A note about an earlier position is left out. */
@@ -146,19 +141,17 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
     if (!group->has_note || (group->has_note_floor && group->note_floor != group->position)) {
         return 0;
     }
-    LOCAL_BUF(request);
-    uint32_t field = 0;
-    void *answer = NULL;
-    size_t size = 0;
-    VIEW_WRITE(&request, group_control, WITH(stream, span_of(stream)),
-               WITH(group, span_of(group->name)), WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR),
-               WITH(note, buf_span(&group->note)));
-    if (group->has_note_floor) {
-        pb_append_varint(&request, GROUP_CONTROL__FLOOR, group->note_floor);
-    }
-    int error = rg_raw_request(ctl->client, FRAME__GROUP_CONTROL, request.data, request.size,
-                               &field, &answer, &size);
-    rg_free(answer);
+    Railgun__GroupControl request = {
+        MESSAGE(group_control),
+        .stream = borrowed(stream),
+        .group = group->name,
+        WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR),
+        .has_note = true,
+        .note = {group->note.size, group->note.data},
+        .has_floor = group->has_note_floor,
+        .floor = group->note_floor,
+    };
+    int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
     if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||
         error == ERR_FENCED) { /* a consumer has joined already */
         ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
@@ -176,18 +169,19 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
 int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_group *group,
                        const struct uuid *origin)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    Railgun__EnsureOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     struct rg_client *client = ctl->client;
     struct rg_start start = {RG_START_OFFSET, group->position + 1};
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.group = group->name;
-    request.version = group->version;
-    request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    request.group_spec = group->spec;
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        .kind = RAILGUN__KIND__KIND_GROUP,
+        .group = group->name,
+        .version = group->version,
+        .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
+        .group_spec = group->spec,
+    };
     put_origin(&request, origin);
     int result = ensure(ctl, stream, &request, &answer);
-    SCAN_FREE(&answer);
     if (result != 0) {
         return result;
     }
@@ -217,7 +211,7 @@ static int ask_restore(struct ctl *ctl, const struct buf *request, uint64_t *ret
     uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
-    int error = rg_raw_request(ctl->client, ASK_RESTORE, request->data, request->size, &field,
+    int error = rg_raw_request(ctl->client, FRAME__RESTORE, request->data, request->size, &field,
                                &answer, &size);
     if (error == 0) {
         *ret_next = restore_ok_view(span_make(answer, size)).next_offset;
@@ -230,7 +224,7 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
                  uint64_t *next)
 {
     LOCAL_BUF(request);
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + RETRY_MS;
+    uint64_t until_ms = ctl_now_ms() + RETRY_MS;
     if (message_is_stopped()) {
         return ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
     }
@@ -239,14 +233,14 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
     buf_append(&request, fields);
     int error = ask_restore(ctl, &request, next);
     while (error < 0 && (error == RG_ERR_TIMEOUT || rg_error_is_retryable(error)) &&
-           !message_is_stopped() && timesource_monotonic_ms(timesource_system()) < until_ms) {
+           !message_is_stopped() && ctl_now_ms() < until_ms) {
         (void) poll(NULL, 0, PAUSE_MS);
         error = ask_restore(ctl, &request, next);
     }
-    return error == 0
-               ? 0
-               : ctl_fail(ctl, error, rg_last_error(ctl->client),
-                          "cannot restore stream '%s'; to continue, repeat the command", stream);
+    return error == 0 ? 0
+                      : CTL_FAIL_CALL(ctl, error,
+                                      "cannot restore stream '%s'; to continue, repeat the command",
+                                      stream);
 }
 
 /* Anything but UNKNOWN_FRAME is an answer to the request. */
@@ -259,7 +253,6 @@ int rebuild_check(struct ctl *ctl, const char *stream)
     if (error == ERR_UNKNOWN_FRAME) {
         return ctl_refuse(error, "this server cannot restore streams: upgrade it");
     }
-    return error == RG_ERR_DENIED ? ctl_fail(ctl, error, rg_last_error(ctl->client),
-                                             "cannot restore stream '%s'", stream)
+    return error == RG_ERR_DENIED ? CTL_FAIL_CALL(ctl, error, "cannot restore stream '%s'", stream)
                                   : 0;
 }

@@ -278,8 +278,7 @@ static int continue_stream(struct restoring *self)
         ctl_note("warning: the stream keeps the max_age that it got when the restore began. For "
                  "another one, delete the stream and restore it again");
     }
-    (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len),
-                           &self->stream_id); /* the server sends it */
+    (void) uuid_from_bytes(bytes_of(info->stream_id), &self->stream_id); /* the server sends it */
     return result;
 }
 
@@ -326,14 +325,12 @@ static int read_backup(struct restoring *self)
 
 static int show(const struct restoring *self)
 {
-    struct output *out = output_new(self->ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(self->ctl);
     output_text(out, "stream", span_of(self->stream));
     output_number(out, "records", self->pace.count);
     output_number(out, "next_offset", self->next);
     output_number(out, "groups", self->backup.group_count);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int restore_run(struct restoring *self)

@@ -18,17 +18,10 @@
 
 enum { ADDRESSES_NAMED = 4 };
 
-void access_set_text(char **field, const char *text)
-{
-    memcpy(field, &text, sizeof(*field));
-}
-
 int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__WHOAMI;
-    int result = ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, "ask who this is", ret_answer);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__WHOAMI)};
+    int result = ASK(ctl, &request, "ask who this is", ret_answer);
     if (result == 0 && (*ret_answer)->user == NULL) {
         SCAN_FREE(ret_answer);
         result = ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot ask who this is");
@@ -66,15 +59,12 @@ static int connect_socket(struct ctl *ctl, const char *path)
 void access_connect_owner(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     bool was_quiet = ctl->is_quiet;
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__WHOAMI;
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__WHOAMI)};
     ctl->is_quiet = true;
-    if (ctl->server == NULL &&
-        ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
-        answer->user != NULL && (user_verbs(answer->user) & ACCESS_OPERATE) == 0 &&
-        answer->local_socket != NULL && access(answer->local_socket, R_OK | W_OK) == 0) {
+    if (ctl->server == NULL && ASK(ctl, &request, NULL, &answer) == 0 && answer->user != NULL &&
+        (user_verbs(answer->user) & ACCESS_OPERATE) == 0 && answer->local_socket != NULL &&
+        access(answer->local_socket, R_OK | W_OK) == 0) {
         (void) connect_socket(ctl, answer->local_socket); /* the next request says what is wrong */
     }
     ctl->is_quiet = was_quiet;
@@ -83,13 +73,9 @@ void access_connect_owner(struct ctl *ctl)
 bool access_is_denied(struct ctl *ctl, const char *verb, const char *resource)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__CAN;
-    access_set_text(&request.verb, verb);
-    access_set_text(&request.resource, resource);
-    return rg_server_address(ctl->client)[0] != '\0' &&
-           ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer) == 0 &&
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__CAN),
+                               .verb = borrowed(verb), .resource = borrowed(resource)};
+    return rg_server_address(ctl->client)[0] != '\0' && ASK(ctl, &request, NULL, &answer) == 0 &&
            !answer->allowed;
 }
 
@@ -145,22 +131,15 @@ int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
 
 int access_change(struct ctl *ctl, const Railgun__Access *request, const char *what)
 {
-    LOCAL_MESSAGE(ProtobufCMessage, answer);
-    Railgun__Error *refusal = NULL;
-    int error = ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
-                            &answer, &refusal);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
     if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
         const char *remedy = error == ERR_DIFFERS
                                  ? "change it with `adminctl user set` or `adminctl user token`"
                                  : "`adminctl user ls` and `adminctl quota ls` show what there is";
-        int result = ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
-        SCAN_FREE(&refusal);
-        return result;
+        return ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
     }
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, what);
-    }
-    return 0;
+    return ask_explain(ctl, error, refusal, what);
 }
 
 int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const char *what,
@@ -171,12 +150,10 @@ int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "user", span_of(request->user));
     output_text(out, "result", span_of(done));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 void access_put_roles(struct output *out, const Railgun__User *user)
@@ -217,7 +194,7 @@ static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const ch
     next.after = mem_strdup("");
     while (next.after != NULL) {
         LOCAL_MESSAGE(Railgun__AccessOk, page);
-        result = ASK(ctl, ASK_ACCESS, &next, railgun__access_ok, what, &page);
+        result = ASK(ctl, &next, what, &page);
         MEM_FREE(next.after);
         if (page != NULL) {
             const char *end = page_end(page);
@@ -237,10 +214,8 @@ int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *wh
 {
     /* One answer has the order that scripts know; pages are in the order of names. If the list is
      * too long for one answer, or the request fails, the pages get it or print the error. */
-    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = ctl_connect(ctl);
-    if (result == 0 && ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
-                                   (ProtobufCMessage **) (void *) ret_answer, &refusal) != 0) {
+    if (result == 0 && ASK_QUIETLY(ctl, request, ret_answer, NULL) != 0) {
         result = fetch_pages(ctl, request, what, ret_answer);
     }
     return result;
@@ -248,11 +223,9 @@ int access_fetch(struct ctl *ctl, const Railgun__Access *request, const char *wh
 
 int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__USERS;
-    access_set_text(&request.user, name);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
+                               .user = borrowed(name)};
     int result = access_connect_root(ctl, NULL);
     if (result == 0) {
         result = access_fetch(ctl, &request, "list the users", &answer);
@@ -261,11 +234,9 @@ int access_list(struct ctl *ctl, const char *name, access_put_fn *put)
         return result;
     }
     INVARIANT(answer != NULL); /* ask returned 0 */
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < answer->n_users; i++) {
         put(out, answer->users[i]);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

@@ -46,7 +46,4 @@ int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer);
 #define ACCESS_OPEN_REMEDY                                                                         \
     "restart with `adminctl up --listen 0.0.0.0`, or set listen.address in frontd.conf"
 
-/* Set a text field. protobuf-c declares it without const, but only reads the text. */
-void access_set_text(char **field, const char *text);
-
 #endif

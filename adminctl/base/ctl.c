@@ -12,6 +12,7 @@
 
 #include "client/base/url.h"
 #include "common/base/buf.h"
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/span.h"
@@ -438,4 +439,9 @@ int ctl_connect(struct ctl *ctl)
         tell_if_removed(ctl);
     }
     return result;
+}
+
+uint64_t ctl_now_ms(void)
+{
+    return timesource_monotonic_ms(timesource_system());
 }

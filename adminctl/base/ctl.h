@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "adminctl/base/output.h"
+#include "adminctl/base/report.h"
 #include "client/railgun.h"
 
 enum ctl_exit {
@@ -47,6 +47,9 @@ void ctl_set_command(const char *name, const char *verb);
  * (444): ...". `detail` may be NULL. Returns the exit code for the error. */
 int ctl_fail(const struct ctl *ctl, int error, const char *detail, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Like ctl_fail, after a call of the library with ctl->client, which has the detail. */
+#define CTL_FAIL_CALL(ctl, error, ...)                                                             \
+    ctl_fail((ctl), (error), rg_last_error((ctl)->client), __VA_ARGS__)
 /* Like ctl_fail, with another remedy than that of the error (NULL: the remedy of the error). */
 int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
@@ -69,6 +72,9 @@ int ctl_start_parse(const char *text, struct rg_start *ret_start);
 int ctl_start_parse_group(const char *text, struct rg_start *ret_start);
 /* Parse offsets: "7" or "7-9". Returns 0 or ERR_BAD_FORMAT. */
 int ctl_range_parse(const char *text, uint64_t *ret_first, uint64_t *ret_last);
+
+/* The time of the monotonic clock. */
+uint64_t ctl_now_ms(void);
 
 /* Does frontd reach all daemons of the node? Prints nothing; returns false if frontd does not
  * answer. */

@@ -4,17 +4,11 @@
 #include <poll.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 
 enum { PASS_MS = 2000, AGAIN_MS = 100 };
-
-static const char *text_of(const char *text)
-{
-    return text != NULL ? text : "";
-}
 
 static size_t reason_count(const Railgun__ClusterOk *answer)
 {
@@ -23,10 +17,8 @@ static size_t reason_count(const Railgun__ClusterOk *answer)
 
 int health_ask_once(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STATUS;
-    return ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, ret_answer);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
+    return ASK(ctl, &request, what, ret_answer);
 }
 
 static bool may_pass(const Railgun__ClusterOk *answer)
@@ -41,10 +33,9 @@ static bool may_pass(const Railgun__ClusterOk *answer)
 
 int health_ask(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer)
 {
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + PASS_MS;
+    uint64_t until_ms = ctl_now_ms() + PASS_MS;
     int result = health_ask_once(ctl, what, ret_answer);
-    while (result == 0 && may_pass(*ret_answer) &&
-           timesource_monotonic_ms(timesource_system()) < until_ms) {
+    while (result == 0 && may_pass(*ret_answer) && ctl_now_ms() < until_ms) {
         SCAN_FREE(ret_answer);
         (void) poll(NULL, 0, AGAIN_MS);
         result = health_ask_once(ctl, what, ret_answer);
@@ -56,13 +47,13 @@ int health_exit_code(const Railgun__ClusterOk *answer)
 {
     bool is_ok = true;
     if (answer->health != NULL) {
-        const char *state = text_of(answer->health->state);
+        const char *state = or_empty(answer->health->state);
         return strcmp(state, "ok") == 0          ? HEALTH_EXIT_OK
                : strcmp(state, "no quorum") == 0 ? HEALTH_EXIT_NO_QUORUM
                                                  : HEALTH_EXIT_DEGRADED;
     }
     for (size_t i = 0; i < answer->n_nodes; i++) {
-        is_ok = is_ok && strcmp(text_of(answer->nodes[i]->state), "up") == 0;
+        is_ok = is_ok && strcmp(or_empty(answer->nodes[i]->state), "up") == 0;
     }
     return answer->no_quorum ? HEALTH_EXIT_NO_QUORUM
            : is_ok           ? HEALTH_EXIT_OK
@@ -77,7 +68,7 @@ const char *health_word(const Railgun__ClusterOk *answer)
 
 void health_put_problem(const Railgun__HealthReason *reason, struct buf *out)
 {
-    buf_append_text(out, text_of(reason->text));
+    buf_append_text(out, or_empty(reason->text));
     for (size_t i = 0; i < reason->n_streams; i++) {
         buf_printf(out, "%s%s", i == 0 ? ": " : ", ", reason->streams[i]);
     }
@@ -87,16 +78,9 @@ void health_put_problem(const Railgun__HealthReason *reason, struct buf *out)
 static void put_json(struct output *out, const Railgun__HealthReason *reason)
 {
     output_object(out, NULL);
-    output_text(out, "reason", span_of(text_of(reason->kind)));
-    output_text(out, "state", span_of(text_of(reason->state)));
-    if (reason->node != 0) {
-        output_number(out, "node", reason->node);
-    } else {
-        output_unknown(out, "node");
-    }
-    output_text(out, "problem", span_of(text_of(reason->text)));
-    output_text(out, "remedy", span_of(text_of(reason->remedy)));
-    output_number(out, "stream_count", reason->stream_count);
+    report_columns(out, &reason->base, "reason=kind state");
+    report_number_if(out, "node", reason->node != 0, reason->node);
+    report_columns(out, &reason->base, "problem=text remedy stream_count");
     output_list(out, "streams");
     for (size_t i = 0; i < reason->n_streams; i++) {
         output_text(out, NULL, span_of(reason->streams[i]));
@@ -108,9 +92,9 @@ static void put_json(struct output *out, const Railgun__HealthReason *reason)
 /* Reasons are too long for a table, so each gets two lines. */
 static void put_lines(struct buf *out, const Railgun__HealthReason *reason)
 {
-    buf_printf(out, "%s: ", text_of(reason->state));
+    buf_printf(out, "%s: ", or_empty(reason->state));
     health_put_problem(reason, out);
-    buf_printf(out, "\n  remedy: %s\n", text_of(reason->remedy));
+    buf_printf(out, "\n  remedy: %s\n", or_empty(reason->remedy));
 }
 
 int health_finish(const struct ctl *ctl, struct output **out, const Railgun__ClusterOk *answer)

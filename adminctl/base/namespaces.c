@@ -26,7 +26,7 @@ int namespaces_walk(struct ctl *ctl, const Railgun__List *request, const char *w
     page.after = after;
     for (bool more = true; result == 0 && more;) {
         LOCAL_MESSAGE(Railgun__ListOk, answer);
-        result = ASK(ctl, ASK_LIST, &page, railgun__list_ok, what, &answer);
+        result = ASK(ctl, &page, what, &answer);
         more = result == 0 && answer->more && answer->n_items > 0;
         for (size_t i = 0; result == 0 && i < answer->n_items; i++) {
             const Railgun__ListItem *item = answer->items[i];
@@ -59,14 +59,9 @@ const char *namespaces_what(const struct ctl *ctl, const char *verb, const char 
  * follows. */
 static bool is_too_old(struct ctl *ctl)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
-    LOCAL_MESSAGE(Railgun__ListOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.has_kind = request.has_limit = true;
-    request.kind = RAILGUN__KIND__KIND_NAMESPACE;
-    request.limit = 1;
-    int error = ask_quietly(ctl, ASK_LIST, &request.base, &railgun__list_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_NAMESPACE),
+                             WITH(limit, 1)};
+    int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
     return error == ERR_BAD_REQUEST;
 }
 
@@ -82,10 +77,10 @@ static int add_namespace(void *ud, const Railgun__ListItem *item)
 
 int namespaces_list(struct ctl *ctl, const char *what, struct namespaces *ret_all)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
-    request.kind = RAILGUN__KIND__KIND_NAMESPACE;
-    request.has_limit = true;
-    request.limit = 10000; /* the node counts everything again for each page */
+    Railgun__List request = {
+        MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE,
+        WITH(limit, 10000), /* the node counts everything again for each page */
+    };
     int result = ctl_connect(ctl);
     return result != 0 || is_too_old(ctl)
                ? result
@@ -146,8 +141,7 @@ static int visit_stream(void *ud, const Railgun__ListItem *item)
 
 static void visit_namespace(struct visiting *self, struct ctl *ctl, const char *namespace_)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM};
     int result = namespaces_enter(ctl, namespace_, &self->inside);
     if (result == 0) {
         result = namespaces_walk(&self->inside, &request, "list streams", visit_stream, self);
@@ -223,10 +217,7 @@ int namespaces_each_stream(struct ctl *ctl, namespaces_stream_fn *visit, void *u
 
 static void put_namespace(struct output *out, const Railgun__ListItem *item)
 {
-    output_text(out, "namespace", span_of(item->name != NULL ? item->name : ""));
-    output_number(out, "streams", item->streams);
-    output_number(out, "groups", item->groups);
-    output_number(out, "exchanges", item->exchanges);
+    report_columns(out, &item->base, "namespace=name streams groups exchanges");
     if (item->has_users) {
         output_number(out, "users", item->users);
     } else {
@@ -242,7 +233,6 @@ static int namespace_ls(struct ctl *ctl, int argc, char **argv)
         "List the namespaces that have streams, exchanges, users or a quota. Without the role "
         "operator, you see only your own."};
     struct options_result args;
-    Railgun__List request = RAILGUN__LIST__INIT;
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -250,7 +240,7 @@ static int namespace_ls(struct ctl *ctl, int argc, char **argv)
     if (result == 0 && is_too_old(ctl)) {
         result = ctl_refuse(ERR_UNKNOWN_FRAME, "this node cannot list namespaces: upgrade it");
     }
-    request.kind = RAILGUN__KIND__KIND_NAMESPACE;
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE};
     return result != 0 ? result : ask_list(ctl, &request, "list the namespaces", put_namespace);
 }
 

@@ -1,7 +1,6 @@
 /* request: sends one request of the client protocol and reads its typed answer. */
 #include "adminctl/base/request.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -22,14 +21,10 @@ static const struct scan_limits ask_limits = {.depth_max = 8,
                                               .memory_factor = 64,
                                               .memory_extra = 1 << 20};
 
-int ask_explain(struct ctl *ctl, int error, Railgun__Error *refusal, const char *what)
+int ask_explain(struct ctl *ctl, int error, const Railgun__Error *refusal, const char *what)
 {
-    if (refusal == NULL) {
-        return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot %s", what);
-    }
-    int exit_code = ctl_fail(ctl, error, refusal->detail, "cannot %s", what);
-    SCAN_FREE(&refusal);
-    return exit_code;
+    const char *detail = refusal != NULL ? refusal->detail : rg_last_error(ctl->client);
+    return error != 0 ? ctl_fail(ctl, error, detail, "cannot %s", what) : 0;
 }
 
 /* The answer is malformed, or lacks a part that was requested. */
@@ -39,16 +34,15 @@ static int refuse_answer(struct ctl *ctl, int error, const char *detail, const c
 }
 
 /* If this is the answer to a change, name the nodes that have not confirmed it. */
-static void note_unconfirmed(const ProtobufCMessageDescriptor *answer_type, struct span answer)
+static void note_unconfirmed(const ProtobufCMessage *answer)
 {
     const ProtobufCFieldDescriptor *list =
-        protobuf_c_message_descriptor_get_field_by_name(answer_type, "unconfirmed");
+        protobuf_c_message_descriptor_get_field_by_name(answer->descriptor, "unconfirmed");
+    size_t count = list != NULL ? MEMBER_AT(size_t, answer, list->quantifier_offset) : 0;
     LOCAL_BUF(nodes);
-    struct pb_field field;
-    while (list != NULL && pb_next(&answer, &field) == 1) {
-        if (field.number == list->id && field.type == PB_VARINT) {
-            buf_printf(&nodes, "%snode %" PRIu64, nodes.size != 0 ? ", " : "", field.value);
-        }
+    for (size_t i = 0; i < count; i++) {
+        buf_printf(&nodes, "%snode %" PRIu32, i != 0 ? ", " : "",
+                   MEMBER_AT(uint32_t *, answer, list->offset)[i]);
     }
     if (nodes.size != 0) {
         ctl_note("not confirmed by %s: a node that hangs or is cut off may act as before until it "
@@ -57,50 +51,52 @@ static void note_unconfirmed(const ProtobufCMessageDescriptor *answer_type, stru
     }
 }
 
-int ask_quietly(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *request,
-                const ProtobufCMessageDescriptor *answer_type, ProtobufCMessage **ret_answer,
+int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessage **ret_answer,
                 Railgun__Error **ret_refusal)
 {
+    const ProtobufCFieldDescriptor *field = railgun__frame__descriptor.fields;
+    LOCAL_MESSAGE(ProtobufCMessage, unwanted);
     LOCAL_BUF(packed);
     uint32_t answer_field = 0;
     void *body = NULL;
     size_t size = 0;
-
-    *ret_refusal = NULL;
+    while (field->descriptor != request->descriptor) {
+        field++;
+        INVARIANT(field + 1 <
+                  railgun__frame__descriptor.fields + railgun__frame__descriptor.n_fields);
+    }
+    ret_answer = ret_answer != NULL ? ret_answer : &unwanted;
+    if (ret_refusal != NULL) {
+        *ret_refusal = NULL;
+    }
     scan_pack(&packed, request);
-    int error = rg_raw_request(ctl->client, (uint32_t) field, packed.data, packed.size,
-                               &answer_field, &body, &size);
-    if (error < 0 && body != NULL && answer_field == FRAME__ERROR) {
+    int error = rg_raw_request(ctl->client, field->id, packed.data, packed.size, &answer_field,
+                               &body, &size);
+    if (error < 0 && body != NULL && answer_field == FRAME__ERROR && ret_refusal != NULL) {
         /* If the Error cannot be parsed, *ret_refusal stays NULL. */
         (void) SCAN_UNPACK(span_make(body, size), railgun__error, ret_refusal);
-    } else if (error == 0 && answer_field != (uint32_t) field + 1) {
+    } else if (error == 0 && answer_field != field[1].id) {
         error = ERR_PROTOCOL;
     } else if (error == 0) {
-        error = scan_unpack(span_make(body, size), answer_type, &ask_limits, ret_answer);
-        note_unconfirmed(answer_type, span_make(body, size));
+        error = scan_unpack(span_make(body, size), field[1].descriptor, &ask_limits, ret_answer);
+    }
+    if (error == 0) {
+        note_unconfirmed(*ret_answer);
     }
     rg_free(body);
     return error;
 }
 
-int ask(struct ctl *ctl, enum ask_field field, const ProtobufCMessage *request,
-        const ProtobufCMessageDescriptor *answer_type, const char *what,
+int ask(struct ctl *ctl, const ProtobufCMessage *request, const char *what,
         ProtobufCMessage **ret_answer)
 {
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    int error = ask_quietly(ctl, field, request, answer_type, ret_answer, &refusal);
-    if (error == 0) {
-        return 0;
-    }
-    if (what != NULL) {
-        return ask_explain(ctl, error, refusal, what);
-    }
-    SCAN_FREE(&refusal);
-    return CTL_FAILED;
+    int error = ask_quietly(ctl, request, ret_answer, &refusal);
+    return error != 0 && what == NULL ? CTL_FAILED : ask_explain(ctl, error, refusal, what);
 }
 
 bool ask_find_counter(const Railgun__NodeInfo *node, const char *name, uint64_t *ret_value)
@@ -118,17 +114,15 @@ bool ask_find_counter(const Railgun__NodeInfo *node, const char *name, uint64_t 
 }
 
 int ask_describe(struct ctl *ctl, const char *name, const char *group, const char *what,
-                 struct Railgun__DescribeOk **ret_answer)
+                 Railgun__DescribeOk **ret_answer)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     Railgun__DescribeOk *answer = NULL;
-    request.has_kind = true;
-    request.kind = name == NULL    ? RAILGUN__KIND__KIND_NODE
-                   : group == NULL ? RAILGUN__KIND__KIND_STREAM
-                                   : RAILGUN__KIND__KIND_GROUP;
-    memcpy(&request.name, &name, sizeof(request.name));
-    memcpy(&request.group, &group, sizeof(request.group)); /* casts away const */
-    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok, what, &answer);
+    Railgun__Describe request = {MESSAGE(describe),
+                                 WITH(kind, name == NULL    ? RAILGUN__KIND__KIND_NODE
+                                            : group == NULL ? RAILGUN__KIND__KIND_STREAM
+                                                            : RAILGUN__KIND__KIND_GROUP),
+                                 .name = borrowed(name), .group = borrowed(group)};
+    int result = ASK(ctl, &request, what, &answer);
     if (result != 0) {
         return result;
     }
@@ -146,16 +140,14 @@ int ask_describe(struct ctl *ctl, const char *name, const char *group, const cha
 
 int ask_delete(struct ctl *ctl, const char *name, const char *group)
 {
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    LOCAL_MESSAGE(Railgun__DeleteOk, answer);
     char what[320];
-    request.has_kind = true;
-    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_EXCHANGE;
-    memcpy(&request.name, &name, sizeof(request.name));
-    memcpy(&request.group, &group, sizeof(request.group)); /* casts away const */
+    Railgun__Delete request = {
+        MESSAGE(delete),
+        WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_EXCHANGE),
+        .name = borrowed(name), .group = borrowed(group)};
     (void) snprintf(what, sizeof(what), "delete %s '%.255s'", group != NULL ? "group" : "exchange",
                     group != NULL ? group : name);
-    return ASK(ctl, ASK_DELETE, &request, railgun__delete_ok, what, &answer);
+    return ASK(ctl, &request, what, NULL);
 }
 
 int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uuid *ret_id)
@@ -179,14 +171,13 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
     bool more = true;
     bool wants_counts = request->counts;
     bool lacks_counts = false;
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     request->has_kind = true;
     request->after = after;
     while (more) {
         LOCAL_MESSAGE(Railgun__ListOk, answer);
         request->has_counts = request->counts;
-        int result = ASK(ctl, ASK_LIST, request, railgun__list_ok, what, &answer);
+        int result = ASK(ctl, request, what, &answer);
         if (result != 0) {
             output_discard(&out);
             return result;
@@ -201,8 +192,8 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
             output_end(out);
             lacks_counts = lacks_counts || (wants_counts && !item->has_next_offset);
             request->counts = request->counts || item->has_lag || item->has_records;
-            (void) snprintf(after, sizeof(after), "%s%s%s", item->name != NULL ? item->name : "",
-                            item->group != NULL ? "/" : "", item->group != NULL ? item->group : "");
+            (void) snprintf(after, sizeof(after), "%s%s%s", or_empty(item->name),
+                            item->group != NULL ? "/" : "", or_empty(item->group));
         }
         more = answer->more && answer->n_items > 0;
         if (more && request->deleted) { /* the server has no second page of deleted streams */
@@ -214,16 +205,5 @@ int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list
         ctl_note("some numbers are unknown, because no leader of their stream answers: see "
                  "`adminctl cluster status`");
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
-}
-
-const char *ask_word(const ProtobufCEnumDescriptor *type, int value, char word[ASK_WORD_SIZE])
-{
-    const ProtobufCEnumValue *found = protobuf_c_enum_descriptor_get_value(type, value);
-    (void) snprintf(word, ASK_WORD_SIZE, "%s", found != NULL ? found->name : "unknown");
-    for (char *at = word; *at != '\0'; at++) {
-        *at = (char) tolower((unsigned char) *at);
-    }
-    return word;
+    return report_end(&out);
 }

@@ -11,19 +11,14 @@
 
 void store_reason(const struct ctl *ctl, const char *detail, struct buf *out)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
     struct ctl asking = *ctl;
     bool has_reason = false;
-    request.has_op = true;
-    request.op = RAILGUN__CLUSTER__OP__STORE;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE)};
     /* first, because a request overwrites the text of rg_last_error */
     buf_append_text(out,
                     detail != NULL && detail[0] != '\0' ? detail : err_text(ERR_TIER_UNAVAILABLE));
-    if (ctl->client != NULL &&
-        ask_quietly(&asking, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                    (ProtobufCMessage **) (void *) &answer, &refusal) == 0) {
+    if (ctl->client != NULL && ASK_QUIETLY(&asking, &request, &answer, NULL) == 0) {
         has_reason = answer->store != NULL && answer->store->problem != NULL &&
                      strstr(buf_text(out), answer->store->problem) == NULL;
     }

@@ -23,8 +23,7 @@ enum {
 static int show(struct ctl *ctl, const struct bench_result *result)
 {
     double seconds = (double) (result->seconds_us > 0 ? result->seconds_us : 1) / 1e6;
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "work", span_of(result->work));
     output_number(out, "count", result->count);
     output_real(out, "seconds", seconds, 6);
@@ -240,8 +239,8 @@ int cmd_bench(struct ctl *ctl, int argc, char **argv)
     }
     error = work->run(ctl, &bench, &result);
     if (error < 0) {
-        return ctl_fail(ctl, error, rg_last_error(ctl->client), "bench %s ended after %llu records",
-                        work->name, (unsigned long long) (result.count - result.lost));
+        return CTL_FAIL_CALL(ctl, error, "bench %s ended after %llu records", work->name,
+                             (unsigned long long) (result.count - result.lost));
     }
     return show(ctl, &result);
 }

@@ -144,21 +144,13 @@ static int publish_one_by_one(struct ctl *ctl, struct publishing *self, uint8_t 
  * than the stream can remember, the stream forgets the oldest IDs. */
 static int ensure_with_ids(struct ctl *ctl, char *name)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
-    Railgun__DedupSpec dedup = RAILGUN__DEDUP_SPEC__INIT;
-    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    dedup.has_mode = true;
-    dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL;
-    dedup.has_shrink_when_full = true;
-    dedup.shrink_when_full = true;
-    spec.dedup = &dedup;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = name;
-    request.stream = &spec;
-    int result =
-        ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "ensure a stream with ids", &answer);
+    Railgun__DedupSpec dedup = {MESSAGE(dedup_spec),
+                                WITH(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL),
+                                WITH(shrink_when_full, true)};
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), .dedup = &dedup};
+    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = name, .stream = &spec};
+    int result = ASK(ctl, &request, "ensure a stream with ids", NULL);
     return result == 0 ? 0 : RG_ERR_BAD_CONFIG;
 }
 

@@ -25,11 +25,9 @@ enum { PAUSE_MS = 200, TRIES = 25, NAMED_MAX = 10, NODES_WANTED = 3 };
 /* Get the state of the store with the master key, when tierd has a session with raftd again. */
 static int ask_store(struct ctl *ctl, Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STORE_KEY;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE_KEY)};
     for (unsigned tries = 1;; tries++) {
-        int result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, NULL, ret_answer);
+        int result = ASK(ctl, &request, NULL, ret_answer);
         const Railgun__StoreInfo *store = result == 0 ? (*ret_answer)->store : NULL;
         if (store == NULL || store->address == NULL || store->state == NULL ||
             strcmp(store->state, "unknown") != 0 || tries == TRIES) {
@@ -72,10 +70,8 @@ static void compare(const Railgun__AccessOk *now, const struct users *copy)
 
 static void tell_tokens(struct ctl *ctl, struct span master_key)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     LOCAL_MESSAGE(Railgun__AccessOk, now);
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__USERS;
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS)};
     if (access_fetch(ctl, &request, NULL, &now) == 0 && now->n_users != 0) {
         struct users *copy = users_new();
         if (read_copy(ctl, master_key, copy)) {
@@ -119,7 +115,7 @@ static struct hash *list_known(const struct census *census)
         const Railgun__EntryConfig *config = repair_config(&census->streams[i], census->node_count);
         /* a name may come twice */
         if (stream != NULL && stream->namespace_ != NULL && stream->name != NULL) {
-            (void) set_add(known, span_make(stream->stream_id.data, stream->stream_id.len));
+            (void) set_add(known, bytes_of(stream->stream_id));
             (void) set_add(known,
                            name_path(span_of(stream->namespace_), span_of(stream->name), room));
         } else if (config != NULL) {
@@ -181,8 +177,8 @@ void aftermath_compare_store(struct ctl *ctl)
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (ask_store(ctl, &answer) == 0 && answer->store != NULL && answer->store->address != NULL) {
         ProtobufCBinaryData key = answer->store->master_key;
-        tell_tokens(ctl, span_make(key.data, key.len));
-        tell_streams(ctl, span_make(key.data, key.len));
+        tell_tokens(ctl, bytes_of(key));
+        tell_streams(ctl, bytes_of(key));
         OPENSSL_cleanse(key.data, key.len);
     }
 }
@@ -191,12 +187,9 @@ void aftermath_compare_store(struct ctl *ctl)
 
 void aftermath_tell_nodes(struct ctl *ctl)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STATUS;
-    if (ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, NULL, &answer) == 0 &&
-        answer->n_nodes < NODES_WANTED) {
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
+    if (ASK(ctl, &request, NULL, &answer) == 0 && answer->n_nodes < NODES_WANTED) {
         ctl_note("with fewer than three nodes, the cluster does not survive the loss of one. Add "
                  "nodes: `adminctl cluster token` here, then `adminctl up --join TOKEN` there, "
                  "with an empty folder");

@@ -17,28 +17,18 @@
 
 enum { TRIES = 30, AGAIN_MS = 100 }; /* while a new leader collects the reports */
 
-static struct span text_of(const char *text)
-{
-    return span_of(text != NULL ? text : "");
-}
-
 static int send_request(struct ctl *ctl, Railgun__Cluster__Op op,
                         Railgun__ClusterSettings *settings, const char *what,
                         Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__Error *refusal = NULL;
-    request.has_op = 1;
-    request.op = op;
-    request.settings = settings;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op), .settings = settings};
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    int error = ask_quietly(ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                            (ProtobufCMessage **) (void *) ret_answer, &refusal);
+    int error = ASK_QUIETLY(ctl, &request, ret_answer, &refusal);
     if (error == ERR_BAD_REQUEST || (error == 0 && (*ret_answer)->settings == NULL)) {
-        SCAN_FREE(&refusal);
         SCAN_FREE(ret_answer);
         return ctl_refuse(ERR_UNSUPPORTED,
                           "cannot %s: the node that leads the catalogue has an older version",
@@ -46,11 +36,9 @@ static int send_request(struct ctl *ctl, Railgun__Cluster__Op op,
     }
     if (refusal != NULL && refusal->detail != NULL &&
         (error == ERR_BAD_CONFIG || error == ERR_UNSUPPORTED)) {
-        result = ctl_refuse(error, "cannot %s: %s", what, refusal->detail);
-        SCAN_FREE(&refusal);
-        return result;
+        return ctl_refuse(error, "cannot %s: %s", what, refusal->detail);
     }
-    return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+    return ask_explain(ctl, error, refusal, what);
 }
 
 static void put_settings(struct output *out, const struct ctl *ctl,
@@ -87,33 +75,27 @@ static void put_node(struct output *out, const struct ctl *ctl, const Railgun__P
     output_text(out, "state", text_of(node->state));
     output_number_as(out, ctl->format == OUTPUT_JSON ? "down_ms" : "down", down_ms,
                      down_ms != 0 ? output_duration(down_ms, human) : "-");
-    output_number(out, "replicas", node->replicas);
-    output_number_as(out, "bytes", node->bytes, output_bytes(node->bytes, human));
+    report_columns(out, &node->base, "replicas bytes:bytes");
     put_known(out, "load", node->has_load, node->load, " %");
     put_known(out, "disk", node->has_disk, node->disk, " %");
-    output_number(out, "leads", node->leads);
-    output_number_as(out, "bytes_per_s", node->rate, output_bytes(node->rate, human));
+    report_columns(out, &node->base, "leads bytes_per_s=rate:bytes");
     output_end(out);
 }
 
 static void put_move(struct output *out, const Railgun__PlanMove *move)
 {
-    char human[32];
     output_object(out, NULL);
     output_text(out, "stream", text_of(move->stream));
     put_known(out, "from", move->has_from, move->from, "");
     put_known(out, "to", move->has_to, move->to, "");
-    output_number_as(out, "bytes", move->bytes, output_bytes(move->bytes, human));
-    output_text(out, "why", text_of(move->why));
+    report_columns(out, &move->base, "bytes:bytes why");
     output_end(out);
 }
 
 static void put_wait_json(struct output *out, const Railgun__PlanWait *wait)
 {
     output_object(out, NULL);
-    output_text(out, "reason", text_of(wait->kind));
-    output_text(out, "text", text_of(wait->text));
-    output_number(out, "stream_count", wait->stream_count);
+    report_columns(out, &wait->base, "reason=kind text stream_count");
     output_list(out, "streams");
     for (size_t i = 0; i < wait->n_streams; i++) {
         output_text(out, NULL, text_of(wait->streams[i]));
@@ -204,8 +186,7 @@ int cluster_plan(struct ctl *ctl, int argc, char **argv)
         result = i < TRIES ? send_request(ctl, RAILGUN__CLUSTER__OP__PLAN, NULL, what, &answer)
                            : ctl_refuse(ERR_TIMEOUT, "cannot %s: its leader is new", what);
     }
-    result = result == 0 ? plan_show(ctl, answer) : result;
-    return result;
+    return result == 0 ? plan_show(ctl, answer) : result;
 }
 
 /* --- cluster set --- */
@@ -265,9 +246,7 @@ int cluster_set(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     put_settings(out, ctl, answer->settings);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

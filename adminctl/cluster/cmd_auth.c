@@ -30,18 +30,16 @@ static int show_who(struct ctl *ctl)
     }
     INVARIANT(answer != NULL); /* access_whoami returned 0 */
     const Railgun__User *user = answer->user;
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     if (user->name != NULL) {
         output_text(out, "user", span_of(user->name));
     } else {
         output_unknown(out, "user"); /* programs on the node's machine may connect without a user */
     }
     access_put_roles(out, user);
-    output_text(out, "namespace", span_of(user->namespace_ != NULL ? user->namespace_ : ""));
+    output_text(out, "namespace", text_of(user->namespace_));
     output_text(out, "server", span_of(rg_server_address(ctl->client)));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int auth_whoami(struct ctl *ctl, int argc, char **argv)
@@ -64,31 +62,30 @@ static int auth_can(struct ctl *ctl, int argc, char **argv)
         "Say whether this is allowed, and which role or rule decides. VERB is pub, sub, consume, "
         "ensure or manage. Exit code 6: it is not."};
     struct options_result args;
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
         return args.exit_code;
     }
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__CAN;
-    access_set_text(&request.user, user);
-    access_set_text(&request.verb, args.arguments[0]);
-    access_set_text(&request.resource, args.arguments[1]);
+    Railgun__Access request = {
+        MESSAGE(access),
+        WITH(op, RAILGUN__ACCESS__OP__CAN),
+        .user = borrowed(user),
+        .verb = borrowed(args.arguments[0]),
+        .resource = borrowed(args.arguments[1]),
+    };
     int result = user != NULL ? access_connect_root(ctl, NULL) : 0;
     if (result == 0) {
-        result = ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, "ask what is allowed", &answer);
+        result = ASK(ctl, &request, "ask what is allowed", &answer);
     }
     if (result != 0) {
         return result;
     }
     INVARIANT(answer != NULL); /* ask returned 0 */
     bool is_allowed = answer->allowed != 0;
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_flag(out, "allowed", is_allowed);
-    output_text(out, "reason", span_of(answer->reason != NULL ? answer->reason : ""));
-    output_end(out);
-    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    output_text(out, "reason", text_of(answer->reason));
+    result = report_end(&out);
     return result != CTL_OK || is_allowed ? result : CTL_DENIED;
 }
 

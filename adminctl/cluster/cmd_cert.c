@@ -14,13 +14,9 @@
 static int cert_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, const char *what,
                     Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.has_op = 1;
-    request.op = op;
-    memcpy(&request.pin, &pin, sizeof(request.pin)); /* casts away const */
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op), .pin = borrowed(pin)};
     int result = op != RAILGUN__CLUSTER__OP__AUTHORITIES ? access_connect_root(ctl, NULL) : 0;
-    return result != 0 ? result
-                       : ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, ret_answer);
+    return result != 0 ? result : ASK(ctl, &request, what, ret_answer);
 }
 
 /* Send the request, and print the certificate authorities that its answer lists. */
@@ -31,18 +27,14 @@ static int cert_show(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, 
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < answer->n_authorities; i++) {
         const Railgun__AuthorityInfo *one = answer->authorities[i];
-        char human[32];
         output_object(out, NULL);
-        output_text(out, "pin", span_of(one->pin != NULL ? one->pin : ""));
-        output_text(out, "created", span_of(output_time_us(one->created_us, human)));
+        report_columns(out, &one->base, "pin created=created_us:time");
         output_end(out);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int cert_ls(struct ctl *ctl, int argc, char **argv)
@@ -77,7 +69,7 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
     }
     for (size_t i = 0; i < answer->n_authorities && result == 0; i++) {
         const char *text = answer->authorities[i]->certificate;
-        result = output_write(span_of(text != NULL ? text : "")) == ERR_IO ? CTL_FAILED : CTL_OK;
+        result = output_write(text_of(text)) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
     return result;
 }

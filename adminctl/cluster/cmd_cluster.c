@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mode.h"
@@ -23,12 +22,6 @@
 #include "adminctl/base/verbs.h"
 
 enum { WAIT_AGAIN_MS = 250 };
-
-static int cluster_ask(struct ctl *ctl, const Railgun__Cluster *request, const char *what,
-                       Railgun__ClusterOk **ret_answer)
-{
-    return ASK(ctl, ASK_CLUSTER, request, railgun__cluster_ok, what, ret_answer);
-}
 
 /* --- nodes --- */
 
@@ -52,7 +45,7 @@ static const char *state_in_words(const Railgun__ClusterOk *answer, uint32_t nod
          strcmp(state, "down") == 0 && answer->health != NULL && i < answer->health->n_reasons;
          i++) {
         const Railgun__HealthReason *reason = answer->health->reasons[i];
-        const char *kind = reason->kind != NULL ? reason->kind : "";
+        const char *kind = or_empty(reason->kind);
         if (reason->node == node && strcmp(kind, "node_down") == 0) {
             return state;
         }
@@ -75,13 +68,11 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         const Railgun__ClusterNodeInfo *node = answer->nodes[i];
         const char *state = node->state != NULL ? node->state : "unknown";
         char address[300] = "";
-        char joined[32];
         if (node->host != NULL) {
             (void) snprintf(address, sizeof(address), "%s:%u", node->host, node->cluster_port);
         }
         output_object(out, NULL);
-        output_number(out, "node", node->node);
-        output_text(out, "name", span_of(node->name != NULL ? node->name : ""));
+        report_columns(out, &node->base, "node name");
         output_text_as(out, "state", span_of(state), state_in_words(answer, node->node, state));
         output_flag(out, "voter", node->votes);
         output_boolean(out, "leads_catalogue", node->leads_catalog);
@@ -89,17 +80,9 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         output_boolean(out, "is_removing", node->removing);
         output_number(out, "leads", leads_of(answer, node->node));
         output_text_as(out, "address", span_of(address), address[0] != '\0' ? address : "-");
-        if (node->joined_us != 0) {
-            output_text(out, "joined", span_of(output_time_us(node->joined_us, joined)));
-        } else {
-            output_unknown(out, "joined");
-        }
-        if (node->version != NULL) {
-            output_text(out, "version", span_of(node->version));
-        } else {
-            output_unknown(out, "version");
-        }
-        const char *zone = node->zone != NULL ? node->zone : "";
+        report_time(out, "joined", node->joined_us);
+        report_text(out, "version", node->version);
+        const char *zone = or_empty(node->zone);
         if (has_zones) {
             output_text_as(out, "zone", span_of(zone), zone[0] != '\0' ? zone : "-");
         } else {
@@ -114,10 +97,10 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
  * node refuses this user. Other errors do not end the wait, because the node may be starting. */
 static Railgun__ClusterOk *wait_for_ok(struct ctl *ctl, uint64_t timeout_ms)
 {
-    uint64_t begin_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t begin_ms = ctl_now_ms();
     Railgun__ClusterOk *answer = NULL;
     ctl->is_quiet = true;
-    while (timesource_monotonic_ms(timesource_system()) - begin_ms < timeout_ms) {
+    while (ctl_now_ms() - begin_ms < timeout_ms) {
         int result = health_ask_once(ctl, "get the state of the cluster", &answer);
         if (result == CTL_DENIED || result == CTL_USAGE ||
             (result == 0 && health_exit_code(answer) == HEALTH_EXIT_OK)) {
@@ -156,14 +139,10 @@ static int cluster_status(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "state", span_of(health_word(answer)));
-    if (answer->has_level || answer->health == NULL) {
-        output_number(out, "level", answer->has_level ? answer->level : CLUSTER_LEVEL_OLDEST);
-    } else {
-        output_unknown(out, "level");
-    }
+    report_number_if(out, "level", answer->has_level || answer->health == NULL,
+                     answer->has_level ? answer->level : CLUSTER_LEVEL_OLDEST);
     put_nodes(out, "nodes", answer);
     result = health_finish(ctl, &out, answer);
     result = result != 0 ? result : health_exit_code(answer);
@@ -185,7 +164,7 @@ static int node_ls(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     put_nodes(out, NULL, answer);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* --- tokens --- */
@@ -194,16 +173,12 @@ static const uint64_t USES_ANY = UINT64_MAX;
 
 static int token_make(struct ctl *ctl, uint64_t ttl_ms, uint64_t uses)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__INVITE;
-    request.has_ttl_ms = 1;
-    request.ttl_ms = ttl_ms;
-    request.has_uses = uses != USES_ANY;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__INVITE),
+                                WITH(ttl_ms, ttl_ms), .has_uses = uses != USES_ANY};
     request.uses = request.has_uses ? (uint32_t) uses : 0;
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 ? result : cluster_ask(ctl, &request, "make a join token", &answer);
+    result = result != 0 ? result : ASK(ctl, &request, "make a join token", &answer);
     if (result != 0) {
         return result;
     }
@@ -213,66 +188,49 @@ static int token_make(struct ctl *ctl, uint64_t ttl_ms, uint64_t uses)
     } else {
         buf_printf(&text, "%s\n", answer->token);
     }
-    result = output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
-    return result;
+    return output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
 }
 
 static int token_ls(struct ctl *ctl)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__TOKENS;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__TOKENS)};
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 ? result : cluster_ask(ctl, &request, "list the join tokens", &answer);
+    result = result != 0 ? result : ASK(ctl, &request, "list the join tokens", &answer);
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < answer->n_tokens; i++) {
         const Railgun__ClusterTokenInfo *token = answer->tokens[i];
         char id[20];
-        char human[32];
         (void) snprintf(id, sizeof(id), "%016" PRIx64, token->token_id);
         output_object(out, NULL);
         output_text(out, "id", span_of(id));
-        output_text(out, "created", span_of(output_time_us(token->created_us, human)));
-        output_text(out, "expires", span_of(output_time_us(token->expires_us, human)));
-        if (token->uses_left != 0) {
-            output_number(out, "uses_left", token->uses_left);
-        } else {
-            output_unknown(out, "uses_left");
-        }
+        report_columns(out, &token->base, "created=created_us:time expires=expires_us:time");
+        report_number_if(out, "uses_left", token->uses_left != 0, token->uses_left);
         output_end(out);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int token_revoke(struct ctl *ctl, const char *id)
 {
     char *end = NULL;
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__REVOKE;
-    request.has_token_id = 1;
-    request.token_id = strtoull(id, &end, 16);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__REVOKE),
+                                WITH(token_id, strtoull(id, &end, 16))};
     if (*id == '\0' || *end != '\0') {
         return ctl_usage("cluster token revoke: give an id from `adminctl cluster token ls`");
     }
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 ? result : cluster_ask(ctl, &request, "revoke the join token", &answer);
+    result = result != 0 ? result : ASK(ctl, &request, "revoke the join token", NULL);
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "id", span_of(id));
     output_text(out, "result", span_of("revoked"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int cluster_token(struct ctl *ctl, int argc, char **argv)

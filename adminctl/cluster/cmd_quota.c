@@ -15,31 +15,10 @@
  * Returns 0 with *ret_answer, or an exit code. */
 static int quota_fetch(struct ctl *ctl, const char *namespace_, Railgun__AccessOk **ret_answer)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__QUOTAS;
-    access_set_text(&request.namespace_, namespace_);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__QUOTAS),
+                               .namespace_ = borrowed(namespace_)};
     int result = access_connect_root(ctl, NULL);
     return result != 0 ? result : access_fetch(ctl, &request, "list the quotas", ret_answer);
-}
-
-static void put_number(struct output *out, const char *name, bool is_known, uint64_t value)
-{
-    if (is_known) {
-        output_number(out, name, value);
-    } else {
-        output_unknown(out, name);
-    }
-}
-
-static void put_bytes(struct output *out, const char *name, bool is_known, uint64_t value)
-{
-    char text[32];
-    if (is_known) {
-        output_number_as(out, name, value, output_bytes(value, text));
-    } else {
-        output_unknown(out, name);
-    }
 }
 
 static int quota_ls(struct ctl *ctl, int argc, char **argv)
@@ -57,27 +36,25 @@ static int quota_ls(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < answer->n_quotas; i++) {
         const Railgun__Quota *quota = answer->quotas[i];
         const Railgun__Quota none = RAILGUN__QUOTA__INIT;
         const Railgun__Quota *used = i < answer->n_used ? answer->used[i] : &none;
         output_object(out, NULL);
         output_text(out, "namespace", span_of(quota->namespace_));
-        put_number(out, "streams_used", used->has_streams, used->streams);
-        put_number(out, "streams", quota->streams != 0, quota->streams);
-        put_number(out, "groups_used", used->has_groups, used->groups);
-        put_number(out, "groups", quota->groups != 0, quota->groups);
-        put_bytes(out, "bytes_used", used->has_bytes, used->bytes);
-        put_bytes(out, "bytes", quota->bytes != 0, quota->bytes);
-        put_number(out, "connections_used", used->has_connections, used->connections);
-        put_number(out, "connections", quota->connections != 0, quota->connections);
-        put_bytes(out, "publish_rate", quota->publish_rate != 0, quota->publish_rate);
+        report_number_if(out, "streams_used", used->has_streams, used->streams);
+        report_number_if(out, "streams", quota->streams != 0, quota->streams);
+        report_number_if(out, "groups_used", used->has_groups, used->groups);
+        report_number_if(out, "groups", quota->groups != 0, quota->groups);
+        report_bytes_if(out, "bytes_used", used->has_bytes, used->bytes);
+        report_bytes_if(out, "bytes", quota->bytes != 0, quota->bytes);
+        report_number_if(out, "connections_used", used->has_connections, used->connections);
+        report_number_if(out, "connections", quota->connections != 0, quota->connections);
+        report_bytes_if(out, "publish_rate", quota->publish_rate != 0, quota->publish_rate);
         output_end(out);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* Start with the limits that the namespace has. */
@@ -100,7 +77,6 @@ static int quota_read(struct ctl *ctl, const char *namespace_, Railgun__Quota *q
 /* Has the namespace neither streams nor users? False if that cannot be found out. */
 static bool is_unused(struct ctl *ctl, const char *namespace_)
 {
-    Railgun__Access users = RAILGUN__ACCESS__INIT;
     Railgun__List streams = RAILGUN__LIST__INIT;
     LOCAL_MESSAGE(Railgun__AccessOk, known);
     LOCAL_MESSAGE(Railgun__ListOk, found);
@@ -108,17 +84,15 @@ static bool is_unused(struct ctl *ctl, const char *namespace_)
     other.client = NULL;
     other.namespace_ = namespace_;
     other.is_quiet = true;
-    users.has_op = 1;
-    users.op = RAILGUN__ACCESS__OP__USERS;
+    Railgun__Access users = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS)};
     streams.has_kind = 1;
     streams.kind = RAILGUN__KIND__KIND_STREAM;
     streams.has_limit = 1;
     streams.limit = 1;
-    access_set_text(&users.namespace_, namespace_);
-    access_set_text(&users.after, ""); /* one page is enough */
-    bool is_empty = ASK(&other, ASK_LIST, &streams, railgun__list_ok, NULL, &found) == 0 &&
-                    found->n_items == 0 &&
-                    ASK(ctl, ASK_ACCESS, &users, railgun__access_ok, NULL, &known) == 0;
+    users.namespace_ = borrowed(namespace_);
+    users.after = borrowed(""); /* one page is enough */
+    bool is_empty = ASK(&other, &streams, NULL, &found) == 0 && found->n_items == 0 &&
+                    ASK(ctl, &users, NULL, &known) == 0;
     for (size_t i = 0; is_empty && i < known->n_users; i++) {
         is_empty = strcmp(known->users[i]->namespace_, namespace_) != 0;
     }
@@ -154,7 +128,6 @@ static int quota_set(struct ctl *ctl, int argc, char **argv)
         "Limit what may be used in a namespace. 0 removes a limit; the others stay as they are. "
         "What exists already stays, even if it is more."};
     struct options_result args;
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     Railgun__Quota quota = RAILGUN__QUOTA__INIT;
     char what[320];
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
@@ -178,10 +151,9 @@ static int quota_set(struct ctl *ctl, int argc, char **argv)
     take_limit(connections, &quota.has_connections, &quota.connections);
     take_limit(publish_rate, &quota.has_publish_rate, &quota.publish_rate);
     take_limit(bytes, &quota.has_bytes, &quota.bytes);
-    access_set_text(&quota.namespace_, name);
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__SET_QUOTA;
-    request.quota = &quota;
+    quota.namespace_ = borrowed(name);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_QUOTA),
+                               .quota = &quota};
     (void) snprintf(what, sizeof(what), "set the quota of namespace '%s'", name);
     result = access_change(ctl, &request, what);
     if (result != 0) {
@@ -190,12 +162,10 @@ static int quota_set(struct ctl *ctl, int argc, char **argv)
     if (is_unused(ctl, name)) {
         ctl_note("the namespace '%s' has no streams and no users yet: is its name right?", name);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "namespace", span_of(name));
     output_text(out, "result", span_of("changed"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int cmd_quota(struct ctl *ctl, int argc, char **argv)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/request.h"
 #include "common/access/roles.h"
 #include "common/access/rules.h"
 #include "common/access/scram.h"
@@ -122,10 +123,8 @@ static char *roles_take(const char *text, char *roles[ROLES_MAX], Railgun__Acces
 
 static void warn_of_rules(const Railgun__Access *request)
 {
-    Railgun__User user = RAILGUN__USER__INIT;
     struct rules *rules = rules_new(request->rules, request->n_rules);
-    user.roles = request->roles;
-    user.n_roles = request->n_roles;
+    Railgun__User user = {MESSAGE(user), .roles = request->roles, .n_roles = request->n_roles};
     for (size_t i = 0; i < request->n_rules && request->n_rules <= RULES_MAX; i++) {
         const char *warning = rules_warning(rules, user_verbs(&user), i);
         if (warning != NULL) {
@@ -161,7 +160,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
                     ctl->namespace_ != NULL ? ctl->namespace_ : "default");
     request.has_op = 1;
     request.op = is_new ? RAILGUN__ACCESS__OP__ADD_USER : RAILGUN__ACCESS__OP__SET_ROLES;
-    access_set_text(&request.user, name);
+    request.user = borrowed(name);
     if (is_new) {
         request.namespace_ = namespace_;
         result = add_and_print(ctl, &request, ttl_ms, what);
@@ -235,16 +234,14 @@ static int user_delete(struct ctl *ctl, int argc, char **argv)
         "Delete a user with its tokens. Its connections end at once, on all nodes."};
     struct options_result args;
     char what[320];
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
     }
     if (confirm == NULL || strcmp(confirm, args.arguments[0]) != 0) {
         return ctl_usage("user delete: repeat the name to confirm: --yes %s", args.arguments[0]);
     }
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__DELETE_USER;
-    access_set_text(&request.user, args.arguments[0]);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__DELETE_USER),
+                               .user = borrowed(args.arguments[0])};
     (void) snprintf(what, sizeof(what), "delete user '%s'", args.arguments[0]);
     return access_change_and_say(ctl, &request, what, "deleted");
 }
@@ -280,26 +277,19 @@ static void put_tokens(struct output *out, const Railgun__User *user)
         const Railgun__UserToken *token = user->tokens[i];
         output_object(out, NULL);
         output_text(out, "user", span_of(user->name));
-        output_text(out, "id", span_of(token->token_id));
-        output_text(out, "created", span_of(output_time_us(token->created_us, human)));
-        if (token->has_expires_us) {
-            output_text(out, "expires", span_of(output_time_us(token->expires_us, human)));
-        } else {
-            output_unknown(out, "expires");
-        }
+        report_columns(out, &token->base, "id=token_id created=created_us:time");
+        report_text(out, "expires",
+                    token->has_expires_us ? output_time_us(token->expires_us, human) : NULL);
         output_end(out);
     }
 }
 
 static int token_revoke(struct ctl *ctl, const char *name, const char *id)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__UserToken token = RAILGUN__USER_TOKEN__INIT;
     char what[400];
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__REVOKE_TOKEN;
-    access_set_text(&request.user, name);
-    access_set_text(&token.token_id, id);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__REVOKE_TOKEN),
+                               .user = borrowed(name)};
+    Railgun__UserToken token = {MESSAGE(user_token), .token_id = borrowed(id)};
     request.token = &token;
     (void) snprintf(what, sizeof(what), "revoke a token of user '%s'", name);
     return access_change_and_say(ctl, &request, what, "revoked");
@@ -307,11 +297,9 @@ static int token_revoke(struct ctl *ctl, const char *name, const char *id)
 
 static int token_add(struct ctl *ctl, const char *name, uint64_t ttl_ms)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     char what[320];
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__ADD_TOKEN;
-    access_set_text(&request.user, name);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__ADD_TOKEN),
+                               .user = borrowed(name)};
     (void) snprintf(what, sizeof(what), "make a token for user '%s'", name);
     return add_and_print(ctl, &request, ttl_ms, what);
 }

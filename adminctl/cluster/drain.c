@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
@@ -26,11 +25,6 @@ enum {
     ELECTION_MS = 5000,
     UNANSWERED_MAX = 2, /* requests in a row that are sent again */
 };
-
-static uint64_t now_ms(void)
-{
-    return timesource_monotonic_ms(timesource_system());
-}
 
 /* The remedy for a refusal with this detail; NULL: the usual one. */
 static const char *remedy_for(const Railgun__Cluster *request, const char *detail,
@@ -63,31 +57,26 @@ static const char *remedy_for(const Railgun__Cluster *request, const char *detai
 static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_ms,
                      const char *what, const char *remedy, Railgun__ClusterOk **ret_answer)
 {
-    uint64_t note_ms = now_ms() + QUIET_MS;
+    uint64_t note_ms = ctl_now_ms() + QUIET_MS;
     unsigned unanswered = 0;
     int result = ctl_connect(ctl);
     request->has_can_wait = request->can_wait = 1;
     while (result == 0) {
-        Railgun__Error *refusal = NULL;
-        int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
-                                (ProtobufCMessage **) (void *) ret_answer, &refusal);
+        LOCAL_MESSAGE(Railgun__Error, refusal);
+        int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
         /* The catalogue's leader may have failed. The next one goes on with the removal. */
         unanswered = error == ERR_TIMEOUT ? unanswered + 1 : 0;
         if (request->again && unanswered != 0 && unanswered <= UNANSWERED_MAX &&
-            !message_is_stopped() && now_ms() < until_ms) {
-            SCAN_FREE(&refusal);
+            !message_is_stopped() && ctl_now_ms() < until_ms) {
             continue;
         }
         const char *advice = refusal != NULL && refusal->detail != NULL
                                  ? remedy_for(request, refusal->detail, remedy)
                                  : NULL;
         if (advice != NULL) {
-            result = ctl_fail_with(error, refusal->detail, advice, "cannot %s", what);
-            SCAN_FREE(&refusal);
-            return result;
+            return ctl_fail_with(error, refusal->detail, advice, "cannot %s", what);
         }
         if (error == ERR_DIFFERS && request->again) {
-            SCAN_FREE(&refusal);
             return ctl_refuse(error, "cannot %s: its removal was cancelled", what);
         }
         if (error != 0) {
@@ -98,14 +87,14 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
             return 0;
         }
         request->has_again = request->again = (*ret_answer)->removing;
-        if (message_is_stopped() || now_ms() >= until_ms) {
+        if (message_is_stopped() || ctl_now_ms() >= until_ms) {
             result = ctl_refuse(ERR_TIMEOUT, "cannot %s yet: %s. %s", what, waiting,
                                 request->again ? "The removal goes on. Run the command again to "
                                                  "wait for it, or with --cancel to end it"
                                                : "Run the command again to go on");
-        } else if (now_ms() >= note_ms) {
+        } else if (ctl_now_ms() >= note_ms) {
             ctl_note("waiting to %s: %s", what, waiting);
-            note_ms = now_ms() + NOTE_MS;
+            note_ms = ctl_now_ms() + NOTE_MS;
         }
         SCAN_FREE(ret_answer);
         (void) poll(NULL, 0, LOOK_MS);
@@ -124,11 +113,10 @@ static int node_parse(const char *text, uint64_t *ret_node)
 /* The number of the node to which we are connected. */
 static int node_local(struct ctl *ctl, uint64_t *ret_node)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, NULL, NULL, "find out which node this is", &answer);
     if (result == 0) {
         *ret_node = answer->node->node != 0 ? answer->node->node : 1;
-        SCAN_FREE(&answer);
     }
     return result;
 }
@@ -185,7 +173,7 @@ static int wait_for(struct ctl *ctl, uint64_t node, uint64_t until_ms)
     struct rest rest = {0};
     bool is_known;
     while (!(is_known = rest_read(ctl, node, &rest)) || rest.streams != 0 || rest.is_catalog) {
-        if (message_is_stopped() || now_ms() >= until_ms) {
+        if (message_is_stopped() || ctl_now_ms() >= until_ms) {
             return fail_to_wait(node, is_known ? &rest : NULL);
         }
         (void) poll(NULL, 0, LOOK_MS);
@@ -217,11 +205,7 @@ static void put_unavailable(struct output *out, uint64_t node, const Railgun__Cl
 
 static Railgun__Cluster request_about(Railgun__Cluster__Op op, uint64_t node)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.has_op = 1;
-    request.op = op;
-    request.has_node = 1;
-    request.node = (uint32_t) node;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op), WITH(node, (uint32_t) node)};
     return request;
 }
 
@@ -272,14 +256,13 @@ int drain_node(struct ctl *ctl, int argc, char **argv)
     }
     int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
     message_catch_stop(); /* from now on the node may be drained: never end without saying it */
-    uint64_t until_ms = now_ms() + timeout_ms;
+    uint64_t until_ms = ctl_now_ms() + timeout_ms;
     result = result != 0 ? result : ask_to_drain(ctl, node, is_local, is_forced, until_ms, &answer);
     if (result != 0) {
         return result;
     }
     result = wait_for(ctl, node, until_ms);
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_number(out, "node", node);
     output_text(out, "result", span_of(result == 0 ? "drained" : "still leads"));
     put_unavailable(out, node, answer);
@@ -295,16 +278,14 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     char what[64];
     (void) snprintf(what, sizeof(what), "%s node %" PRIu64, verb, node);
-    int result = ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok, what, &answer);
+    int result = ASK(ctl, &request, what, &answer);
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_number(out, "node", node);
     output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int undrain_node(struct ctl *ctl, int argc, char **argv)
@@ -363,8 +344,9 @@ static void tell_rest(struct ctl *ctl)
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     ctl->is_quiet = true; /* the node was removed, even if this request fails */
     bool is_known = health_ask_once(ctl, NULL, &answer) == 0;
-    uint64_t until_ms = now_ms() + ELECTION_MS;
-    while (is_known && answer->n_nodes > 2 && is_electing(answer->health) && now_ms() < until_ms) {
+    uint64_t until_ms = ctl_now_ms() + ELECTION_MS;
+    while (is_known && answer->n_nodes > 2 && is_electing(answer->health) &&
+           ctl_now_ms() < until_ms) {
         SCAN_FREE(&answer);
         (void) poll(NULL, 0, LOOK_MS);
         is_known = health_ask_once(ctl, NULL, &answer) == 0;
@@ -390,7 +372,7 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
     (void) snprintf(what, sizeof(what), "remove node %" PRIu64, node);
     message_catch_stop(); /* the node may get drained: never end without saying it */
     return ask_until(
-        ctl, &request, now_ms() + timeout_ms, what,
+        ctl, &request, ctl_now_ms() + timeout_ms, what,
         "start, reconnect or undrain the other node, or remove that one first. If both are "
         "lost for good, add --accept-loss, then: adminctl stream repair --all",
         &answer);
@@ -442,12 +424,10 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_number(out, "node", node);
     output_text(out, "result", span_of("removed"));
-    output_end(out);
-    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    result = report_end(&out);
     if (accepts_loss) {
         ctl_note("keep node %" PRIu64
                  " switched off: if it runs and is cut off, it may acknowledge "

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/cluster.h"
@@ -27,44 +26,27 @@ enum {
     SHOWN_MAX = 10, /* streams in a table */
 };
 
-static uint64_t now_ms(void)
-{
-    return timesource_monotonic_ms(timesource_system());
-}
-
-static int send_quietly(struct ctl *ctl, const Railgun__Cluster *request,
-                        Railgun__ClusterOk **ret_answer, Railgun__Error **ret_refusal)
-{
-    return ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
-                       (ProtobufCMessage **) (void *) ret_answer, ret_refusal);
-}
-
 /* The node's reason says what to do; the general remedy of its error would mislead. */
-static int explain(struct ctl *ctl, int error, Railgun__Error *refusal, const char *what)
+static int explain(struct ctl *ctl, int error, const Railgun__Error *refusal, const char *what)
 {
     if (refusal == NULL || refusal->detail == NULL || error == ERR_DENIED) {
         return ask_explain(ctl, error, refusal, what);
     }
-    int result = ctl_refuse(error, "cannot %s: %s", what, refusal->detail);
-    SCAN_FREE(&refusal);
-    return result;
+    return ctl_refuse(error, "cannot %s: %s", what, refusal->detail);
 }
 
 /* --- upgrade and resume --- */
 
 static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *what, const char *done)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Error *refusal = NULL;
-    request.has_op = 1;
-    request.op = op;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op)};
     int result = 0;
-    int error = send_quietly(ctl, &request, &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     /* Version 0.1.0 does not know the request. Later ones go to the highest level that they know. */
     if (op == RAILGUN__CLUSTER__OP__UPGRADE &&
         (error == ERR_BAD_REQUEST || (error == 0 && answer->level < CLUSTER_LEVEL_NEWEST))) {
-        SCAN_FREE(&refusal);
         return ctl_refuse(ERR_UNSUPPORTED,
                           "cannot %s: the node that leads the catalogue has an older version. "
                           "Install version " RAILGUN_VERSION " on all nodes first",
@@ -74,14 +56,12 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
         return explain(ctl, error, refusal, what);
     }
     if (answer->n_unconfirmed != 0 && op == RAILGUN__CLUSTER__OP__UPGRADE) {
-        result = ctl_refuse(ERR_TIMEOUT,
-                            "the level is raised, but node %" PRIu32
-                            " has not confirmed it. Start that node, and run the command again",
-                            answer->unconfirmed[0]);
-        return result;
+        return ctl_refuse(ERR_TIMEOUT,
+                          "the level is raised, but node %" PRIu32
+                          " has not confirmed it. Start that node, and run the command again",
+                          answer->unconfirmed[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
     output_number(out, "level", answer->level);
     output_end(out);
@@ -89,7 +69,7 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
         ctl_note("node %" PRIu32 " has not confirmed it, and may still be on hold",
                  answer->unconfirmed[0]);
     }
-    result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    result = report_end(&out);
     if (op == RAILGUN__CLUSTER__OP__RESUME && !answer->unchanged) {
         aftermath_tell_nodes(ctl);
     }
@@ -187,18 +167,14 @@ static void put_streams(struct output *out, const char *name, char *const *strea
 static int show(const struct ctl *ctl, const Railgun__Cluster *request, const char *result,
                 const Railgun__ClusterRecovery *recovery)
 {
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "result", span_of(result));
     put_nodes(out, "lost_nodes", request->lost, request->n_lost);
     if (recovery != NULL) {
         put_nodes(out, "kept_nodes", recovery->kept, recovery->n_kept);
-        output_number(out, "catalogue_of_node", recovery->node);
-        output_number(out, "revision", recovery->revision);
-        output_number(out, "streams", recovery->streams);
-        output_number(out, "groups", recovery->groups);
-        output_number(out, "users", recovery->users);
-        output_number(out, "revoked_join_tokens", recovery->join_tokens);
+        report_columns(
+            out, &recovery->base,
+            "catalogue_of_node=node revision streams groups users revoked_join_tokens=join_tokens");
         put_streams(out, "without_majority", recovery->without_majority,
                     recovery->n_without_majority, recovery->without_majority_count);
         put_streams(out, "without_replica", recovery->without_replica, recovery->n_without_replica,
@@ -222,24 +198,23 @@ static int show(const struct ctl *ctl, const Railgun__Cluster *request, const ch
 static int insist(struct ctl *ctl, const Railgun__Cluster *request, bool awaits_end,
                   Railgun__ClusterOk **ret_answer)
 {
-    uint64_t until_ms = now_ms() + (awaits_end ? JOIN_MS : SETTLE_MS);
+    uint64_t until_ms = ctl_now_ms() + (awaits_end ? JOIN_MS : SETTLE_MS);
     for (;;) {
-        Railgun__Error *refusal = NULL;
-        int error = send_quietly(ctl, request, ret_answer, &refusal);
+        LOCAL_MESSAGE(Railgun__Error, refusal);
+        int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
         if (error == 0 && (!awaits_end || (*ret_answer)->unchanged)) {
             return 0;
         }
         bool may_pass = awaits_end || error == ERR_NO_QUORUM || error == ERR_DIFFERS;
         SCAN_FREE(ret_answer);
-        if (error == 0 && now_ms() >= until_ms) {
+        if (error == 0 && ctl_now_ms() >= until_ms) {
             return ctl_refuse(ERR_TIMEOUT, "the recovered catalogue has no leader yet. See the log "
                                            "of raftd, then run the command again");
         }
-        if (!may_pass || (error != 0 && now_ms() >= until_ms)) {
+        if (!may_pass || (error != 0 && ctl_now_ms() >= until_ms)) {
             return explain(ctl, error, refusal,
                            awaits_end ? "finish the recovery" : "recover the catalogue");
         }
-        SCAN_FREE(&refusal);
         (void) poll(NULL, 0, PAUSE_MS); /* a signal only shortens the pause */
     }
 }

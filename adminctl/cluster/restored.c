@@ -86,8 +86,7 @@ static int declare(struct ctl *ctl, struct folders *self)
                             err_reason(error));
         }
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < self->count; i++) {
         output_object(out, NULL);
         output_text(out, "dir", buf_span(&self->paths[i]));
@@ -97,7 +96,7 @@ static int declare(struct ctl *ctl, struct folders *self)
     output_end(out);
     ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover (not "
              "on a lone node), adminctl stream repair --all, and adminctl cluster resume");
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int restored_node(struct ctl *ctl, int argc, char **argv)

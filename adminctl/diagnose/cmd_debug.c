@@ -122,8 +122,7 @@ static int write_file(const char *path, const struct buf *content)
 static int print(const struct ctl *ctl, const char *path, const struct buf *archive)
 {
     char human[32];
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "file", span_of(path));
     output_number_as(out, "bytes", archive->size, output_bytes(archive->size, human));
     output_list(out, "contents");
@@ -134,8 +133,7 @@ static int print(const struct ctl *ctl, const char *path, const struct buf *arch
         output_end(out);
     }
     output_end(out);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int debug_bundle(struct ctl *ctl, int argc, char **argv)

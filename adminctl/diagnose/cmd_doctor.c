@@ -118,7 +118,7 @@ static bool has_finding(const struct doctor *doctor, const char *check)
 /* Has a check of this node found the same, in more detail? */
 static bool is_found(const struct doctor *doctor, const Railgun__HealthReason *reason, uint64_t own)
 {
-    const char *kind = reason->kind != NULL ? reason->kind : "";
+    const char *kind = or_empty(reason->kind);
     return reason->node == own &&
            ((strncmp(kind, "daemon_", strlen("daemon_")) == 0 && has_finding(doctor, "daemon")) ||
             (strcmp(kind, "records_damaged") == 0 && has_finding(doctor, "records")) ||
@@ -136,7 +136,7 @@ static void check_health(struct doctor *doctor, const Railgun__ClusterOk *status
         LOCAL_BUF(problem);
         health_put_problem(reason, &problem);
         if (!is_found(doctor, reason, own)) {
-            doctor_add(doctor, "cluster", reason->remedy != NULL ? reason->remedy : "", "%s: %s",
+            doctor_add(doctor, "cluster", or_empty(reason->remedy), "%s: %s",
                        reason->state != NULL ? reason->state : "", buf_text(&problem));
         }
     }
@@ -186,7 +186,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     }
     for (size_t i = 0; i < answer->node->n_daemons; i++) {
         const Railgun__DaemonInfo *daemon = answer->node->daemons[i];
-        const char *name = daemon->daemon != NULL ? daemon->daemon : "";
+        const char *name = or_empty(daemon->daemon);
         const char *state = daemon->state != NULL ? daemon->state : "unknown";
         if (strcmp(state, "down") == 0 && strcmp(name, "frontd-15") == 0 && daemon->pid == 0) {
             add_stopped(doctor, place, "frontd", SCALE_GATEWAY);
@@ -194,7 +194,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
             add_hung(doctor, place, name);
         } else if (strcmp(state, "waiting") == 0) {
             doctor_add(doctor, "daemon", "start what it waits for, or correct cluster.seeds",
-                       "%s: %s", name, daemon->detail != NULL ? daemon->detail : "");
+                       "%s: %s", name, or_empty(daemon->detail));
         } else if (strcmp(state, "ready") != 0 && strcmp(state, "down") != 0) {
             doctor_add(doctor, "daemon", "wait a moment; then look for errors in its log",
                        "%s is not ready: %s %s", name, state,
@@ -269,8 +269,7 @@ static int print(const struct ctl *ctl, struct doctor *doctor)
     if (doctor->count == 0 && ctl->format == OUTPUT_TABLE) {
         return output_write(span_of("nothing is wrong\n"));
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (unsigned i = 0; i < doctor->count; i++) {
         output_object(out, NULL);
         output_text(out, "check", span_of(doctor->findings[i].check));

@@ -73,8 +73,7 @@ int cmd_explain(struct ctl *ctl, int argc, char **argv)
     }
     if (args.count == 0) {
         const struct err_info *list = err_list(&count);
-        struct output *all = output_new(ctl->format);
-        output_list(all, NULL);
+        struct output *all = report_list(ctl);
         for (size_t i = 0; i < count; i++) {
             put(all, &list[i]);
         }
@@ -98,5 +97,5 @@ int cmd_explain(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     put(out, info);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

@@ -61,13 +61,8 @@ static void on_finding(void *ud, const struct fsck_finding *finding)
     output_object(out, NULL);
     output_text(out, "file", span_of(finding->file));
     output_text(out, "stream", span_of(finding->stream));
-    if (finding->first <= finding->last) {
-        output_number(out, "first", finding->first);
-        output_number(out, "last", finding->last);
-    } else {
-        output_unknown(out, "first");
-        output_unknown(out, "last");
-    }
+    report_number_if(out, "first", finding->first <= finding->last, finding->first);
+    report_number_if(out, "last", finding->first <= finding->last, finding->last);
     output_text(out, "problem", span_of(finding->problem));
     output_text(out, "remedy", span_of(finding->remedy));
     output_end(out);

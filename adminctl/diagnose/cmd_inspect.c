@@ -161,8 +161,7 @@ static int inspect_journal(struct ctl *ctl, struct inspecting *self)
                                              : "not a journal file of this version",
                         "cannot inspect it");
     }
-    self->out = output_new(ctl->format);
-    output_object(self->out, NULL);
+    self->out = report_object(ctl);
     output_number(self->out, "seq", self->header.seq);
     output_number(self->out, "file_bytes", self->header.file_bytes);
     output_number(self->out, "previous", self->header.previous);

@@ -7,8 +7,7 @@
 #include "common/raft/members.h"
 #include "common/replica/found.h"
 #include "common/replica/replica.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 
 /* Kinds of entries, see docs/internals/disk-format.md. */
 enum { KIND_CONFIG = 2, KIND_TRIM = 5, KIND_STATE = 7, KIND_SHIPPED = 10 };
@@ -38,23 +37,19 @@ static void raise(uint64_t *value, uint64_t to)
     *value = to > *value ? to : *value;
 }
 
-static void take_config(struct fsck_stream *self, struct span config)
+static void take_config(struct fsck_stream *self, struct span bytes)
 {
-    struct span id = {0};
-    struct span name = {0};
-    bool is_deleted = false;
-    int error =
-        PB_READ(config, PB_TO(ENTRY_CONFIG__STREAM_ID, &id), PB_TO(ENTRY_CONFIG__NAME, &name),
-                PB_TO(ENTRY_CONFIG__DELETED, &is_deleted));
-    if (error != 0) {
+    struct entry_config_view config;
+    if (entry_config_view_read(bytes, &config) != 0) {
         return;
     }
-    (void) uuid_from_bytes(id, &self->id); /* else it stays nil */
+    struct span name = config.name;
+    (void) uuid_from_bytes(config.stream_id, &self->id); /* else it stays nil */
     if (name.size != 0 && name.size < sizeof(self->name)) {
         (void) snprintf(self->name, sizeof(self->name), "%.*s", (int) name.size,
                         (const char *) name.data);
     }
-    self->is_gone = self->is_gone || is_deleted;
+    self->is_gone = self->is_gone || config.deleted;
 }
 
 /* Records without a mark are lost. */
@@ -66,73 +61,48 @@ static void take_mark(struct fsck_stream *self, uint64_t from, uint64_t end, uin
 }
 
 /* Each mark is for the records up to the next one. */
-static void take_marks(struct fsck_stream *self, struct span shipped, uint64_t end)
+static void take_marks(struct fsck_stream *self, struct view_list marks, uint64_t end)
 {
-    struct span item;
-    uint64_t from = 0;
-    uint64_t mark = 1; /* before the first one, nothing is lost */
-    while (pb_next_bytes(&shipped, SHIPPED__MARKS, &item)) {
-        uint64_t next = 0;
-        uint64_t next_mark = 0;
-        int error =
-            PB_READ(item, PB_TO(SHIPPED_MARK__FROM, &next), PB_TO(SHIPPED_MARK__MARK, &next_mark));
-        if (error == 0) {
-            take_mark(self, from, next, mark);
-            from = next;
-            mark = next_mark;
+    struct shipped_mark_view last = {.mark = 1}; /* before the first one, nothing is lost */
+    struct shipped_mark_view next;
+    for (struct span item; view_next_bytes(&marks, &item);) {
+        if (shipped_mark_view_read(item, &next) == 0) {
+            take_mark(self, last.from, next.from, last.mark);
+            last = next;
         }
     }
-    take_mark(self, from, end, mark);
-}
-
-static void take_stream_state(struct fsck_stream *self, struct span state)
-{
-    struct span config = {0};
-    struct span shipped = {0};
-    uint64_t first = 0;
-    uint64_t next = 0;
-    uint64_t stored = 0;
-    int error = PB_READ(
-        state, PB_TO(STREAM_STATE__CONFIG, &config), PB_TO(STREAM_STATE__FIRST_OFFSET, &first),
-        PB_TO(STREAM_STATE__NEXT_OFFSET, &next), PB_TO(STREAM_STATE__SHIPPED, &shipped));
-    if (error == 0) {
-        error = PB_READ(shipped, PB_TO(SHIPPED__END, &stored));
-    }
-    if (error == 0) {
-        take_config(self, config);
-        raise(&self->first, first);
-        raise(&self->end, next);
-        raise(&self->stored, stored);
-        take_marks(self, shipped, stored);
-    }
+    take_mark(self, last.from, end, last.mark);
 }
 
 /* Only the first part of a snapshot has the stream; the others have groups. */
 static void take_state(struct fsck_stream *self, struct span entry)
 {
-    struct span content = {0};
-    struct pb_field field;
-    uint32_t part = 0;
-    int error =
-        PB_READ(entry, PB_TO(ENTRY_STATE__PART, &part), PB_TO(ENTRY_STATE__CONTENT, &content));
-    if (error == 0 && part == 0 && pb_next(&content, &field) == 1 &&
-        field.number == STATE_CONTENT__STREAM) {
-        take_stream_state(self, field.bytes);
+    struct entry_state_view snapshot;
+    struct stream_state_view state;
+    struct shipped_view shipped;
+    if (entry_state_view_read(entry, &snapshot) != 0 || snapshot.part != 0) {
+        return;
+    }
+    struct state_content_view content = state_content_view(snapshot.content);
+    if (content.has_stream && stream_state_view_read(content.stream, &state) == 0 &&
+        shipped_view_read(state.shipped, &shipped) == 0) {
+        take_config(self, state.config);
+        raise(&self->first, state.first_offset);
+        raise(&self->end, state.next_offset);
+        raise(&self->stored, shipped.end);
+        take_marks(self, shipped.marks, shipped.end);
     }
 }
 
 static void take_shipped(struct fsck_stream *self, struct span entry)
 {
-    struct span other = {0};
-    uint64_t from = 0;
-    uint64_t end = 0;
-    uint64_t mark = 0;
-    int error = PB_READ(entry, PB_TO(ENTRY_SHIPPED__FROM, &from), PB_TO(ENTRY_SHIPPED__END, &end),
-                        PB_TO(ENTRY_SHIPPED__MARK, &mark), PB_TO(ENTRY_SHIPPED__STREAM_ID, &other));
-    if (error == 0 && (from == self->stored || (other.size != 0 && from > self->stored))) {
-        raise(&self->stored, end);
-        raise(&self->end, end);
-        take_mark(self, from, end, mark);
+    struct entry_shipped_view shipped;
+    if (entry_shipped_view_read(entry, &shipped) == 0 &&
+        (shipped.from == self->stored ||
+         (shipped.stream_id.size != 0 && shipped.from > self->stored))) {
+        raise(&self->stored, shipped.end);
+        raise(&self->end, shipped.end);
+        take_mark(self, shipped.from, shipped.end, shipped.mark);
     }
 }
 
@@ -157,7 +127,6 @@ void fsck_stream_take(struct fsck_stream *self, const struct journal_entry *entr
     struct span payload = entry->payload.bytes;
     struct raft_members members;
     struct replica_hard hard;
-    uint64_t first = 0;
     if (entry->type == JOURNAL_HARD_STATE &&
         replica_hard_decode(payload, entry->term, &hard) == 0) {
         self->incarnation = hard.id.incarnation;
@@ -177,7 +146,7 @@ void fsck_stream_take(struct fsck_stream *self, const struct journal_entry *entr
     } else if (entry->kind == KIND_SHIPPED) {
         take_shipped(self, payload);
     } else if (entry->kind == KIND_TRIM) {
-        (void) PB_READ(payload, PB_TO(ENTRY_TRIM__FIRST_OFFSET, &first)); /* else it stays 0 */
+        uint64_t first = entry_trim_view(payload).first_offset;
         raise(&self->first, first);
         raise(&self->end, first);
     } else if (entry->kind == REPLICA_KIND_MEMBERS &&

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "common/base/buf.h"
-#include "common/base/clock.h"
 #include "common/base/str.h"
 
 #include "adminctl/base/ctl.h"
@@ -118,7 +117,7 @@ static int take(struct consuming *self, const struct rg_record *record)
 static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms, uint64_t rate)
 {
     struct pace pace;
-    uint64_t last_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t last_ms = ctl_now_ms();
     uint64_t flushed_ms = 0;
     int result = 0;
     pace_start(&pace, "consumed", 0, rate);
@@ -135,13 +134,13 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
         }
         if (result == RG_ERR_AGAIN) {
             result = 0;
-            if (idle_ms > 0 && timesource_monotonic_ms(timesource_system()) - last_ms >= idle_ms) {
+            if (idle_ms > 0 && ctl_now_ms() - last_ms >= idle_ms) {
                 break;
             }
             continue;
         }
         if (result == 0) {
-            last_ms = timesource_monotonic_ms(timesource_system());
+            last_ms = ctl_now_ms();
             result = take(self, &record);
             if (result == 0 && (self->member.command != NULL || self->out.size >= 64 << 10 ||
                                 last_ms - flushed_ms >= FLUSH_MS)) {

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
@@ -43,7 +42,7 @@ static bool is_denied(struct pub *self)
     /* the empty topic has no pattern of its own */
     (void) snprintf(resource, sizeof(resource), "topic:%s",
                     self->message.topic[0] != '\0' ? self->message.topic : "#");
-    self->asked_ms = timesource_monotonic_ms(timesource_system());
+    self->asked_ms = ctl_now_ms();
     return access_is_denied(self->ctl, "pub", resource);
 }
 
@@ -53,8 +52,7 @@ static int publish(struct pub *self, struct rg_bytes payload)
     self->message.payload = payload;
     /* Wait for the result of the first message if the exchange may not exist or the reply topic may
      * be denied, and for one that is expected to be denied. */
-    bool is_due = self->published == 0 ||
-                  timesource_monotonic_ms(timesource_system()) >= self->asked_ms + ASK_EVERY_MS;
+    bool is_due = self->published == 0 || ctl_now_ms() >= self->asked_ms + ASK_EVERY_MS;
     bool is_check = ((self->exchange != NULL || self->has_reply_topic) && self->published == 0) ||
                     (!self->receipt && is_due && is_denied(self));
     int result =
@@ -94,8 +92,7 @@ static int publish_lines(struct pub *self)
 
 static int pub_show(struct pub *self, uint64_t us)
 {
-    struct output *out = output_new(self->ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(self->ctl);
     output_text(out, "topic", span_of(self->message.topic));
     output_number(out, "published", self->published);
     if (self->receipt) {
@@ -103,8 +100,7 @@ static int pub_show(struct pub *self, uint64_t us)
         output_number(out, "unmatched", self->unmatched);
     }
     output_real(out, "seconds", (double) us / 1e6, 3);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int pub_run(struct pub *self, const struct options_result *args, uint64_t count,
@@ -204,7 +200,7 @@ struct sub {
 
 static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
 {
-    uint64_t last_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t last_ms = ctl_now_ms();
     int result = 0;
     while (result == 0 && self->received < count && !message_is_stopped()) {
         struct rg_es_delivery delivery;
@@ -217,14 +213,14 @@ static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
         }
         if (result == RG_ERR_AGAIN) {
             result = 0;
-            uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+            uint64_t now_ms = ctl_now_ms();
             if ((idle_ms > 0 && now_ms - last_ms >= idle_ms) || message_output_is_closed()) {
                 break;
             }
             continue;
         }
         if (result == 0) {
-            last_ms = timesource_monotonic_ms(timesource_system());
+            last_ms = ctl_now_ms();
             self->received++;
             if (self->ctl->format == OUTPUT_JSON) {
                 format_delivery_json(&self->out, &delivery);
@@ -290,7 +286,7 @@ static int es_sub(struct ctl *ctl, int argc, char **argv)
     message_catch_stop();
     result = rg_subscribe(ctl->client, &options, &self.subscription);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot subscribe");
+        return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
     }
     ctl_note("subscribed");
     result = print_all(&self, count, idle_ms);

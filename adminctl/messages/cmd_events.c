@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 
@@ -87,7 +86,7 @@ static int events_show(struct showing *self, struct rg_watch *watch)
     int result = 0;
     while (self->count > 0 && !message_is_stopped() && !message_output_is_closed()) {
         struct rg_watch_event event;
-        if (self->until_ms != 0 && timesource_monotonic_ms(timesource_system()) >= self->until_ms) {
+        if (self->until_ms != 0 && ctl_now_ms() >= self->until_ms) {
             break;
         }
         result = rg_watch_next(watch, LOOK_MS, &event);
@@ -96,8 +95,7 @@ static int events_show(struct showing *self, struct rg_watch *watch)
             continue;
         }
         if (result < 0) {
-            result = ctl_fail(self->ctl, result, rg_last_error(self->ctl->client),
-                              "the server closed the subscription");
+            result = CTL_FAIL_CALL(self->ctl, result, "the server closed the subscription");
             break;
         }
         if (self->only != NULL && strcmp(self->only, rg_watch_event_name(event.type)) != 0) {
@@ -166,12 +164,11 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
     }
     result = rg_watch_open(ctl->client, stream, group, &watch);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot watch %s",
-                        stream != NULL ? stream : "the streams");
+        return CTL_FAIL_CALL(ctl, result, "cannot watch %s",
+                             stream != NULL ? stream : "the streams");
     }
     message_catch_stop();
-    showing.until_ms =
-        for_ms != UINT64_MAX ? timesource_monotonic_ms(timesource_system()) + for_ms : 0;
+    showing.until_ms = for_ms != UINT64_MAX ? ctl_now_ms() + for_ms : 0;
     result = events_show(&showing, watch);
     rg_watch_close(&watch);
     return result;

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -73,7 +72,7 @@ static void on_committed(void *ud, int result)
         return;
     }
     const char *detail = rg_last_error(self->member.ctl->client);
-    uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t now_ms = ctl_now_ms();
     int none = 0;
     if (ends_the_stage(result, detail)) {
         if (atomic_compare_exchange_strong(&self->error, &none, result)) {
@@ -172,7 +171,7 @@ static int process_all(struct stage *self)
 {
     struct member *member = &self->member;
     struct pace pace;
-    uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t now_ms = ctl_now_ms();
     uint64_t busy_ms = now_ms;
     int result = 0;
     pace_start(&pace, "processed", 0, member->rate);
@@ -191,7 +190,7 @@ static int process_all(struct stage *self)
             result = process(self, &record);
             pace_step(&pace, 1);
         }
-        now_ms = timesource_monotonic_ms(timesource_system());
+        now_ms = ctl_now_ms();
         result = result == RG_ERR_AGAIN ? 0 : result;
         if (has_record || open_commits(self) > 0) {
             busy_ms = now_ms;
@@ -210,14 +209,11 @@ static int check_target(struct stage *self)
     struct ctl *ctl = self->member.ctl;
     struct rg_stream_info info;
     LOCAL_BUF(resource);
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     buf_printf(&resource, "stream:%s", self->target);
-    request.has_op = true;
-    request.op = RAILGUN__ACCESS__OP__CAN;
-    access_set_text(&request.verb, "pub");
-    access_set_text(&request.resource, buf_text(&resource));
-    (void) ASK(ctl, ASK_ACCESS, &request, railgun__access_ok, NULL, &answer);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__CAN),
+                               .verb = borrowed("pub"), .resource = borrowed(buf_text(&resource))};
+    (void) ASK(ctl, &request, NULL, &answer);
     bool is_denied = answer != NULL && !answer->allowed;
     int error = is_denied ? RG_ERR_DENIED : rg_stream_describe(ctl->client, self->target, &info);
     int code = 0;
@@ -226,7 +222,6 @@ static int check_target(struct stage *self)
         code = ctl_fail(ctl, error, is_denied ? answer->reason : rg_last_error(ctl->client),
                         "cannot publish to stream '%s'", self->target);
     }
-    SCAN_FREE(&answer);
     return code;
 }
 

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -35,7 +34,7 @@ void pub_note_failure(struct pub *self, uint64_t line, uint64_t count, int error
     self->failed += error == RG_ERR_TIMEOUT ? 0 : count;
     if (self->failed_line == 0 || line < self->failed_line) {
         self->failed_line = line;
-        (void) snprintf(self->detail, sizeof(self->detail), "%s", detail != NULL ? detail : "");
+        (void) snprintf(self->detail, sizeof(self->detail), "%s", or_empty(detail));
         self->error = error;
     }
 }
@@ -120,12 +119,11 @@ static void pub_in_background(struct pub *self, struct lines *lines)
 /* The current end of the stream. Waits up to PUB_RETRY_MS for a server. */
 static int find_end(struct pub *self, struct rg_stream_info *ret_info)
 {
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + PUB_RETRY_MS;
+    uint64_t until = ctl_now_ms() + PUB_RETRY_MS;
     int result = 0;
     do {
         result = rg_stream_describe(self->ctl->client, self->stream, ret_info);
-    } while (result < 0 && rg_error_is_retryable(result) &&
-             timesource_monotonic_ms(timesource_system()) < until);
+    } while (result < 0 && rg_error_is_retryable(result) && ctl_now_ms() < until);
     return result;
 }
 
@@ -137,7 +135,7 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
     struct rg_published published = {0};
     struct rg_stream_info end = {0};
     bool may_be_stored = false; /* by an attempt without an answer */
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + PUB_RETRY_MS;
+    uint64_t until = ctl_now_ms() + PUB_RETRY_MS;
     for (;;) {
         int result =
             rg_publish_batch(self->ctl->client, self->stream, messages, count, expect, &published);
@@ -152,7 +150,7 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
         /* The result is unknown, or the batch was refused: the end of the stream shows whether it
          * was stored. */
         end = (struct rg_stream_info){0};
-        if (timesource_monotonic_ms(timesource_system()) <= until) {
+        if (ctl_now_ms() <= until) {
             result = find_end(self, &end);
         }
         if (result < 0 && end.next_offset == 0) {
@@ -224,8 +222,7 @@ static void skip_lines(struct pub *self, struct lines *lines)
 static int show(struct pub *self, bool has_rest, uint64_t us)
 {
     char stored[32];
-    struct output *out = output_new(self->ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(self->ctl);
     output_text(out, "stream", span_of(self->stream));
     /* In JSON, `published` includes duplicates. */
     (void) snprintf(stored, sizeof(stored), "%" PRIu64, self->published - self->duplicates);
@@ -243,8 +240,7 @@ static int show(struct pub *self, bool has_rest, uint64_t us)
     output_number(out, "first_offset", self->first_offset);
     output_number(out, "last_offset", self->last_offset);
     output_real(out, "seconds", (double) us / 1e6, 3);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* --- the command --- */
@@ -317,14 +313,10 @@ static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *r
  * question about it gets the same answer. */
 static void ask_why(struct pub *self)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    LOCAL_MESSAGE(ProtobufCMessage, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    memcpy(&request.name, &self->stream, sizeof(request.name)); /* casts away const */
-    int error = ask_quietly(self->ctl, ASK_DESCRIBE, &request.base,
-                            &railgun__describe_ok__descriptor, &answer, &refusal);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = borrowed(self->stream)};
+    int error = ASK_QUIETLY(self->ctl, &request, NULL, &refusal);
     if (error == self->error && refusal != NULL && refusal->detail != NULL) {
         (void) snprintf(self->detail, sizeof(self->detail), "%s", refusal->detail);
     }

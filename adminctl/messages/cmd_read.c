@@ -63,8 +63,7 @@ int cmd_read(struct ctl *ctl, int argc, char **argv)
     }
     result = rg_reader_open_with(ctl->client, args.arguments[0], start, &options, &reader);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot read stream '%s'",
-                        args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot read stream '%s'", args.arguments[0]);
     }
     struct printing printing = {.format = format,
                                 .json = ctl->format == OUTPUT_JSON,

@@ -1,7 +1,6 @@
 /* reply: answers requests with the output of a command, with a text, or with their own payload. */
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 
 #include "adminctl/records/exec.h"
@@ -78,18 +77,18 @@ static int take(struct answering *self, const struct rg_es_delivery *delivery)
 
 static int answer_all(struct answering *self, uint64_t count, uint64_t idle_ms)
 {
-    uint64_t last_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t last_ms = ctl_now_ms();
     int result = 0;
     while (result == 0 && self->answered < count && !message_is_stopped()) {
         struct rg_es_delivery delivery;
         result = rg_subscription_next(self->subscription, LOOK_MS, &delivery);
         if (result == RG_ERR_AGAIN) {
             result = 0;
-            if (idle_ms > 0 && timesource_monotonic_ms(timesource_system()) - last_ms >= idle_ms) {
+            if (idle_ms > 0 && ctl_now_ms() - last_ms >= idle_ms) {
                 break;
             }
         } else if (result == 0) {
-            last_ms = timesource_monotonic_ms(timesource_system());
+            last_ms = ctl_now_ms();
             result = take(self, &delivery);
         }
     }
@@ -104,9 +103,7 @@ static int reply_once(struct ctl *ctl, const char *to, const char *text)
         return result;
     }
     result = rg_reply_message(ctl->client, (struct rg_bytes){to, strlen(to)}, &message);
-    return result < 0
-               ? ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot reply to '%s'", to)
-               : CTL_OK;
+    return result < 0 ? CTL_FAIL_CALL(ctl, result, "cannot reply to '%s'", to) : CTL_OK;
 }
 
 int cmd_reply(struct ctl *ctl, int argc, char **argv)
@@ -163,7 +160,7 @@ int cmd_reply(struct ctl *ctl, int argc, char **argv)
     message_catch_stop();
     result = rg_subscribe(ctl->client, &options, &self.subscription);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot subscribe");
+        return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
     }
     ctl_note("subscribed");
     result = answer_all(&self, count, idle_ms);

@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
-
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
 
@@ -94,8 +92,7 @@ static int ask_and_print(struct ctl *ctl, const struct rg_es_message *message,
     message_catch_stop();
     int error = rg_request_async(ctl->client, message, options, on_reply, &self, &id);
     if (error < 0) {
-        result =
-            ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot ask '%s'", message->topic);
+        result = CTL_FAIL_CALL(ctl, error, "cannot ask '%s'", message->topic);
     } else {
         wait_over(ctl, &self, id);
         if (self.result < 0) {
@@ -170,6 +167,5 @@ int cmd_req(struct ctl *ctl, int argc, char **argv)
     }
     options.timeout_ms = (uint32_t) wait_ms;
     options.max_replies = (uint32_t) replies;
-    result = ask_and_print(ctl, &message, &options, format);
-    return result;
+    return ask_and_print(ctl, &message, &options, format);
 }

@@ -206,7 +206,5 @@ int member_report(struct member *self, int result)
                             : "the server closed the consumer: was the group or stream deleted?",
                         "consuming ended");
     }
-    return result < 0
-               ? ctl_fail(self->ctl, result, rg_last_error(self->ctl->client), "consuming ended")
-               : CTL_OK;
+    return result < 0 ? CTL_FAIL_CALL(self->ctl, result, "consuming ended") : CTL_OK;
 }

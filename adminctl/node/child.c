@@ -14,7 +14,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
+#include "adminctl/base/ctl.h"
 #include "common/base/err.h"
 
 #include "adminctl/base/node_folder.h"
@@ -194,7 +194,7 @@ int child_start(struct child *self, const struct child_place *place, const char 
     self->ready = false;
     self->is_stopping = false;
     self->owes_reload = false; /* the new process reads the current configuration anyway */
-    self->started_ms = timesource_monotonic_ms(timesource_system());
+    self->started_ms = ctl_now_ms();
     self->restart_at_ms = 0;
     pid_t pid = fork();
     if (pid == 0) {

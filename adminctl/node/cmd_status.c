@@ -17,17 +17,11 @@
 
 static void put_daemon(struct output *out, const Railgun__DaemonInfo *daemon, bool counters)
 {
-    char human[32];
     output_object(out, NULL);
-    output_text(out, "daemon", span_of(daemon->daemon != NULL ? daemon->daemon : ""));
+    output_text(out, "daemon", text_of(daemon->daemon));
     output_text(out, "state", span_of(daemon->state != NULL ? daemon->state : "unknown"));
-    output_number(out, "pid", daemon->pid);
-    output_text(out, "version", span_of(daemon->version != NULL ? daemon->version : ""));
-    output_number_as(out, "uptime_ms", daemon->uptime_ms,
-                     output_duration(daemon->uptime_ms, human));
-    output_number_as(out, "rss_bytes", daemon->rss_bytes, output_bytes(daemon->rss_bytes, human));
-    output_text(out, "http", span_of(daemon->http != NULL ? daemon->http : ""));
-    output_text(out, "detail", span_of(daemon->detail != NULL ? daemon->detail : ""));
+    report_columns(out, &daemon->base,
+                   "pid version uptime_ms:duration rss_bytes:bytes http detail");
     if (counters) {
         output_object(out, "counters");
         for (size_t i = 0; i < daemon->n_counters; i++) {
@@ -56,18 +50,11 @@ static void put_counters(struct output *out, const Railgun__NodeInfo *node)
 /* How many damaged records are lost, and when all records of this node were last checked. */
 static void put_damage(struct output *out, const Railgun__NodeInfo *node)
 {
-    char text[32];
     uint64_t value = 0;
-    if (ask_find_counter(node, "railgun_lost_records", &value)) {
-        output_number(out, "lost_records", value);
-    } else {
-        output_unknown(out, "lost_records");
-    }
-    if (ask_find_counter(node, "railgun_reread_ended_seconds", &value) && value != 0) {
-        output_text(out, "records_checked", span_of(output_time_us(value * 1000000, text)));
-    } else {
-        output_unknown(out, "records_checked");
-    }
+    bool is_known = ask_find_counter(node, "railgun_lost_records", &value);
+    report_number_if(out, "lost_records", is_known, value);
+    is_known = ask_find_counter(node, "railgun_reread_ended_seconds", &value);
+    report_time(out, "records_checked", is_known ? value * 1000000 : 0);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -141,27 +128,19 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     (void) health_ask(ctl, NULL, &cluster_state); /* without an answer, the health is unknown */
     ctl->is_quiet = false;
     const Railgun__NodeInfo *node = answer->node;
-    if (uuid_from_bytes(span_make(node->cluster.data, node->cluster.len), &cluster) == 0) {
+    if (uuid_from_bytes(bytes_of(node->cluster), &cluster) == 0) {
         uuid_format(&cluster, text);
     }
     if (node->n_daemons > 0) { /* the daemons are in the order of their answers: sort them */
         qsort(node->daemons, node->n_daemons, sizeof(node->daemons[0]), compare_names);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "cluster", span_of(text));
     output_number(out, "node", node->node);
     output_text(out, "address", span_of(rg_server_address(ctl->client)));
-    output_number(out, "streams", node->streams);
-    output_number(out, "groups", node->groups);
-    output_number(out, "connections", node->connections);
-    output_number(out, "revision", node->revision);
+    report_columns(out, &node->base, "streams groups connections revision");
     put_damage(out, node);
-    if (cluster_state != NULL) {
-        output_text(out, "health", span_of(health_word(cluster_state)));
-    } else {
-        output_unknown(out, "health");
-    }
+    report_text(out, "health", cluster_state != NULL ? health_word(cluster_state) : NULL);
     output_list(out, "daemons");
     bool all_up = true;
     for (size_t i = 0; i < node->n_daemons; i++) {

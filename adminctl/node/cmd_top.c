@@ -7,7 +7,6 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -53,11 +52,8 @@ static int add_item(void *ud, const Railgun__ListItem *item)
 static int add_items(struct ctl *ctl, char *namespace_, const char *what, struct top_sample *sample)
 {
     struct adding adding = {sample, namespace_};
-    Railgun__List request = RAILGUN__LIST__INIT;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.has_counts = true;
-    request.counts = true;
-    request.namespace_ = namespace_;
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true),
+                             .namespace_ = namespace_};
     int result = namespaces_walk(ctl, &request, what, add_item, &adding);
     request.kind = RAILGUN__KIND__KIND_GROUP;
     return result == 0 ? namespaces_walk(ctl, &request, what, add_item, &adding) : result;
@@ -79,7 +75,7 @@ static int add_namespaces(struct ctl *ctl, const char *what, struct top_sample *
 
 static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret_sample)
 {
-    struct top_sample sample = {.at_ms = timesource_monotonic_ms(timesource_system())};
+    struct top_sample sample = {.at_ms = ctl_now_ms()};
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, NULL, NULL, what, &answer);
     for (size_t i = 0; result == 0 && i < answer->node->n_daemons; i++) {
@@ -112,8 +108,7 @@ static int show_once(struct ctl *ctl, uint64_t interval_ms)
         top_compare(&now, &before);
         output_object(out, NULL);
         top_put(&now, out, all);
-        output_end(out);
-        result = output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+        result = report_end(&out);
     }
     top_release(&before);
     top_release(&now);
@@ -170,7 +165,7 @@ static bool wait_for_key(uint64_t until_ms)
 {
     for (;;) {
         struct pollfd keys = {.fd = STDIN_FILENO, .events = POLLIN};
-        uint64_t now_ms = timesource_monotonic_ms(timesource_system());
+        uint64_t now_ms = ctl_now_ms();
         char key = 0;
         if (message_is_stopped() || output_is_lost()) {
             return true;
@@ -206,7 +201,7 @@ static int show_live(struct ctl *ctl, uint64_t interval_ms)
     for (bool is_lost = false;;) {
         struct top_sample now = {0};
         draw(ctl, &shown, is_lost);
-        if (wait_for_key(timesource_monotonic_ms(timesource_system()) + interval_ms)) {
+        if (wait_for_key(ctl_now_ms() + interval_ms)) {
             break;
         }
         is_lost = take_sample(ctl, NULL, &now) != 0;

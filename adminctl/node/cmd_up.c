@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/daemon/waiting.h"
@@ -138,7 +137,7 @@ static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *lin
 {
     LOCAL_BUF(told);
     struct pollfd wait = {.fd = fd, .events = POLLIN};
-    uint64_t begun_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t begun_ms = ctl_now_ms();
     uint64_t passed_ms = 0;
     int ready = 0;
     while (ready == 0 && passed_ms < timeout_ms) {
@@ -147,7 +146,7 @@ static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *lin
         if (ready == 0) {
             tell_wait(dir, &told);
         }
-        passed_ms = timesource_monotonic_ms(timesource_system()) - begun_ms;
+        passed_ms = ctl_now_ms() - begun_ms;
     }
     return ready > 0 ? read(fd, line, size) : 0;
 }
@@ -194,7 +193,7 @@ static void tell_certificate(const char *dir)
 /* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
 static int tell_clients(const struct ctl *ctl, const char *dir)
 {
-    Railgun__AccessOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     struct ctl own = {.dir = dir, .timeout_ms = ctl->timeout_ms, .is_quiet = true};
     int result = 0;
     if (access_whoami(&own, &answer) == 0) {
@@ -205,7 +204,6 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
         } else {
             tell_open(dir, answer);
         }
-        SCAN_FREE(&answer);
     }
     tell_certificate(dir);
     rg_close(&own.client);
@@ -272,9 +270,9 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     (void) node_address(dir, address, sizeof(address));
     /* All daemons are ready. Now wait until they are connected to one another. */
     ctl->dir = dir;
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + MEET_TIMEOUT_MS;
+    uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
     bool is_up = ctl_node_is_up(ctl);
-    while (!is_up && timesource_monotonic_ms(timesource_system()) < until) {
+    while (!is_up && ctl_now_ms() < until) {
         (void) poll(NULL, 0, LOOK_MS);
         is_up = ctl_node_is_up(ctl);
     }
@@ -301,8 +299,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     if (scale_has_gateway(&options->scale)) {
         tell_level(ctl, dir, options->scale.gateway[1][0] != '\0');
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "node", span_of("ready"));
     output_text(out, "address", span_of(address));
     tell_gateway(dir, out);
@@ -310,8 +307,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     output_number(out, "routerd", options->scale.routerd);
     output_text(out, "dir", span_of(dir));
     output_number(out, "pid", (uint64_t) node_owner(dir));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int run_detached(struct ctl *ctl, struct supervisor_options *options, int lock_fd,
@@ -358,10 +354,9 @@ static int run_detached(struct ctl *ctl, struct supervisor_options *options, int
 /* Read the supervisor's state, waiting if it is just starting. */
 static int wait_state(const char *dir, struct scale_state *ret_state)
 {
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + MEET_TIMEOUT_MS;
+    uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
     int result = scale_state_read(dir, ret_state);
-    while ((result < 0 || ret_state->pid != node_owner(dir)) &&
-           timesource_monotonic_ms(timesource_system()) < until) {
+    while ((result < 0 || ret_state->pid != node_owner(dir)) && ctl_now_ms() < until) {
         (void) poll(NULL, 0, LOOK_MS);
         result = scale_state_read(dir, ret_state);
     }
@@ -376,7 +371,7 @@ static bool scale_equal(const struct scale *a, const struct scale *b)
 /* Wait until the supervisor runs the wanted number of daemons. */
 static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wish)
 {
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + SCALE_TIMEOUT_MS;
+    uint64_t until = ctl_now_ms() + SCALE_TIMEOUT_MS;
     struct scale_state state = {0};
     struct scale now = {0};
     struct buf problem = {0};
@@ -396,7 +391,7 @@ static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wis
                               "another command has changed the numbers to %u frontd and %u routerd",
                               now.frontd, now.routerd);
         }
-        if (timesource_monotonic_ms(timesource_system()) > until) {
+        if (ctl_now_ms() > until) {
             return ctl_fail(ctl, ERR_TIMEOUT, "still trying in the background: see DIR/state",
                             "the node in %s does not run the wanted number of daemons", dir);
         }
@@ -471,15 +466,13 @@ static int scale_running(struct ctl *ctl, const char *dir, const struct scale *a
     if (result != CTL_OK) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "node", span_of("scaled"));
     output_number(out, "frontd", wish.frontd);
     output_number(out, "routerd", wish.routerd);
     output_text(out, "dir", span_of(dir));
     output_number(out, "pid", (uint64_t) state.pid);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* --- the commands --- */
@@ -827,18 +820,16 @@ int cmd_down(struct ctl *ctl, int argc, char **argv)
     if (result < 0) {
         return fail_signal(ctl, dir, owner, result);
     }
-    uint64_t until = timesource_monotonic_ms(timesource_system()) + DOWN_TIMEOUT_MS;
+    uint64_t until = ctl_now_ms() + DOWN_TIMEOUT_MS;
     while (node_owner(dir) != 0) { /* the system releases the lock when the process ends */
-        if (timesource_monotonic_ms(timesource_system()) > until) {
+        if (ctl_now_ms() > until) {
             return ctl_fail(ctl, ERR_TIMEOUT, "see its logs, or kill it", "pid %d has not stopped",
                             (int) owner);
         }
         (void) poll(NULL, 0, 20);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "node", span_of("stopped"));
     output_text(out, "dir", span_of(dir));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

@@ -5,7 +5,6 @@
 #include <poll.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -47,14 +46,13 @@ static uint32_t find_refusing(const Railgun__ClusterOk *answer, bool *ret_is_alo
 /* Like find_refusing. *ret_is_alone is false if this client may not ask. */
 static uint32_t look(struct ctl *ctl, bool *ret_is_alone)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     uint32_t node = 0;
     bool was_quiet = ctl->is_quiet;
     ctl->is_quiet = true;
     *ret_is_alone = false;
     if (is_operator(ctl) && health_ask_once(ctl, NULL, &answer) == 0) {
         node = find_refusing(answer, ret_is_alone);
-        SCAN_FREE(&answer);
     }
     ctl->is_quiet = was_quiet;
     return node;
@@ -71,11 +69,10 @@ uint32_t removed_by(const Railgun__ClusterOk *status)
 
 uint32_t removed_wait(struct ctl *ctl, bool joins)
 {
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + WAIT_MS;
+    uint64_t until_ms = ctl_now_ms() + WAIT_MS;
     bool is_alone;
     uint32_t node = look(ctl, &is_alone);
-    while (is_alone && (joins || node != 0) &&
-           timesource_monotonic_ms(timesource_system()) < until_ms) {
+    while (is_alone && (joins || node != 0) && ctl_now_ms() < until_ms) {
         (void) poll(NULL, 0, LOOK_MS);
         uint32_t next = look(ctl, &is_alone);
         node = next != 0 ? next : node;

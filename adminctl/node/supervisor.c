@@ -16,8 +16,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "adminctl/base/output.h"
 #include "common/base/backoff.h"
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
@@ -55,11 +55,6 @@ struct supervisor {
     char why[SCALE_TEXT_MAX + 8]; /* the reason to report when all daemons are stopped */
     struct buf told;              /* content of the state file */
 };
-
-static uint64_t now_ms(void)
-{
-    return timesource_monotonic_ms(timesource_system());
-}
 
 static void report(struct supervisor *self, const char *line)
 {
@@ -164,7 +159,7 @@ static void mark_failing(struct supervisor *self, struct child *child, int code)
 
 static void child_ended(struct supervisor *self, struct child *child, int status)
 {
-    uint64_t ran_ms = now_ms() - child->started_ms;
+    uint64_t ran_ms = ctl_now_ms() - child->started_ms;
     bool by_signal = WIFSIGNALED(status);
     int code = by_signal ? WTERMSIG(status) : WEXITSTATUS(status);
     bool was_asked = child->is_stopping;
@@ -194,7 +189,7 @@ static void child_ended(struct supervisor *self, struct child *child, int status
     }
     child->delay_ms = backoff_next(ran_ms >= STEADY_MS ? 0 : child->delay_ms, RESTART_DELAY_MIN_MS,
                                    RESTART_DELAY_MAX_MS);
-    child->restart_at_ms = now_ms() + child->delay_ms;
+    child->restart_at_ms = ctl_now_ms() + child->delay_ms;
     child->restarts++;
     log_warn("daemon ended",
              "daemon=%s %s=%d ran_ms=%llu restarts=%u action=\"started again in %llu ms\"",
@@ -311,7 +306,7 @@ static void start(struct supervisor *self, struct child *child)
     child->has_watchdog = is_gateway(self, child);
     int result = child_start(child, &self->place, setting_of(self, child, setting));
     if (result < 0) {
-        child->restart_at_ms = now_ms() + RESTART_DELAY_MAX_MS;
+        child->restart_at_ms = ctl_now_ms() + RESTART_DELAY_MAX_MS;
         log_error("cannot start a process", "daemon=%s error=%s action=\"trying again in 5 s\"",
                   child->name, err_name(result));
     }
@@ -320,7 +315,7 @@ static void start(struct supervisor *self, struct child *child)
 static void stop(struct child *child)
 {
     child->is_stopping = true;
-    child->kill_at_ms = now_ms() + STOP_MS;
+    child->kill_at_ms = ctl_now_ms() + STOP_MS;
     (void) kill(child->pid, SIGTERM);
 }
 
@@ -355,7 +350,7 @@ static uint64_t watch_gateway(struct supervisor *self, uint64_t now)
  * longer wanted all stop at the same time, so that their clients reconnect to those that stay. */
 static int tend(struct supervisor *self)
 {
-    uint64_t now = now_ms();
+    uint64_t now = ctl_now_ms();
     uint64_t next =
         scale_has_gateway(&self->options->scale) ? watch_gateway(self, now) : UINT64_MAX;
     for (size_t i = CHILDREN; i-- > 0;) {
@@ -478,7 +473,7 @@ static void stop_all(struct supervisor *self)
             (void) turn(self, 100);
             for (size_t i = 0; i < CHILDREN; i++) {
                 struct child *child = &self->children[i];
-                if (child->pid != 0 && child->is_stopping && child->kill_at_ms <= now_ms()) {
+                if (child->pid != 0 && child->is_stopping && child->kill_at_ms <= ctl_now_ms()) {
                     kill_overdue(child);
                 }
             }

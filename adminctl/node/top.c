@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "adminctl/base/report.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 
@@ -137,42 +138,27 @@ static void put_rate(const struct top_sample *self, const struct top_row *row, s
     }
 }
 
-static void put_count(const struct top_row *row, struct output *out, const char *name,
-                      uint64_t value)
-{
-    if (row->is_known) {
-        output_number(out, name, value);
-    } else {
-        output_unknown(out, name);
-    }
-}
-
 static void put_row(const struct top_sample *self, enum top_kind kind, const struct top_row *row,
                     struct output *out)
 {
-    char human[32];
     if (kind == TOP_GROUPS) {
         put_rate(self, row, out, "done_per_s", row->rate);
-        put_count(row, out, "lag", row->count);
-        put_count(row, out, "in_flight", row->in_flight);
-        put_count(row, out, "members", row->members);
+        report_number_if(out, "lag", row->is_known, row->count);
+        report_number_if(out, "in_flight", row->is_known, row->in_flight);
+        report_number_if(out, "members", row->is_known, row->members);
         output_text(out, "stream", span_of(row->name));
         output_text(out, "group", span_of(row->group));
         return;
     }
     if (kind == TOP_STREAMS) {
         put_rate(self, row, out, "new_per_s", row->rate);
-        put_count(row, out, "records", row->count);
+        report_number_if(out, "records", row->is_known, row->count);
     } else {
         put_rate(self, row, out, "bytes_in_per_s", row->rate);
         put_rate(self, row, out, "bytes_out_per_s", row->rate_out);
     }
     const char *size = kind == TOP_STREAMS ? "bytes" : "rss_bytes";
-    if (row->is_known) {
-        output_number_as(out, size, row->size, output_bytes(row->size, human));
-    } else {
-        output_unknown(out, size);
-    }
+    report_bytes_if(out, size, row->is_known, row->size);
     output_text(out, kind == TOP_STREAMS ? "name" : "daemon", span_of(row->name));
     if (kind == TOP_DAEMONS) {
         output_text(out, "state", span_of(row->state));
@@ -182,11 +168,7 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
 void top_put(const struct top_sample *self, struct output *out, const size_t rows_max[TOP_KINDS])
 {
     static const char *const names[TOP_KINDS] = {"streams", "groups", "daemons"};
-    if (self->health != NULL) {
-        output_text(out, "health", span_of(self->health));
-    } else {
-        output_unknown(out, "health");
-    }
+    report_text(out, "health", self->health);
     for (size_t kind = 0; kind < TOP_KINDS; kind++) {
         const struct top_list *list = &self->lists[kind];
         output_list(out, names[kind]);

@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 
 #include "adminctl/base/ctl.h"
@@ -230,14 +229,14 @@ bool lines_count_rest(struct lines *self, uint64_t *ret_count)
 {
     struct stat info;
     struct span line;
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + COUNT_MS;
+    uint64_t until_ms = ctl_now_ms() + COUNT_MS;
     bool is_file = fstat(self->fd, &info) == 0 && S_ISREG(info.st_mode);
     int got = 1;
     *ret_count = 0;
     if (!is_file) {
         self->is_stopped = always; /* do not wait for more input */
     }
-    while (got != 0 && (is_file || timesource_monotonic_ms(timesource_system()) < until_ms)) {
+    while (got != 0 && (is_file || ctl_now_ms() < until_ms)) {
         got = lines_next(self, &line);
         if (got < 0 && got != ERR_TOO_LARGE) {
             return false;

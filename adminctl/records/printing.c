@@ -95,13 +95,11 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
         }
         /* the error is reported, and reading continues after the damaged range */
         if (result == RG_ERR_CORRUPT) {
-            exit_code = ctl_fail(ctl, result, rg_last_error(ctl->client),
-                                 "a part of the stream is damaged");
+            exit_code = CTL_FAIL_CALL(ctl, result, "a part of the stream is damaged");
             continue;
         }
         if (result < 0) {
-            exit_code =
-                ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot continue reading");
+            exit_code = CTL_FAIL_CALL(ctl, result, "cannot continue reading");
             break;
         }
         if (self->to != 0 && record.offset >= self->to) {

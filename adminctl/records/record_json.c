@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-static struct rg_bytes bytes_of(struct span bytes)
+static struct rg_bytes to_bytes(struct span bytes)
 {
     return (struct rg_bytes){bytes.data, bytes.size};
 }
@@ -21,7 +21,7 @@ const char *record_json_read(uint8_t *line, size_t size, struct record_room *roo
     }
     const char *problem = record_json_parse(line, size, found, &record, unknown, ud);
     for (size_t i = 0; i < record.header_count; i++) {
-        headers[i] = (struct rg_header){bytes_of(found[i].name), bytes_of(found[i].value)};
+        headers[i] = (struct rg_header){to_bytes(found[i].name), to_bytes(found[i].value)};
     }
     room->event_ms = record.extras.event_ms;
     if (record.extras.has_event_ms) {
@@ -30,9 +30,9 @@ const char *record_json_read(uint8_t *line, size_t size, struct record_room *roo
     if (record.extras.is_null) {
         headers[record.header_count++] = rg_with_null();
     }
-    *ret_message = (struct rg_message){.payload = bytes_of(record.payload),
-                                       .id = bytes_of(record.id),
-                                       .key = bytes_of(record.key),
+    *ret_message = (struct rg_message){.payload = to_bytes(record.payload),
+                                       .id = to_bytes(record.id),
+                                       .key = to_bytes(record.key),
                                        .headers = headers,
                                        .header_count = record.header_count};
     return problem != NULL && strcmp(problem, RECORD_JSON_NO_OBJECT) == 0 ? RECORD_JSON_NO_OBJECT

@@ -4,7 +4,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "common/base/clock.h"
+#include "adminctl/base/ctl.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"
@@ -16,16 +16,17 @@ enum { RETRY_MS = 50, PATIENCE_MS = 5000 }; /* daemons may be starting just now 
 static int ask_once(const struct census *self, const Railgun__Repair *step,
                     Railgun__RepairOk **ret_answer, Railgun__Error **ret_refusal)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     LOCAL_BUF(packed);
     scan_pack(&packed, &step->base);
-    request.has_op = request.has_repair = request.has_accept_loss = 1;
-    request.op = RAILGUN__CLUSTER__OP__REPAIR_STREAM;
-    request.repair = (ProtobufCBinaryData){packed.size, packed.data};
-    request.accept_loss = self->accepts_loss;
-    int error = ask_quietly(self->ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, ret_refusal);
+    Railgun__Cluster request = {
+        MESSAGE(cluster),
+        WITH(op, RAILGUN__CLUSTER__OP__REPAIR_STREAM),
+        .has_repair = true,
+        .repair = {packed.size, packed.data},
+        WITH(accept_loss, self->accepts_loss),
+    };
+    int error = ASK_QUIETLY(self->ctl, &request, &answer, ret_refusal);
     if (error == 0) {
         struct scan_limits limits = scan_limits_default();
         limits.memory_factor = 64; /* the messages have many small fields */
@@ -39,7 +40,7 @@ static int ask_once(const struct census *self, const Railgun__Repair *step,
 int census_ask(struct census *self, Railgun__Repair *step, Railgun__RepairOk **ret_answer,
                Railgun__Error **ret_refusal)
 {
-    uint64_t until_ms = timesource_monotonic_ms(timesource_system()) + PATIENCE_MS;
+    uint64_t until_ms = ctl_now_ms() + PATIENCE_MS;
     step->has_step = step->has_node = step->has_log_group = step->has_after = 1;
     step->has_revision = 1;
     step->revision = self->revision;
@@ -49,7 +50,7 @@ int census_ask(struct census *self, Railgun__Repair *step, Railgun__RepairOk **r
         bool may_repeat = error == ERR_TIMEOUT ? step->step != RAILGUN__REPAIR__STEP__CHOOSE
                                                : info != NULL && info->class_ == ERR_CLASS_RETRY;
         if (error == 0 || !may_repeat || error == ERR_TIER_UNAVAILABLE ||
-            timesource_monotonic_ms(timesource_system()) >= until_ms) {
+            ctl_now_ms() >= until_ms) {
             return error;
         }
         SCAN_FREE(ret_refusal);
@@ -60,12 +61,9 @@ int census_ask(struct census *self, Railgun__Repair *step, Railgun__RepairOk **r
 Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step step,
                                       uint32_t node, uint64_t log_group)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__RepairOk *answer = NULL;
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.step = step;
-    request.node = node;
-    request.log_group = log_group;
+    Railgun__Repair request = {MESSAGE(repair), .step = step, .node = node, .log_group = log_group};
     if (census_ask(self, &request, &answer, &refusal) != 0 || answer->n_replicas != 1) {
         SCAN_FREE(&answer);
     }
@@ -74,10 +72,12 @@ Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step
 
 int census_refresh(struct census *self)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    Railgun__Error *refusal = NULL;
-    request.step = RAILGUN__REPAIR__STEP__IS_LOST; /* each answer of raftd has the revision */
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Repair request = {
+        MESSAGE(repair),
+        .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd has the revision */
+    };
     int error = census_ask(self, &request, &answer, &refusal);
     if (error != 0) {
         return ask_explain(self->ctl, error, refusal, "ask the catalogue");
@@ -129,14 +129,12 @@ static struct census_stream *get_or_add(struct census *self, size_t sorted, uint
 
 static int take_catalogue(struct census *self)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    request.step = RAILGUN__REPAIR__STEP__LIST;
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__LIST};
     for (bool more = true; more;) {
         Railgun__RepairOk *answer = NULL;
-        Railgun__Error *refusal = NULL;
+        LOCAL_MESSAGE(Railgun__Error, refusal);
         int error = census_ask(self, &request, &answer, &refusal);
         if (error == ERR_NO_QUORUM) {
-            SCAN_FREE(&refusal);
             return ctl_fail_with(error, "the catalogue has no leader",
                                  "start the nodes that are down. If none is, or they are lost for "
                                  "good, run `adminctl cluster recover` first",
@@ -167,16 +165,14 @@ static int take_catalogue(struct census *self)
 /* Returns false if the node does not answer. */
 static bool take_node(struct census *self, size_t index)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     size_t sorted = self->count;
     int error = 0;
-    request.step = RAILGUN__REPAIR__STEP__REPORT_ALL;
-    request.node = self->nodes[index].node;
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__REPORT_ALL,
+                               .node = self->nodes[index].node};
     for (bool more = true; more;) {
         Railgun__RepairOk *answer = NULL;
-        Railgun__Error *refusal = NULL;
+        LOCAL_MESSAGE(Railgun__Error, refusal);
         error = census_ask(self, &request, &answer, &refusal);
-        SCAN_FREE(&refusal);
         if (error != 0) {
             break;
         }

@@ -33,11 +33,10 @@ struct repairing {
  * does not name are of streams that were just created or deleted. Returns an exit code. */
 static int is_lost(struct census *census, uint64_t log_group, bool *ret_is_lost)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    Railgun__Error *refusal = NULL;
-    request.step = RAILGUN__REPAIR__STEP__IS_LOST;
-    request.log_group = log_group;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__IS_LOST,
+                               .log_group = log_group};
     int error = census_ask(census, &request, &answer, &refusal);
     if (error != 0) {
         return ask_explain(census->ctl, error, refusal, "ask the catalogue");
@@ -123,9 +122,8 @@ static int select_streams(struct repairing *self)
 
 static int has_store(struct ctl *ctl, bool *ret_has_store)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.op = RAILGUN__CLUSTER__OP__STORE;
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
     int result = store_send(ctl, &request, "ask for the object store", &answer);
     *ret_has_store = result == 0 && answer->store != NULL && answer->store->address != NULL;
     return result;
@@ -329,10 +327,12 @@ int stream_repair(struct ctl *ctl, int argc, char **argv)
 /* Returns an exit code. */
 static int ask_hold(struct census *census)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.step = RAILGUN__REPAIR__STEP__IS_LOST; /* each answer of raftd tells of the hold */
+    Railgun__Repair request = {
+        MESSAGE(repair),
+        .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd tells of the hold */
+    };
     int error = census_ask(census, &request, &answer, &refusal);
     /* A cluster that does not know repairs was never recovered. */
     if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {

@@ -6,7 +6,7 @@
 #include <poll.h>
 #include <stdio.h>
 
-#include "common/base/clock.h"
+#include "adminctl/base/ctl.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/chunk/relatives.h"
@@ -25,11 +25,6 @@ struct round {
     struct survivor *nodes;
     Railgun__RepairOk **answers;
 };
-
-static uint64_t now_ms(void)
-{
-    return timesource_monotonic_ms(timesource_system());
-}
 
 static void fail(struct repair *self, int error, const char *detail, const char *remedy)
 {
@@ -73,7 +68,7 @@ static struct round round_ask(struct census *census, const struct census_stream 
     self.survivors = (struct survivors){stream->stream, self.nodes, count, census->is_on_hold};
     for (size_t i = 0; i < count; i++) {
         struct survivor *node = &census->nodes[i];
-        uint64_t until_ms = now_ms() + BUSY_MS;
+        uint64_t until_ms = ctl_now_ms() + BUSY_MS;
         while (node->answers) {
             self.answers[i] = census_ask_replica(census, step, node->node, stream->log_group);
             node->answers = self.answers[i] != NULL; /* do not wait for it again for each stream */
@@ -82,7 +77,7 @@ static struct round round_ask(struct census *census, const struct census_stream 
                 break;
             }
             SCAN_FREE(&self.answers[i]);
-            if (now_ms() >= until_ms) {
+            if (ctl_now_ms() >= until_ms) {
                 break;
             }
             (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
@@ -174,14 +169,13 @@ struct probe {
 static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
 {
     const struct probe *probe = ud;
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.step = RAILGUN__REPAIR__STEP__REPORT;
-    request.node = node;
-    request.log_group = probe->log_group;
-    request.has_offset = 1;
-    request.offset = offset;
+    Railgun__Repair request = {
+        MESSAGE(repair),      .step = RAILGUN__REPAIR__STEP__REPORT,
+        .node = node,         .log_group = probe->log_group,
+        WITH(offset, offset),
+    };
     bool has_report =
         census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
     uint64_t ts_us = has_report ? answer->replicas[0]->ts_us : 0;
@@ -309,14 +303,15 @@ static ProtobufCBinaryData id_of(const struct repair *self, const struct census 
 /* Returns NULL after printing the error. */
 static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, uint32_t node)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__RepairOk *answer = NULL;
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.step = RAILGUN__REPAIR__STEP__STORE;
-    request.node = node;
-    request.log_group = self->stream->log_group;
-    request.has_stream_id = 1;
-    request.stream_id = id_of(self, census);
+    Railgun__Repair request = {
+        MESSAGE(repair),
+        .step = RAILGUN__REPAIR__STEP__STORE,
+        .node = node,
+        .log_group = self->stream->log_group,
+        WITH(stream_id, id_of(self, census)),
+    };
     int error = census_ask(census, &request, &answer, &refusal);
     while (error == ERR_OVERLOADED) {
         ctl_note("node %" PRIu32 " is still reading the store's recent changes", node);
@@ -368,7 +363,6 @@ static Railgun__CatalogGroup *list_groups(const Railgun__ReplicaReport *report,
 static void send_choice(struct repair *self, struct census *census,
                         Railgun__CatalogReplicas *message)
 {
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__CatalogStream stream = RAILGUN__CATALOG_STREAM__INIT;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
@@ -387,8 +381,8 @@ static void send_choice(struct repair *self, struct census *census,
         stream.spec = config->spec;
         message->stream = &stream;
     }
-    request.step = RAILGUN__REPAIR__STEP__CHOOSE;
-    request.choice = message;
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__CHOOSE,
+                               .choice = message};
     int error = census_ask(census, &request, &answer, &refusal);
     message->stream = NULL;
     if (error == 0) {
@@ -405,28 +399,25 @@ static void choose(struct repair *self, struct census *census,
                    const struct survivors_choice *choice, ProtobufCBinaryData disk,
                    const Railgun__StoreVerdict *store)
 {
-    Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
-    Railgun__CatalogReplica survivor = RAILGUN__CATALOG_REPLICA__INIT;
-    Railgun__CatalogRepair repair = RAILGUN__CATALOG_REPAIR__INIT;
     ProtobufCBinaryData known = id_of(self, census);
     struct uuid id = uuid_random();
     (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays random */
     struct uuid sender_id = relatives_new(&id); /* `adminctl restore` still knows the stream */
-    survivor.has_node = survivor.has_incarnation = survivor.has_disk = 1;
-    survivor.node = choice->node;
-    survivor.incarnation = choice->incarnation;
-    survivor.disk = disk;
-    repair.has_sender_id = repair.has_term = repair.has_count = 1;
-    repair.has_fresh = repair.has_with_store = repair.has_lost_from = 1;
-    repair.lost_from = self->lost_from;
-    repair.sender_id = (ProtobufCBinaryData){sizeof(sender_id.bytes), sender_id.bytes};
-    repair.term = choice->term;
-    repair.count = choice->count;
-    repair.with_store = store != NULL;
-    repair.fresh = choice->report == NULL ||
-                   (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
-    message.survivor = &survivor;
-    message.repair = &repair;
+    Railgun__CatalogReplica survivor = {MESSAGE(catalog_replica), WITH(node, choice->node),
+                                        WITH(incarnation, choice->incarnation), WITH(disk, disk)};
+    Railgun__CatalogRepair repair = {
+        MESSAGE(catalog_repair),
+        WITH(lost_from, self->lost_from),
+        .has_sender_id = true,
+        .sender_id = {sizeof(sender_id.bytes), sender_id.bytes},
+        WITH(term, choice->term),
+        WITH(count, choice->count),
+        WITH(with_store, store != NULL),
+        WITH(fresh, choice->report == NULL ||
+                        (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT)),
+    };
+    Railgun__CatalogReplicas message = {MESSAGE(catalog_replicas), .survivor = &survivor,
+                                        .repair = &repair};
     Railgun__CatalogGroup *groups = list_groups(choice->report, &message);
     send_choice(self, census, &message);
     mem_free((void *) message.groups);
@@ -461,7 +452,7 @@ static int send_groups(const struct census_stream *stream, struct census *census
     Railgun__Repair request = RAILGUN__REPAIR__INIT;
     Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
     Railgun__CatalogGroup *groups = list_groups(replica->replicas[0], &message);
-    Railgun__RepairOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     message.has_log_group = 1;
     message.log_group = request.log_group = stream->log_group;
@@ -469,7 +460,6 @@ static int send_groups(const struct census_stream *stream, struct census *census
     request.choice = &message;
     int error = message.n_groups != 0 ? census_ask(census, &request, &answer, &refusal) : 0;
     *ret_lost = answer != NULL ? answer->n_lost_groups : 0;
-    SCAN_FREE(&answer);
     mem_free((void *) message.groups);
     mem_free(groups);
     SCAN_FREE(&replica);
@@ -600,10 +590,10 @@ void repair_finish(struct repair *self, struct census *census)
     char detail[120];
     for (size_t i = 0; i < census->node_count; i++) {
         const struct survivor *node = &self->stream->nodes[i];
-        uint64_t until_ms = now_ms() + (census->nodes[i].answers ? FINISH_MS : 0);
+        uint64_t until_ms = ctl_now_ms() + (census->nodes[i].answers ? FINISH_MS : 0);
         bool takes_part = node->node == self->node || survivors_is_replica(node->report);
         while (takes_part && !has_finished(self, census, node->node)) {
-            if (now_ms() >= until_ms) {
+            if (ctl_now_ms() >= until_ms) {
                 census->nodes[i].answers = false; /* do not wait as long for each stream */
                 (void) snprintf(detail, sizeof(detail),
                                 "the repair has begun, but node %" PRIu32 " has not done its part",

@@ -122,8 +122,7 @@ static int configure_fill(const struct configure *self, bool is_group, ProtobufC
 /* Fill in mode, version and so on. */
 static void configure_request(const struct configure *self, Railgun__Ensure *request)
 {
-    /* casts away const */
-    memcpy(&request->name, &self->args.arguments[0], sizeof(request->name));
+    request->name = borrowed(self->args.arguments[0]);
     request->has_kind = true;
     request->has_version = self->version != UINT64_MAX;
     request->version = request->has_version ? self->version : 1;
@@ -241,8 +240,7 @@ int configure_group_ensure(struct ctl *ctl, int argc, char **argv)
     if (result == 0) {
         configure_request(&self, &request);
         request.kind = RAILGUN__KIND__KIND_GROUP;
-        /* casts away const */
-        memcpy(&request.group, &self.args.arguments[1], sizeof(request.group));
+        request.group = borrowed(self.args.arguments[1]);
         request.group_spec = (Railgun__GroupSpec *) spec;
         const struct ensure_object object = {"group", self.args.arguments[0],
                                              self.args.arguments[1]};

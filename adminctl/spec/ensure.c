@@ -28,8 +28,7 @@ static int show(const struct ctl *ctl, const struct ensure_object *object, const
                 int error, uint64_t version, const ProtobufCBinaryData *stream_id,
                 Railgun__Diff *const *diffs, size_t diff_count)
 {
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     if (object->stream != NULL) {
         output_text(out, "stream", span_of(object->stream));
     }
@@ -47,16 +46,15 @@ static int show(const struct ctl *ctl, const struct ensure_object *object, const
     if (diff_count > 0) {
         ensure_put_differences(out, diffs, diff_count);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int ensure_show(struct ctl *ctl, const struct ensure_object *object,
                 const Railgun__EnsureOk *answer, bool warn)
 {
     bool is_conflict = answer->result == RAILGUN__ENSURE_OK__RESULT__DIFFERS && !warn;
-    char word[ASK_WORD_SIZE];
-    (void) ask_word(&railgun__ensure_ok__result__descriptor, (int) answer->result, word);
+    char word[REPORT_WORD_SIZE];
+    (void) report_word(&railgun__ensure_ok__result__descriptor, (int) answer->result, word);
     int result =
         show(ctl, object, word, is_conflict ? ERR_DIFFERS : 0, answer->version,
              answer->has_stream_id ? &answer->stream_id : NULL, answer->diff, answer->n_diff);
@@ -71,7 +69,7 @@ int ensure_show(struct ctl *ctl, const struct ensure_object *object,
 }
 
 int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int error,
-                   Railgun__Error *refusal, const char *what, bool has_version)
+                   const Railgun__Error *refusal, const char *what, bool has_version)
 {
     if (refusal != NULL && refusal->n_diff > 0) {
         (void) show(ctl, object, "differs", error, 0, NULL, refusal->diff,
@@ -82,24 +80,20 @@ int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int erro
         refusal->diff[0]->path != NULL && strcmp(refusal->diff[0]->path, "replicas") == 0) {
         remedy = "`adminctl stream move` gives the stream three replicas";
     }
-    int result =
-        ctl_fail_with(error, refusal != NULL ? refusal->detail : rg_last_error(ctl->client), remedy,
-                      "cannot %s", what);
-    SCAN_FREE(&refusal);
-    return result;
+    return ctl_fail_with(error, refusal != NULL ? refusal->detail : rg_last_error(ctl->client),
+                         remedy, "cannot %s", what);
 }
 
 int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgun__Ensure *request)
 {
     char what[320];
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, request, &answer, &refusal);
     if (error != 0) {
         (void) snprintf(what, sizeof(what), "ensure %s '%.255s'", object->kind, object->name);
         return ensure_explain(ctl, object, error, refusal, what, true);
@@ -107,6 +101,5 @@ int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgu
     if (!request->has_version) {
         ensure_without_version(answer);
     }
-    result = ensure_show(ctl, object, answer, request->mode == RAILGUN__ENSURE__MODE__MODE_WARN);
-    return result;
+    return ensure_show(ctl, object, answer, request->mode == RAILGUN__ENSURE__MODE__MODE_WARN);
 }

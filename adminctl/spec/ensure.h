@@ -30,9 +30,9 @@ int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgu
 int ensure_show(struct ctl *ctl, const struct ensure_object *object,
                 const Railgun__EnsureOk *answer, bool warn);
 /* Print an error, as ensure_ask does. If the server has sent differences, print them first, with
- * the result "differs". Then print "cannot <what>" and the reason. Frees the refusal (may be NULL).
+ * the result "differs". Then print "cannot <what>" and the reason. `refusal` may be NULL.
  * `has_version`: the command has the option --version. */
 int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int error,
-                   Railgun__Error *refusal, const char *what, bool has_version);
+                   const Railgun__Error *refusal, const char *what, bool has_version);
 
 #endif

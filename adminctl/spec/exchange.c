@@ -36,14 +36,12 @@ int exchange_ensure(struct ctl *ctl, int argc, char **argv)
                                       "Create an exchange, or check its configuration. Each "
                                       "exchange has its own topics and limits."};
     struct options_result args;
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    Railgun__ExchangeSpec spec = RAILGUN__EXCHANGE_SPEC__INIT;
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
     }
-    memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
-    memcpy(&spec.description, &description, sizeof(spec.description));
+    Railgun__Ensure request = {MESSAGE(ensure), .name = borrowed(args.arguments[0])};
+    Railgun__ExchangeSpec spec = {MESSAGE(exchange_spec), .description = borrowed(description)};
     request.has_kind = true;
     request.kind = RAILGUN__KIND__KIND_EXCHANGE;
     request.has_version = version != UINT64_MAX;
@@ -63,13 +61,10 @@ int exchange_ensure(struct ctl *ctl, int argc, char **argv)
 
 static void put_exchange(struct output *out, const Railgun__ListItem *item)
 {
-    char human[32];
-    const char *name = item->name != NULL ? item->name : "";
-    const char *description = item->description != NULL ? item->description : "";
+    const char *name = or_empty(item->name);
+    const char *description = or_empty(item->description);
     output_text(out, "name", span_of(name));
-    output_number(out, "version", item->version);
-    output_text(out, "created",
-                span_of(item->created_us != 0 ? output_time_us(item->created_us, human) : ""));
+    report_columns(out, &item->base, "version created=created_us:time_if_set");
     output_text_as(out, "description", span_of(description),
                    name[0] == 0 ? "(the default exchange, without a name)" : description);
 }
@@ -83,48 +78,32 @@ int exchange_ls(struct ctl *ctl, int argc, char **argv)
         "adminctl es ls [--prefix TEXT]",
         "List the exchanges of the namespace. The default exchange comes first, without a name."};
     struct options_result args;
-    Railgun__List request = RAILGUN__LIST__INIT;
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    memcpy(&request.prefix, &prefix, sizeof(request.prefix)); /* casts away const */
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_EXCHANGE,
+                             .prefix = borrowed(prefix)};
     return ask_list(ctl, &request, "list exchanges", put_exchange);
 }
 
 static void put_info(struct output *out, const Railgun__ExchangeInfo *info)
 {
-    char human[32];
     output_object(out, NULL);
-    output_text(out, "name", span_of(info->name != NULL ? info->name : ""));
-    output_number(out, "version", info->version);
+    report_columns(out, &info->base, "name version");
     output_text(out, "description",
                 span_of(info->spec != NULL && info->spec->description != NULL
                             ? info->spec->description
                             : ""));
-    output_text(out, "created",
-                span_of(info->created_us != 0 ? output_time_us(info->created_us, human) : ""));
-    output_number(out, "frontds", info->frontds);
-    output_number(out, "routerds", info->routerds);
-    output_number(out, "subscriptions", info->subscriptions);
-    output_number(out, "matchers", info->matchers);
-    output_number(out, "live_topics", info->live_topics);
-    output_number(out, "published", info->published);
-    output_number(out, "unmatched", info->unmatched);
-    output_number(out, "refused", info->refused);
-    output_number(out, "matched", info->matched);
-    output_number(out, "delivered", info->delivered);
-    output_number(out, "dropped", info->dropped);
-    output_number(out, "queued", info->queued);
-    output_number(out, "requests", info->requests);
+    report_columns(
+        out, &info->base,
+        "created=created_us:time_if_set frontds routerds subscriptions matchers live_topics "
+        "published unmatched refused matched delivered dropped queued requests");
     output_list(out, "groups");
     for (size_t i = 0; i < info->n_groups; i++) {
         const Railgun__EsGroupInfo *group = info->groups[i];
         output_object(out, NULL);
-        output_text(out, "name", span_of(group->name != NULL ? group->name : ""));
-        output_number(out, "members", group->members);
-        output_flag(out, "sticky_by_key", group->sticky_by_key);
+        report_columns(out, &group->base, "name members sticky_by_key");
         output_end(out);
     }
     output_end(out);
@@ -138,7 +117,6 @@ int exchange_info(struct ctl *ctl, int argc, char **argv)
         "Show subscriptions, groups and counters of an exchange, summed over all frontds. Without "
         "a NAME: those of the default exchange."};
     struct options_result args;
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     char what[320];
 
@@ -147,11 +125,10 @@ int exchange_info(struct ctl *ctl, int argc, char **argv)
     }
     static const char *const own = "";
     const char *name = args.count == 1 ? args.arguments[0] : own;
-    memcpy(&request.name, &name, sizeof(request.name)); /* casts away const */
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
+    Railgun__Describe request = {MESSAGE(describe), .name = borrowed(name),
+                                 WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
     (void) snprintf(what, sizeof(what), "describe exchange '%.255s'", name);
-    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok, what, &answer);
+    int result = ASK(ctl, &request, what, &answer);
     if (result != 0) {
         return result;
     }
@@ -160,7 +137,7 @@ int exchange_info(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     put_info(out, answer->exchange);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int exchange_delete(struct ctl *ctl, int argc, char **argv)
@@ -182,10 +159,8 @@ int exchange_delete(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "exchange", span_of(args.arguments[0]));
     output_text(out, "result", span_of("deleted"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

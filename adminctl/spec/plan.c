@@ -64,17 +64,18 @@ static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool
                      bool allow_data_loss, struct step *ret_step)
 {
     struct step step = {.action = "refused"};
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    request.has_kind = true;
-    request.kind = object->kind;
-    request.name = object->name;
-    request.group = object->group;
-    request.has_version = object->has_version;
-    request.version = object->version;
-    request.has_mode = true;
-    request.mode = dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : RAILGUN__ENSURE__MODE__MODE_UPDATE;
-    request.has_allow_data_loss = allow_data_loss;
-    request.allow_data_loss = allow_data_loss;
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        WITH(kind, object->kind),
+        .name = object->name,
+        .group = object->group,
+        .has_version = object->has_version,
+        .version = object->version,
+        WITH(mode,
+             dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : RAILGUN__ENSURE__MODE__MODE_UPDATE),
+        .has_allow_data_loss = allow_data_loss,
+        .allow_data_loss = allow_data_loss,
+    };
     if (object->kind == RAILGUN__KIND__KIND_STREAM) {
         request.stream = (Railgun__StreamSpec *) object->spec;
     } else if (object->kind == RAILGUN__KIND__KIND_GROUP) {
@@ -82,8 +83,7 @@ static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool
     } else {
         request.exchange = (Railgun__ExchangeSpec *) object->spec;
     }
-    step.error = ask_quietly(ctl, ASK_ENSURE, &request.base, &railgun__ensure_ok__descriptor,
-                             (ProtobufCMessage **) (void *) &step.answer, &step.refusal);
+    step.error = ASK_QUIETLY(ctl, &request, &step.answer, &step.refusal);
     if (step.error == 0 && !object->has_version) {
         ensure_without_version(step.answer);
     }
@@ -192,13 +192,11 @@ static int steps_show(struct ctl *ctl, const struct planfile *file, const struct
         }
         return output_write((struct span){0}) == ERR_IO ? CTL_FAILED : 0;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     for (size_t i = 0; i < file->count; i++) {
         step_output(out, &file->objects[i], &steps[i]);
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : 0;
+    return report_end(&out);
 }
 
 /* Did the server answer for this object? False if it could not be reached. */
@@ -291,9 +289,7 @@ static int steps_ask(struct ctl *ctl, const struct planfile *file, bool dry_run,
             step_release(&steps[i]);
             step_ask(ctl, &file->objects[i], dry_run, allow_data_loss, &steps[i]);
             if (!is_verdict(&steps[i])) {
-                Railgun__Error *refusal = steps[i].refusal;
-                steps[i].refusal = NULL;
-                return ask_explain(ctl, steps[i].error, refusal, "check the plan");
+                return ask_explain(ctl, steps[i].error, steps[i].refusal, "check the plan");
             }
             if (steps[i].error != 0) {
                 result = CTL_CONFLICT;

@@ -55,7 +55,7 @@ static void note_partitions(const char *name, const Railgun__StreamSpec *stored)
 static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const char *group,
                         const char *what, uint64_t *ret_version)
 {
-    Railgun__DescribeOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, request->name, group, what, &answer);
     if (result == 0) {
         *ret_version = group != NULL ? answer->group->version : answer->stream->version;
@@ -63,7 +63,6 @@ static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const c
         if (result == 0 && group == NULL && !request->has_version) { /* only in the first try */
             note_partitions(request->name, answer->stream->spec);
         }
-        SCAN_FREE(&answer);
     }
     return result;
 }
@@ -86,8 +85,7 @@ static int set_try(struct ctl *ctl, Railgun__Ensure *request, Railgun__Ensure__M
 {
     Railgun__EnsureOk *answer = NULL;
     request->mode = mode;
-    int error = ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, ret_refusal);
+    int error = ASK_QUIETLY(ctl, request, &answer, ret_refusal);
     if (error == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         SCAN_FREE(&answer);
         return ERR_VERSION_CONFLICT;
@@ -123,7 +121,7 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
     for (unsigned tries = 1; result == 0; tries++) {
         uint64_t version = 0;
         LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-        Railgun__Error *refusal = NULL;
+        LOCAL_MESSAGE(Railgun__Error, refusal);
         result = version_read(ctl, request, group, what, &version);
         if (result != 0) {
             break;
@@ -133,7 +131,6 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
         int error = set_once(ctl, request, &answer, &refusal);
         if (error == ERR_VERSION_CONFLICT && tries < CHANGE_TRIES) {
             SCAN_FREE(&answer);
-            SCAN_FREE(&refusal);
             continue;
         }
         result = error != 0 ? ensure_explain(ctl, &object, error, refusal, what, false)
@@ -174,7 +171,6 @@ static int set_run(struct ctl *ctl, int argc, char **argv, bool is_group)
     int result = 0;
     int first = is_group ? 2 : 1;
     char what[320];
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
 
     if (!options_read(&help, specs, spec_count, argc, argv, first, OPTIONS_ARGUMENTS_MAX, &args)) {
         return args.exit_code;
@@ -188,15 +184,16 @@ static int set_run(struct ctl *ctl, int argc, char **argv, bool is_group)
     }
     ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
                                                   : &railgun__stream_spec__descriptor);
-    memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
-    request.has_kind = true;
-    request.kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.has_mode = true;
-    request.has_allow_data_loss = allow_data_loss;
-    request.allow_data_loss = allow_data_loss;
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        .name = borrowed(args.arguments[0]),
+        WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .has_mode = true,
+        .has_allow_data_loss = allow_data_loss,
+        .allow_data_loss = allow_data_loss,
+    };
     if (is_group) {
-        /* casts away const */
-        memcpy(&request.group, &args.arguments[1], sizeof(request.group));
+        request.group = borrowed(args.arguments[1]);
         request.group_spec = (Railgun__GroupSpec *) spec;
     } else {
         request.stream = (Railgun__StreamSpec *) spec;
@@ -226,8 +223,7 @@ int change_group_set(struct ctl *ctl, int argc, char **argv)
 static int lock_show(struct ctl *ctl, const struct options_result *args, bool is_group,
                      const Railgun__LockOk *answer)
 {
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(args->arguments[0]));
     if (is_group) {
         output_text(out, "group", span_of(args->arguments[1]));
@@ -239,8 +235,7 @@ static int lock_show(struct ctl *ctl, const struct options_result *args, bool is
         output_end(out);
     }
     output_end(out);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int lock_run(struct ctl *ctl, int argc, char **argv, bool is_group, bool unlock)
@@ -263,22 +258,21 @@ static int lock_run(struct ctl *ctl, int argc, char **argv, bool is_group, bool 
     char what[320];
     struct buf texts[OPTIONS_ARGUMENTS_MAX] = {{0}};
     char *paths[OPTIONS_ARGUMENTS_MAX];
-    Railgun__Lock request = RAILGUN__LOCK__INIT;
-    Railgun__LockOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__LockOk, answer);
 
     if (!options_read(&help, NULL, 0, argc, argv, first, OPTIONS_ARGUMENTS_MAX, &args)) {
         return args.exit_code;
     }
-    memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
+    Railgun__Lock request = {MESSAGE(lock), .name = borrowed(args.arguments[0])};
     if (is_group) {
-        memcpy(&request.group, &args.arguments[1], sizeof(request.group));
+        request.group = borrowed(args.arguments[1]);
     }
     for (int i = first; i < args.count; i++) {
         struct buf *text = &texts[i - first];
         setting_path(is_group ? &railgun__group_spec__descriptor
                               : &railgun__stream_spec__descriptor,
                      args.arguments[i], text);
-        paths[i - first] = (char *) (uintptr_t) buf_text(text); /* casts away const */
+        paths[i - first] = borrowed(buf_text(text));
     }
     request.has_kind = true;
     request.kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
@@ -288,13 +282,12 @@ static int lock_run(struct ctl *ctl, int argc, char **argv, bool is_group, bool 
     request.unlock = unlock;
     (void) snprintf(what, sizeof(what), "%s fields of %s '%.255s'", unlock ? "unlock" : "lock",
                     is_group ? "group" : "stream", args.arguments[first - 1]);
-    result = ASK(ctl, ASK_LOCK, &request, railgun__lock_ok, what, &answer);
+    result = ASK(ctl, &request, what, &answer);
     for (int i = 0; i < OPTIONS_ARGUMENTS_MAX; i++) {
         buf_release(&texts[i]);
     }
     if (result == 0) {
         result = lock_show(ctl, &args, is_group, answer);
-        SCAN_FREE(&answer);
     }
     return result;
 }

@@ -93,9 +93,8 @@ static bool is_same_store(const char *address, const char *url)
 /* Use the store, unless the cluster has another one. */
 static int use_store(struct restore_all *self, const char *url)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.op = RAILGUN__CLUSTER__OP__STORE;
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
     int result = store_send(self->ctl, &request, "use the store", &answer);
     if (result != 0) {
         return result;
@@ -121,15 +120,10 @@ static int use_store(struct restore_all *self, const char *url)
 /* tierd learns the address a moment later. */
 static void wait_for_store(struct restore_all *self)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     int error = ERR_TIER_UNAVAILABLE;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STORE_LIST;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE_LIST)};
     for (unsigned ms = 0; error == ERR_TIER_UNAVAILABLE && ms < WAIT_MS; ms += LOOK_MS) {
-        LOCAL_MESSAGE(ProtobufCMessage, answer);
-        LOCAL_MESSAGE(Railgun__Error, refusal);
-        error = ask_quietly(self->ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                            &answer, &refusal);
+        error = ASK_QUIETLY(self->ctl, &request, NULL, NULL);
         if (error == ERR_TIER_UNAVAILABLE) {
             (void) poll(NULL, 0, LOOK_MS);
         }
@@ -139,12 +133,10 @@ static void wait_for_store(struct restore_all *self)
 /* Leave the cluster as it was: no stream was restored. */
 static void unset_store(struct restore_all *self)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
-    request.op = RAILGUN__CLUSTER__OP__UNSET_STORE;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__UNSET_STORE};
     if (!self->was_set) {
         (void) store_send(self->ctl, &request, "unset the store", &answer); /* prints errors */
-        SCAN_FREE(&answer);
     }
 }
 
@@ -152,20 +144,18 @@ static void unset_store(struct restore_all *self)
  * too. */
 static int note_progress(struct restore_all *self)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__StoreRestored restored = RAILGUN__STORE_RESTORED__INIT;
-    LOCAL_MESSAGE(ProtobufCMessage, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    request.has_op = 1;
-    restored.has_cluster = !uuid_is_nil(&self->predecessor);
-    restored.cluster = (ProtobufCBinaryData){sizeof(struct uuid), self->predecessor.bytes};
-    restored.has_streams = restored.has_users = 1;
-    restored.streams = self->has_streams;
-    restored.users = self->has_users;
+    Railgun__Cluster request = {MESSAGE(cluster), .has_op = 1};
+    Railgun__StoreRestored restored = {
+        MESSAGE(store_restored),
+        .has_cluster = !uuid_is_nil(&self->predecessor),
+        .cluster = {sizeof(struct uuid), self->predecessor.bytes},
+        WITH(streams, self->has_streams),
+        WITH(users, self->has_users),
+    };
     request.op = RAILGUN__CLUSTER__OP__NOTE_RESTORE;
     request.restored = &restored;
-    int error = ask_quietly(self->ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                            &answer, &refusal);
+    int error = ASK_QUIETLY(self->ctl, &request, NULL, &refusal);
     if (error != 0 && error != ERR_BAD_REQUEST) { /* release 0.1.0 does not know the request */
         return ask_explain(self->ctl, error, refusal, "note the progress of the restore");
     }
@@ -178,13 +168,12 @@ static int note_progress(struct restore_all *self)
  * restore was begun. */
 static int find_cluster(struct restore_all *self)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     struct uuid *cluster = &self->wish.cluster;
     struct uuid own;
     struct uuid owner = {{0}};
     bool is_named = !uuid_is_nil(cluster);
-    request.op = RAILGUN__CLUSTER__OP__STORE;
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
     int result = store_send(self->ctl, &request, "use the store", &answer);
     if (result != 0) {
         return result;
@@ -195,7 +184,6 @@ static int find_cluster(struct restore_all *self)
     self->has_streams = restored != NULL && restored->streams;
     self->has_users = restored != NULL && restored->users;
     bool is_begun = lost_predecessor(restored, &self->predecessor) && !self->has_streams;
-    SCAN_FREE(&answer);
     result = lost_own_cluster(self->ctl, &own);
     result = result == 0 ? lost_owner(self->ctl, &owner) : result;
     bool uploads = works && uuid_equal(&owner, &own);
@@ -277,7 +265,7 @@ static bool is_same(const struct restore_all *self, struct ctl *ctl, struct lost
 {
     const struct backup *backup = &stream->backup;
     struct uuid id = {{0}};
-    (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len), &id); /* or nil */
+    (void) uuid_from_bytes(bytes_of(info->stream_id), &id); /* or nil */
     if (relatives_are(&id, &backup->stream_id)) {
         return true;
     }
@@ -301,10 +289,8 @@ static int add_name(void *ud, const Railgun__ListItem *item)
 /* Find out whether the restore is possible, before anything is changed. */
 static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t end)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
     struct hash *names = hash_new();
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
     int result = namespaces_walk(ctl, &request, "look for streams", add_name, names);
     for (size_t i = first; result == 0 && i < end; i++) {
         struct lost_stream *stream = &self->live.items[i];
@@ -497,19 +483,17 @@ static int each_namespace(struct restore_all *self, streams_fn *visit)
 
 static int add_exchanges(struct restore_all *self, const struct lost_copy *copy)
 {
-    struct pb_field field;
     int result = 0;
-    for (struct span rest = buf_span(&copy->content); result == 0 && pb_next(&rest, &field) == 1;) {
-        if (field.number != CATALOG_CHANGES__EXCHANGES || field.type != PB_BYTES) {
-            continue;
-        }
-        struct span name = catalog_exchange_view(field.bytes).namespace_;
-        if (self->wish.namespace_ == NULL || span_is(name, self->wish.namespace_)) {
+    VIEW_EACH (catalog_exchange, exchange,
+               catalog_changes_view(buf_span(&copy->content)).exchanges) {
+        struct span name = exchange.namespace_;
+        if (result == 0 &&
+            (self->wish.namespace_ == NULL || span_is(name, self->wish.namespace_))) {
             char *namespace_ = mem_text(name.data, name.size);
             struct ctl inside;
             result = enter(self, namespace_, &inside);
-            result =
-                result == 0 ? lost_access_exchange(&inside, field.bytes, &self->access) : result;
+            result = result == 0 ? lost_access_exchange(&inside, exchange.encoded, &self->access)
+                                 : result;
             namespaces_leave(self->ctl, &inside);
             mem_free(namespace_);
         }
@@ -555,16 +539,6 @@ static int add_access(struct restore_all *self)
 
 /* --- the command --- */
 
-static void put_time(struct output *out, const char *name, uint64_t time_us)
-{
-    char human[32];
-    if (time_us != 0) {
-        output_text(out, name, span_of(output_time_us(time_us, human)));
-    } else {
-        output_unknown(out, name);
-    }
-}
-
 static uint64_t records_of(const struct lost_stream *stream)
 {
     return stream->backup.next_offset - stream->backup.first_offset - stream->holes;
@@ -580,7 +554,7 @@ static void put_streams(const struct restore_all *self, struct output *out)
             output_text(out, "namespace", name_path_namespace(span_of(stream->path)));
             output_text(out, "stream", span_of(stream->backup.name));
             output_number(out, "records", records_of(stream));
-            put_time(out, "as_of", stream->time_us);
+            report_time(out, "as_of", stream->time_us);
             output_end(out);
         }
     }
@@ -650,7 +624,7 @@ static int show(const struct restore_all *self)
     output_number(out, "users", self->access.users);
     output_number(out, "quotas", self->access.quotas);
     output_number(out, "exchanges", self->access.exchanges);
-    put_time(out, "catalogue_as_of", list != NULL ? list->saved_us : 0);
+    report_time(out, "catalogue_as_of", list != NULL ? list->saved_us : 0);
     put_streams(self, out);
     output_end(out);
     tell(self);

@@ -28,24 +28,22 @@
 static int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
                      Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.op = op;
+    Railgun__Cluster request = {MESSAGE(cluster), .op = op};
     return store_send(ctl, &request, what, ret_answer);
 }
 
 static void put_text(struct output *out, const char *name, const char *text)
 {
-    output_text(out, name, span_of(text != NULL ? text : ""));
+    output_text(out, name, text_of(text));
 }
 
-/* Print the address and state of the store, and free the answer. `behind` may be NULL. */
-static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer, const char *behind)
+/* Print the address and state of the store. `behind` may be NULL. */
+static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind)
 {
     static const Railgun__StoreInfo none = RAILGUN__STORE_INFO__INIT;
     INVARIANT(answer != NULL); /* store_ask returned 0 */
     const Railgun__StoreInfo *store = answer->store != NULL ? answer->store : &none;
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     put_text(out, "address", store->address);
     put_text(out, "state", store->address != NULL ? store->state : "not set");
     if (store->address != NULL) {
@@ -76,8 +74,7 @@ static int store_show(const struct ctl *ctl, Railgun__ClusterOk *answer, const c
         put_text(out, "cache_problem", store->cache_problem);
     }
     output_end(out);
-    SCAN_FREE(&answer);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int store_require(struct ctl *ctl, struct buf *ret_wait)
@@ -98,7 +95,7 @@ int store_require(struct ctl *ctl, struct buf *ret_wait)
                             store->problem != NULL ? store->problem : "unknown reason");
     } else if (ret_wait != NULL) {
         buf_reset(ret_wait);
-        buf_append_text(ret_wait, store->problem != NULL ? store->problem : "");
+        buf_append_text(ret_wait, or_empty(store->problem));
     }
     return result;
 }
@@ -132,7 +129,7 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
     }
     buf_release(&problem);
     if (url != NULL) {
-        access_set_text(&address.address, url);
+        address.address = borrowed(url);
     }
     if (error == 0) {
         address.access_key = found.access_key;
@@ -154,7 +151,7 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
 /* Set the store and print it. */
 static int use(struct ctl *ctl, const char *url, Railgun__Cluster *request)
 {
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_use(ctl, url, request, &answer);
     return result != 0 ? result : store_show(ctl, answer, NULL);
 }
@@ -195,7 +192,6 @@ static int store_take_over(struct ctl *ctl, int argc, char **argv)
         "--key."};
     struct options_result args;
     LOCAL_BUF(keys);
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
         return args.exit_code;
     }
@@ -204,10 +200,9 @@ static int store_take_over(struct ctl *ctl, int argc, char **argv)
                          "add --yes");
     }
     int result = file != NULL ? key_file_open(file, &keys) : 0;
-    request.has_take_over = 1;
-    request.take_over = 1;
-    request.has_master_key = keys.size != 0;
-    request.master_key = (ProtobufCBinaryData){keys.size, keys.data};
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(take_over, 1),
+                                .has_master_key = keys.size != 0,
+                                .master_key = {keys.size, keys.data}};
     result = result == 0 ? use(ctl, args.count != 0 ? args.arguments[0] : NULL, &request) : result;
     OPENSSL_cleanse(keys.data, keys.size);
     return result;
@@ -222,18 +217,17 @@ static int store_cache(struct ctl *ctl, int argc, char **argv)
         "memcached://HOST[:PORT]. The password of Redis is in REDISCLI_AUTH, so that nobody else "
         "sees it. `off` removes the cache."};
     struct options_result args;
-    Railgun__ClusterOk *answer = NULL;
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
         return args.exit_code;
     }
     const char *url = args.arguments[0];
     const char *password = getenv("REDISCLI_AUTH");
-    access_set_text(&address.cache, strcmp(url, "off") == 0 ? "" : url);
-    access_set_text(&address.cache_password, password != NULL ? password : "");
-    request.op = RAILGUN__CLUSTER__OP__SET_STORE;
-    request.store = &address;
+    Railgun__StoreAddress address = {MESSAGE(store_address),
+                                     .cache = borrowed(strcmp(url, "off") == 0 ? "" : url),
+                                     .cache_password = borrowed(password != NULL ? password : "")};
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__SET_STORE,
+                                .store = &address};
     int result = store_send(ctl, &request, "use this cache", &answer);
     return result != 0 ? result : store_show(ctl, answer, NULL);
 }
@@ -245,8 +239,8 @@ static int store_unset(struct ctl *ctl, int argc, char **argv)
         "Use no store any more. What is there stays there, but cannot be read until you set the "
         "same store again."};
     struct options_result args;
-    Railgun__ClusterOk *before = NULL;
-    Railgun__ClusterOk *after = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, before);
+    LOCAL_MESSAGE(Railgun__ClusterOk, after);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -260,7 +254,6 @@ static int store_unset(struct ctl *ctl, int argc, char **argv)
                  "adminctl store set '%s'",
                  store->address);
     }
-    SCAN_FREE(&before);
     return result != 0 ? result : store_show(ctl, after, NULL);
 }
 
@@ -289,7 +282,7 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
         "changes that are older than `max_lag`, and not in the store."};
     struct options_result args;
     LOCAL_BUF(behind);
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
         return args.exit_code;
     }
@@ -298,8 +291,7 @@ static int store_status(struct ctl *ctl, int argc, char **argv)
     if (result == 0 && answer->store != NULL && answer->store->has_max_lag_ms) {
         ask_behind(ctl, &behind);
     }
-    result = result == 0 ? store_show(ctl, answer, buf_text(&behind)) : result;
-    return result;
+    return result == 0 ? store_show(ctl, answer, buf_text(&behind)) : result;
 }
 
 static bool is_failing(const Railgun__ClusterOk *answer)
@@ -314,7 +306,7 @@ static bool is_failing(const Railgun__ClusterOk *answer)
 static int test_store(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, before);
-    Railgun__ClusterOk *answer = NULL;
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &before);
     result = result == 0
                  ? store_ask(ctl, RAILGUN__CLUSTER__OP__CHECK_STORE, "use the store", &answer)
@@ -340,19 +332,15 @@ static const char GIVE_KEY[] =
 /* Check the keys of a file, or else the key that `store key` prints. */
 static int check_keys(struct ctl *ctl, struct span given)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = access_connect_root(ctl, NULL);
     if (result != 0 || given.size != 0) {
         return result != 0 ? result : key_check_run(ctl, given, SAVE_KEY);
     }
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__STORE_KEY;
-    int error = ask_quietly(ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE_KEY)};
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error == ERR_DENIED) {
-        SCAN_FREE(&refusal);
         ctl_note("the master key, the catalogue and the recent changes were not tested: that needs "
                  "the role root");
         return 0;
@@ -362,7 +350,7 @@ static int check_keys(struct ctl *ctl, struct span given)
     }
     const Railgun__StoreInfo *store = answer->store;
     if (store != NULL) {
-        result = key_check_run(ctl, span_make(store->master_key.data, store->master_key.len),
+        result = key_check_run(ctl, bytes_of(store->master_key),
                                store->old_keys != 0 ? KEEP_OLD_KEY : GIVE_KEY);
     }
     return result;
@@ -411,7 +399,6 @@ static int print_key(const uint8_t *key, size_t size)
 static int rotate_key(struct ctl *ctl)
 {
     uint8_t key[CHUNK_KEY_BYTES];
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = store_require(ctl, NULL);
     if (result != 0) {
@@ -419,9 +406,8 @@ static int rotate_key(struct ctl *ctl)
     }
     entropy_fill(key, sizeof(key));
     result = print_key(key, sizeof(key)) == 0 ? 0 : CTL_FAILED;
-    request.op = RAILGUN__CLUSTER__OP__ROTATE_KEY;
-    request.has_master_key = 1;
-    request.master_key = (ProtobufCBinaryData){sizeof(key), key};
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__ROTATE_KEY,
+                                .has_master_key = true, .master_key = {sizeof(key), key}};
     if (result == 0) {
         result = store_send(ctl, &request, "change the master key", &answer);
         ctl_note(result == 0 ? "keep this key, and also the old one, until `adminctl store status` "
@@ -445,7 +431,7 @@ static int ask_key(struct ctl *ctl, struct buf *out)
     }
     INVARIANT(answer != NULL); /* store_ask returned 0 */
     if (answer->store != NULL) {
-        buf_append(out, span_make(answer->store->master_key.data, answer->store->master_key.len));
+        buf_append(out, bytes_of(answer->store->master_key));
     }
     if (answer->no_quorum && out->size != 0) {
         ctl_note("the catalogue has no leader: this is the newest key that this node has");

@@ -24,15 +24,11 @@ enum {
 static int ask_check(struct ctl *ctl, const char *name, uint32_t check,
                      Railgun__DescribeOk **ret_answer)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     char what[NAMESPACES_WHAT_SIZE];
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    access_set_text(&request.name, name);
-    request.has_check = true;
-    request.check = check;
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = borrowed(name), WITH(check, check)};
     (void) namespaces_what(ctl, "check the objects of", name, what); /* it returns `what` */
-    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok, what, ret_answer);
+    int result = ASK(ctl, &request, what, ret_answer);
     if (result == 0 && (*ret_answer)->stream == NULL) {
         SCAN_FREE(ret_answer);
         return ctl_fail(ctl, ERR_BAD_FORMAT, NULL, "cannot %s", what);

@@ -12,10 +12,8 @@
 int lost_list(struct ctl *ctl, const char *folder, const char *after,
               Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    request.op = RAILGUN__CLUSTER__OP__STORE_LIST;
-    request.object = (char *) (uintptr_t) folder; /* only read */
-    request.after = (char *) (uintptr_t) after;
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE_LIST,
+                                .object = borrowed(folder), .after = borrowed(after)};
     return store_send(ctl, &request, "list what is in the store", ret_answer);
 }
 
@@ -43,21 +41,16 @@ int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, st
               char **ret_problem)
 {
     while (out->size < size) {
-        Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
         LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-        Railgun__Error *refusal = NULL;
-        request.has_op = request.has_position = 1;
-        request.op = RAILGUN__CLUSTER__OP__STORE_READ;
-        request.object = (char *) (uintptr_t) name; /* only read */
-        request.position = begin + out->size;
-        int error = ask_quietly(ctl, ASK_CLUSTER, &request.base, &railgun__cluster_ok__descriptor,
-                                (ProtobufCMessage **) (void *) &answer, &refusal);
+        LOCAL_MESSAGE(Railgun__Error, refusal);
+        Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE_READ),
+                                    .object = borrowed(name), WITH(position, begin + out->size)};
+        int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
         if (error == ERR_TIER_UNAVAILABLE) {
             bool has_reason = refusal != NULL && refusal->detail != NULL;
             *ret_problem = mem_strdup(has_reason ? refusal->detail : err_text(error));
         }
         if (error == ERR_TIER_UNAVAILABLE || error == ERR_NOT_FOUND) { /* it was just deleted */
-            SCAN_FREE(&refusal);
             return 0;
         }
         if (error != 0) {

@@ -39,15 +39,13 @@ static uint64_t floor_without_target(const struct lost_stream *source, uint64_t 
                                      const struct targets *targets)
 {
     uint64_t floor = UINT64_MAX;
-    struct span item;
-    for (struct span rest = buf_span(&source->outbox);
-         pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
-        if (txn_output_view(item).group_id != group_id) {
+    VIEW_EACH (txn_output, output, stream_state_view(buf_span(&source->outbox)).outbox) {
+        if (output.group_id != group_id) {
             continue;
         }
-        const struct lost_stream *target = find(targets, txn_output_view(item).stream_id);
+        const struct lost_stream *target = find(targets, output.stream_id);
         if (target == NULL || (target->is_open && !source->is_open)) {
-            floor = min_u64(floor, txn_output_view(item).floor);
+            floor = min_u64(floor, output.floor);
         }
     }
     return floor;
@@ -85,25 +83,23 @@ uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, 
 /* The last transaction of the source whose outputs are among the target's records. */
 static uint64_t received_index(const struct lost_stream *target, const struct lost_stream *source)
 {
-    struct span item;
-    for (struct span rest = buf_span(&target->outbox);
-         target->is_whole && pb_next_bytes(&rest, STREAM_STATE__RECEIVED, &item);) {
-        if (span_equal(received_view(item).sender, uuid_span(&source->sender))) {
-            return received_view(item).index;
+    VIEW_EACH (received, received, stream_state_view(buf_span(&target->outbox)).received) {
+        if (target->is_whole && span_equal(received.sender, uuid_span(&source->sender))) {
+            return received.index;
         }
     }
     return 0;
 }
 
 /* Does the group get all inputs of this output again? */
-static bool is_made_again(const struct lost_stream *source, struct span output)
+static bool is_made_again(const struct lost_stream *source, const struct txn_output_view *output)
 {
     const struct backup *backup = &source->backup;
-    uint64_t first = txn_output_view(output).first;
+    uint64_t first = output->first;
     for (size_t i = 0; i < backup->group_count; i++) {
-        if (backup->groups[i].id == txn_output_view(output).group_id) {
+        if (backup->groups[i].id == output->group_id) {
             return first > backup->groups[i].position && first >= backup->first_offset &&
-                   txn_output_view(output).last < backup->next_offset && source->holes == 0;
+                   output->last < backup->next_offset && source->holes == 0;
         }
     }
     return false;
@@ -119,17 +115,15 @@ int lost_outputs_send(struct ctl *ctl, const struct lost_stream *target,
                             .id = &target->id,
                             .next = max_u64(target->end, backup->next_offset)};
     struct chunk_batch batch = {.base = backup->next_offset, .ts_us = target->end_us};
-    struct span item;
     for (const struct lost_stream *source = all; source < all + count; source++) {
         uint64_t received = source->outbox.size != 0 ? received_index(target, source) : 0;
-        for (struct span rest = buf_span(&source->outbox);
-             pb_next_bytes(&rest, STREAM_STATE__OUTBOX, &item);) {
-            batch.batch = txn_output_view(item).batch;
-            batch.count = txn_output_view(item).count;
+        VIEW_EACH (txn_output, output, stream_state_view(buf_span(&source->outbox)).outbox) {
+            batch.batch = output.batch;
+            batch.count = output.count;
             batch.ts_us = max_u64(batch.ts_us, source->time_us);
-            if (span_equal(txn_output_view(item).stream_id, uuid_span(&backup->stream_id)) &&
-                batch.batch.size != 0 && txn_output_view(item).index > received &&
-                !is_made_again(source, item) && refill_add(&refill, &batch)) {
+            if (span_equal(output.stream_id, uuid_span(&backup->stream_id)) &&
+                batch.batch.size != 0 && output.index > received &&
+                !is_made_again(source, &output) && refill_add(&refill, &batch)) {
                 batch.base += batch.count;
             }
         }

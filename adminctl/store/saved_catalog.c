@@ -5,7 +5,6 @@
 #include <poll.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
@@ -67,9 +66,7 @@ static int add_stream(struct lost_copy *self, struct span message)
         return ERR_CORRUPT;
     }
     if (self->list != NULL &&
-        (stream->spec == NULL ||
-         uuid_from_bytes(span_make(stream->stream_id.data, stream->stream_id.len), &entry->id) !=
-             0)) {
+        (stream->spec == NULL || uuid_from_bytes(bytes_of(stream->stream_id), &entry->id) != 0)) {
         return ERR_CORRUPT;
     }
     struct span path = name_path(span_of(stream->namespace_), span_of(stream->name), room);
@@ -98,32 +95,42 @@ static int add_group(struct lost_copy *self, struct span message)
     return group->name != NULL && (self->list == NULL || group->spec != NULL) ? 0 : ERR_CORRUPT;
 }
 
+static struct span last_of(struct view_list list)
+{
+    struct span last = {0};
+    for (struct span item; view_next_bytes(&list, &item);) {
+        last = item;
+    }
+    return last;
+}
+
 static int parse(struct lost_copy *self)
 {
-    struct span content = buf_span(&self->content);
-    struct span list = catalog_changes_view(content).store_copy;
-    struct pb_field field;
-    size_t count = 0;
-    int error = list.data != NULL ? SCAN_UNPACK(list, railgun__store_copy, &self->list) : 0;
+    struct catalog_changes_view copy = catalog_changes_view(buf_span(&self->content));
+    int error =
+        copy.has_store_copy ? SCAN_UNPACK(copy.store_copy, railgun__store_copy, &self->list) : 0;
     if (error != 0 ||
         (self->list != NULL && (self->list->next == NULL || self->list->lost == NULL)) ||
-        cluster_mode_read(pb_find_bytes(content, CATALOG_CHANGES__MODE), &self->mode) != 0) {
+        cluster_mode_read(last_of(copy.mode), &self->mode) != 0) {
         return ERR_CORRUPT;
     }
-    self->revision = catalog_changes_view(content).revision;
-    self->users = pb_find_bytes(content, CATALOG_CHANGES__USERS);
-    for (struct span rest = content; pb_next(&rest, &field) == 1;) {
-        count += field.number == CATALOG_CHANGES__STREAMS;
-    }
-    self->entries = MEM_NEW_ARRAY(count + 1, struct lost_entry);
+    self->revision = copy.revision;
+    self->users = last_of(copy.users);
+    self->entries = MEM_NEW_ARRAY((size_t) copy.streams.count + 1, struct lost_entry);
     self->paths = hash_new();
     self->relatives = hash_new();
-    while (error == 0 && pb_next(&content, &field) == 1) {
-        if (field.number == CATALOG_CHANGES__STREAMS && field.type == PB_BYTES) {
-            error = add_stream(self, field.bytes);
-        } else if (field.number == CATALOG_CHANGES__GROUPS && field.type == PB_BYTES &&
-                   self->count != 0) {
-            error = add_group(self, field.bytes);
+    /* Take both lists in the order of their bytes: a group belongs to the stream before it. */
+    struct span stream;
+    struct span group;
+    bool has_stream = view_next_bytes(&copy.streams, &stream);
+    bool has_group = view_next_bytes(&copy.groups, &group);
+    while (error == 0 && (has_stream || has_group)) {
+        if (has_stream && (!has_group || stream.data < group.data)) {
+            error = add_stream(self, stream);
+            has_stream = view_next_bytes(&copy.streams, &stream);
+        } else {
+            error = self->count != 0 ? add_group(self, group) : 0;
+            has_group = view_next_bytes(&copy.groups, &group);
         }
     }
     return error;
@@ -148,9 +155,7 @@ bool lost_copy_may_lack_group(const struct lost_copy *self, uint64_t group_id)
 
 bool lost_predecessor(const Railgun__StoreRestored *restored, struct uuid *ret_cluster)
 {
-    return restored != NULL &&
-           uuid_from_bytes(span_make(restored->cluster.data, restored->cluster.len), ret_cluster) ==
-               0;
+    return restored != NULL && uuid_from_bytes(bytes_of(restored->cluster), ret_cluster) == 0;
 }
 
 /* --- its two names --- */
@@ -225,7 +230,7 @@ int lost_own_cluster(struct ctl *ctl, struct uuid *ret_cluster)
     int result = ask_describe(ctl, NULL, NULL, "ask for the cluster", &answer);
     if (result == 0) {
         ProtobufCBinaryData id = answer->node->cluster;
-        (void) uuid_from_bytes(span_make(id.data, id.len), ret_cluster); /* else it stays nil */
+        (void) uuid_from_bytes(bytes_of(id), ret_cluster); /* else it stays nil */
     }
     return result;
 }
@@ -290,20 +295,18 @@ int lost_last_cluster(struct ctl *ctl, const struct uuid *owner, struct uuid *re
 
 int lost_copy_wait(struct ctl *ctl)
 {
-    uint64_t began_ms = timesource_monotonic_ms(timesource_system());
+    uint64_t began_ms = ctl_now_ms();
     for (int pause_ms = LOOK_MS;; pause_ms += pause_ms < LOOK_MS_MAX ? LOOK_MS : 0) {
-        Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-        Railgun__ClusterOk *answer = NULL;
-        uint64_t waited_ms = timesource_monotonic_ms(timesource_system()) - began_ms;
-        request.op = RAILGUN__CLUSTER__OP__STORE;
-        request.has_copy_now = request.copy_now = 1;
+        LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+        uint64_t waited_ms = ctl_now_ms() - began_ms;
+        Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE,
+                                    WITH(copy_now, 1)};
         int result = store_send(ctl, &request, "copy the catalogue to the store", &answer);
         if (result != 0) {
             return result;
         }
         uint64_t lag_ms = answer->store != NULL ? answer->store->copy_lag_ms : 0;
         bool has_leader = !answer->no_quorum;
-        SCAN_FREE(&answer);
         if (has_leader && (lag_ms == 0 || lag_ms < waited_ms)) {
             return 0;
         }

@@ -94,134 +94,112 @@ void lost_stream_release(struct lost_stream *self)
     *self = (struct lost_stream){0};
 }
 
-static int read_mark(struct span message, struct lost_stream *stream)
+static int read_shipped(struct span bytes, struct lost_stream *stream)
 {
-    struct lost_mark mark = {0};
-    struct span id = {0};
-    int error = PB_READ(message, PB_TO(SHIPPED_MARK__FROM, &mark.from),
-                        PB_TO(SHIPPED_MARK__MARK, &mark.mark), PB_TO(SHIPPED_MARK__STREAM_ID, &id));
-    if (error != 0 || uuid_from_bytes(id, &mark.stream) != 0) {
-        return ERR_BAD_FORMAT;
+    struct shipped_view shipped = shipped_view(bytes);
+    struct shipped_mark_view mark;
+    struct uuid id;
+    stream->backup.next_offset = shipped.end;
+    for (struct span item; view_next_bytes(&shipped.marks, &item);) {
+        if (shipped_mark_view_read(item, &mark) != 0 || uuid_from_bytes(mark.stream_id, &id) != 0) {
+            return ERR_BAD_FORMAT;
+        }
+        stream->marks = mem_resize(stream->marks, stream->mark_count + 1, sizeof(*stream->marks));
+        stream->marks[stream->mark_count++] =
+            (struct lost_mark){.from = mark.from, .mark = mark.mark, .stream = id};
     }
-    stream->marks = mem_resize(stream->marks, stream->mark_count + 1, sizeof(*stream->marks));
-    stream->marks[stream->mark_count++] = mark;
     return 0;
 }
 
-static int read_shipped(struct span shipped, struct lost_stream *stream)
+static void copy_list(struct buf *out, struct view_list list)
 {
-    struct span item;
-    int error = 0;
-    stream->backup.next_offset = shipped_view(shipped).end;
-    while (error == 0 && pb_next_bytes(&shipped, SHIPPED__MARKS, &item)) {
-        error = read_mark(item, stream);
+    for (struct span item; view_next_bytes(&list, &item);) {
+        pb_append_bytes(out, list.number, item);
     }
-    return error;
 }
 
-static int read_stream(struct span state, struct lost_stream *stream)
+static int read_stream(struct span bytes, struct lost_stream *stream)
 {
+    struct stream_state_view state = stream_state_view(bytes);
     struct backup *backup = &stream->backup;
-    struct span config = stream_state_view(state).config;
-    struct span path = entry_config_view(config).name;
+    struct entry_config_view config = entry_config_view(state.config);
+    struct span path = config.name;
     struct span name = name_path_name(path);
-    int error = read_shipped(stream_state_view(state).shipped, stream);
-    error = error == 0
-                ? SCAN_UNPACK(entry_config_view(config).spec, railgun__stream_spec, &backup->spec)
-                : error;
+    int error = read_shipped(state.shipped, stream);
+    error = error == 0 ? SCAN_UNPACK(config.spec, railgun__stream_spec, &backup->spec) : error;
     if (error != 0 || name.size == 0) {
         return ERR_BAD_FORMAT;
     }
-    (void) uuid_from_bytes(entry_config_view(config).stream_id,
-                           &backup->stream_id); /* else it stays nil */
+    (void) uuid_from_bytes(config.stream_id, &backup->stream_id); /* else it stays nil */
     stream->sender = backup->stream_id;
-    (void) uuid_from_bytes(entry_config_view(config).sender_id,
-                           &stream->sender); /* only after a repair */
-    (void) PB_READ(state, PB_TO(STREAM_STATE__LAST_TS_US, &stream->last_ts_us)); /* else 0 */
+    (void) uuid_from_bytes(config.sender_id, &stream->sender); /* only after a repair */
+    stream->last_ts_us = state.last_ts_us;
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
-    backup->version = entry_config_view(config).version;
-    backup->first_offset = stream_state_view(state).first_offset;
+    backup->version = config.version;
+    backup->first_offset = state.first_offset;
     backup->first_offset += backup->first_offset == 0;
-    uint64_t end = stream_state_view(state).next_offset;
+    uint64_t end = state.next_offset;
     uint64_t *next = &backup->next_offset;
     *next = *next > backup->first_offset ? *next : backup->first_offset;
-    backup->spec->epochs_above += entry_config_view(config).repairs * REBUILD_EPOCHS;
+    backup->spec->epochs_above += (uint64_t) config.repairs * REBUILD_EPOCHS;
     stream->missing = end > *next ? end - *next : 0;
-    struct pb_field field;
-    while (pb_next(&state, &field) == 1) {
-        if (field.number == STREAM_STATE__OUTBOX || field.number == STREAM_STATE__REWINDS ||
-            field.number == STREAM_STATE__RECEIVED) {
-            pb_append_bytes(&stream->outbox, field.number, field.bytes);
-        }
-    }
+    copy_list(&stream->outbox, state.outbox);
+    copy_list(&stream->outbox, state.received);
+    copy_list(&stream->outbox, state.rewinds);
     return 0;
-}
-
-static void read_note(struct span note, struct backup_group *group)
-{
-    struct pb_field field;
-    group->has_note = note.size != 0 && group_note_view(note).push.data == NULL;
-    buf_append(&group->note, group_note_view(note).text);
-    while (pb_next(&note, &field) == 1) {
-        if (field.number == GROUP_NOTE__FLOOR) {
-            group->has_note_floor = true;
-            group->note_floor = field.value;
-        }
-    }
 }
 
 /* The group continues after its position. Messages that were about to become dead letters are
  * delivered again. */
-static int read_group(struct span state, struct lost_stream *stream)
+static int read_group(struct span bytes, struct lost_stream *stream)
 {
+    struct group_state_view state = group_state_view(bytes);
     struct backup_group *group = backup_add_group(&stream->backup);
-    struct span name = group_state_view(state).name;
-    struct pb_field field;
+    struct span name = state.name;
     group->name = mem_text(name.data, name.size);
     group->version = 1;
-    group->id = group_state_view(state).group_id;
-    group->epoch = epoch_view(group_state_view(state).epoch).epoch;
+    group->id = state.group_id;
+    group->epoch = epoch_view(state.epoch).epoch;
     stream->group_ids = mem_resize(stream->group_ids, stream->backup.group_count, sizeof(uint64_t));
-    stream->group_ids[stream->backup.group_count - 1] = group_state_view(state).group_id;
-    group->position = group_state_view(state).floor;
-    group->paused = group_state_view(state).paused != 0;
-    read_note(group_state_view(state).note, group);
-    int error = SCAN_UNPACK(group_state_view(state).spec, railgun__group_spec, &group->spec);
-    while (pb_next(&state, &field) == 1) {
-        group->has_position = group->has_position || field.number == GROUP_STATE__FLOOR;
-        uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
-                             ? dead_view(field.bytes).first
-                             : 0;
-        if (first != 0 && group->position >= first) {
-            group->position = first - 1;
+    stream->group_ids[stream->backup.group_count - 1] = state.group_id;
+    group->position = state.floor;
+    group->paused = state.paused != 0;
+    group->has_position = state.has_floor;
+    struct group_note_view note = group_note_view(state.note);
+    group->has_note = state.note.size != 0 && !note.has_push;
+    buf_append(&group->note, note.text);
+    group->has_note_floor = note.has_floor;
+    group->note_floor = note.floor;
+    VIEW_EACH (dead, dying, state.dying) {
+        if (dying.first != 0 && group->position >= dying.first) {
+            group->position = dying.first - 1;
         }
     }
-    return error;
+    return SCAN_UNPACK(state.spec, railgun__group_spec, &group->spec);
 }
 
-static int read_state(struct span state, struct lost_stream *stream)
+static int read_state(struct span bytes, struct lost_stream *stream)
 {
+    struct state_content_view state = state_content_view(bytes);
     struct span item;
-    int error = read_stream(state_content_view(state).stream, stream);
-    (void) PB_READ(state, PB_TO(STATE_CONTENT__SAVED_US, &stream->time_us),
-                   PB_TO(STATE_CONTENT__LOG_GROUP, &stream->log_group)); /* else they stay */
-    (void) uuid_from_bytes(state_content_view(state).cluster,
-                           &stream->cluster); /* else it stays nil */
-    while (error == 0 && pb_next_bytes(&state, STATE_CONTENT__GROUPS, &item)) {
+    int error = read_stream(state.stream, stream);
+    stream->time_us = state.has_saved_us ? state.saved_us : stream->time_us;
+    stream->log_group = state.has_log_group ? state.log_group : stream->log_group;
+    (void) uuid_from_bytes(state.cluster, &stream->cluster); /* else it stays nil */
+    while (error == 0 && view_next_bytes(&state.groups, &item)) {
         error = read_group(item, stream);
     }
     return error;
 }
 
 /* The new cluster has only the newest master key. */
-static int wrap_key(struct span masters, struct span head, struct lost_stream *stream)
+static int wrap_key(struct span masters, struct span bytes, struct lost_stream *stream)
 {
+    struct stream_head_view head = stream_head_view(bytes);
     uint8_t key[CHUNK_KEY_BYTES];
-    int error = uuid_from_bytes(stream_head_view(head).key_id, &stream->key_id);
-    error = error == 0
-                ? chunk_key_unwrap(masters, &stream->key_id, stream_head_view(head).wrapped, key)
-                : error;
+    int error = uuid_from_bytes(head.key_id, &stream->key_id);
+    error = error == 0 ? chunk_key_unwrap(masters, &stream->key_id, head.wrapped, key) : error;
     error = error == 0 ? chunk_key_wrap(masters.data, &stream->key_id, key, stream->wrapped_key)
                        : error;
     OPENSSL_cleanse(key, sizeof(key));

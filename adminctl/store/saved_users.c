@@ -17,10 +17,8 @@
 static int change(struct ctl *ctl, const Railgun__Access *request, const char *what,
                   bool *ret_is_new)
 {
-    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    int error = ask_quietly(ctl, ASK_ACCESS, &request->base, &railgun__access_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
     *ret_is_new = error == 0;
     if (error != 0 && error != ERR_DIFFERS) {
         return ask_explain(ctl, error, refusal, what);
@@ -81,11 +79,9 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
 
 static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
     LOCAL_MESSAGE(Railgun__AccessOk, known);
     struct hash *names = hash_new();
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__QUOTAS;
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__QUOTAS)};
     int result = access_fetch(ctl, &request, "list the quotas", &known);
     for (size_t i = 0; result == 0 && i < known->n_quotas; i++) {
         (void) hash_put(names, span_of(known->quotas[i]->namespace_), known); /* each comes once */
@@ -123,18 +119,19 @@ int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *ma
 int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_access *made)
 {
     LOCAL_MESSAGE(Railgun__CatalogExchange, exchange);
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     if (SCAN_UNPACK(message, railgun__catalog_exchange, &exchange) != 0) {
         return ctl_refuse(ERR_BAD_FORMAT, "the copy of an exchange is damaged");
     }
-    request.has_kind = request.has_version = request.has_mode = true;
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    request.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    request.name = exchange->name;
-    request.version = exchange->version;
-    request.exchange = exchange->spec;
-    int result = ASK(ctl, ASK_ENSURE, &request, railgun__ensure_ok, "restore an exchange", &answer);
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+        WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+        .name = exchange->name,
+        WITH(version, exchange->version),
+        .exchange = exchange->spec,
+    };
+    int result = ASK(ctl, &request, "restore an exchange", &answer);
     made->exchanges += result == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     return result;
 }
@@ -144,20 +141,19 @@ int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_acces
 /* `group` is NULL for the locks of the stream. */
 static int lock(struct ctl *ctl, char *stream, char *group, char **paths, size_t count)
 {
-    Railgun__Lock request = RAILGUN__LOCK__INIT;
-    LOCAL_MESSAGE(Railgun__LockOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     if (count == 0) {
         return 0;
     }
-    request.has_kind = 1;
-    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.name = stream;
-    request.group = group;
-    request.paths = paths;
-    request.n_paths = count;
-    int error = ask_quietly(ctl, ASK_LOCK, &request.base, &railgun__lock_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    Railgun__Lock request = {
+        MESSAGE(lock),
+        WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .name = stream,
+        .group = group,
+        .paths = paths,
+        .n_paths = count,
+    };
+    int error = ASK_QUIETLY(ctl, &request, NULL, &refusal);
     if (error != 0 && error != ERR_NOT_FOUND) { /* the state of the stream may lack the group */
         return ask_explain(ctl, error, refusal, "restore locks");
     }
@@ -177,19 +173,15 @@ int lost_access_locks(struct ctl *ctl, const struct lost_entry *entry)
 
 int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
 {
-    Railgun__ClusterSettings wanted = RAILGUN__CLUSTER_SETTINGS__INIT;
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    wanted.repair_after_ms = cluster_repair_after_ms(settings);
+    Railgun__ClusterSettings wanted = {MESSAGE(cluster_settings),
+                                       .repair_after_ms = cluster_repair_after_ms(settings)};
     wanted.has_repair_after_ms = wanted.repair_after_ms != CLUSTER_REPAIR_AFTER_MS;
     wanted.leaves = cluster_leaves(settings);
     wanted.has_leaves = wanted.leaves != CLUSTER_LEAVES;
     wanted.has_balance = settings->is_balance_off;
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__SET;
-    request.settings = &wanted;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__SET),
+                                .settings = &wanted};
     return wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance
-               ? ASK(ctl, ASK_CLUSTER, &request, railgun__cluster_ok,
-                     "restore the settings of the cluster", &answer)
+               ? ASK(ctl, &request, "restore the settings of the cluster", NULL)
                : 0;
 }

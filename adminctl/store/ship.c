@@ -75,16 +75,11 @@ static void look(struct shipping *stream, const Railgun__StreamInfo *info)
 static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *stream,
                        bool *ret_is_done)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     char what[NAMESPACES_WHAT_SIZE];
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = stream->name;
-    request.has_ship = true;
-    request.ship = !stream->is_going_on;
-    int result = ASK(ctl, ASK_DESCRIBE, &request, railgun__describe_ok,
-                     namespaces_what(ctl, "upload", stream->name, what), &answer);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = stream->name, WITH(ship, !stream->is_going_on)};
+    int result = ASK(ctl, &request, namespaces_what(ctl, "upload", stream->name, what), &answer);
     *ret_is_done = result == CTL_NOT_FOUND;
     if (result != 0) {
         return *ret_is_done ? 0 : result;

@@ -60,29 +60,23 @@ static int add_relatives(struct ctl *ctl, struct shred *self)
 
 int shred_begin(struct ctl *ctl, char *name, const char *what, struct shred *ret_shred)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     struct uuid id;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = name;
-    int error = ask_quietly(ctl, ASK_DESCRIBE, &request.base, &railgun__describe_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = name};
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) {
-        SCAN_FREE(&refusal);
         return 0;
     }
     if (error != 0) {
         return ask_explain(ctl, error, refusal, what);
     }
     const Railgun__StreamInfo *info = answer->stream;
-    (void) uuid_from_bytes(span_make(info->stream_id.data, info->stream_id.len),
-                           &ret_shred->stream); /* the server sends it */
+    (void) uuid_from_bytes(bytes_of(info->stream_id), &ret_shred->stream); /* the server sends it */
     /* Streams that release 0.1.0 has restored are no relatives. */
     for (size_t i = 0; i < info->n_restored_from; i++) {
-        if (uuid_from_bytes(span_make(info->restored_from[i].data, info->restored_from[i].len),
-                            &id) == 0) {
+        if (uuid_from_bytes(bytes_of(info->restored_from[i]), &id) == 0) {
             add(ret_shred, &id);
         }
     }

@@ -10,8 +10,7 @@
 int store_send(struct ctl *ctl, Railgun__Cluster *request, const char *what,
                Railgun__ClusterOk **ret_answer)
 {
-    Railgun__Error *refusal = NULL;
-    ProtobufCMessage *answer = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     bool is_for_root = request->op != RAILGUN__CLUSTER__OP__STORE &&
                        request->op != RAILGUN__CLUSTER__OP__CHECK_STORE;
     request->has_op = 1;
@@ -19,18 +18,11 @@ int store_send(struct ctl *ctl, Railgun__Cluster *request, const char *what,
     if (result != 0) {
         return result;
     }
-    int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
-                            &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
     if (refusal != NULL &&
         (error == ERR_TIER_UNAVAILABLE || error == ERR_BAD_CONFIG || error == ERR_NOT_FOUND)) {
-        result = ctl_fail_with(error, refusal->detail, "correct this, then run the command again",
-                               "cannot %s", what);
-        SCAN_FREE(&refusal);
-        return result;
+        return ctl_fail_with(error, refusal->detail, "correct this, then run the command again",
+                             "cannot %s", what);
     }
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, what);
-    }
-    *ret_answer = (Railgun__ClusterOk *) (void *) answer;
-    return 0;
+    return ask_explain(ctl, error, refusal, what);
 }

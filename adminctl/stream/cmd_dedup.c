@@ -10,8 +10,7 @@ static int show(const struct ctl *ctl, const char *stream, const char *id, bool 
                 const struct rg_dedup_info *info)
 {
     char human[32];
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(stream));
     if (forget) {
         output_number(out, "forgotten", info->forgotten);
@@ -33,8 +32,7 @@ static int show(const struct ctl *ctl, const char *stream, const char *id, bool 
         output_number_as(out, "oldest_us", info->oldest_us, output_time_us(info->oldest_us, human));
     }
     output_number(out, "shrunk", info->shrunk);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int dedup_show(struct ctl *ctl, int argc, char **argv)
@@ -63,8 +61,7 @@ static int dedup_show(struct ctl *ctl, int argc, char **argv)
                     ? rg_dedup_find(ctl->client, stream, (struct rg_bytes){id, strlen(id)}, &info)
                     : rg_dedup_describe(ctl->client, stream, &info);
     if (error < 0) {
-        return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot show the IDs of '%s'",
-                        stream);
+        return CTL_FAIL_CALL(ctl, error, "cannot show the IDs of '%s'", stream);
     }
     result = show(ctl, stream, id, false, &info);
     return result == CTL_OK && id != NULL && !info.found ? CTL_NOT_FOUND : result;
@@ -98,8 +95,7 @@ static int dedup_forget(struct ctl *ctl, int argc, char **argv)
     int error = rg_dedup_forget(ctl->client, stream,
                                 (struct rg_bytes){id, id != NULL ? strlen(id) : 0}, &info);
     if (error < 0) {
-        return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot forget IDs of '%s'",
-                        stream);
+        return CTL_FAIL_CALL(ctl, error, "cannot forget IDs of '%s'", stream);
     }
     return show(ctl, stream, id, true, &info);
 }

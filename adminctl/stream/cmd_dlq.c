@@ -19,8 +19,8 @@ enum { PAGE = 1000 };
 static int dlq_fail(struct ctl *ctl, int result, const char *verb, const char *stream,
                     const char *group)
 {
-    return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                    "cannot %s the dead letters of group '%s' of stream '%s'", verb, group, stream);
+    return CTL_FAIL_CALL(ctl, result, "cannot %s the dead letters of group '%s' of stream '%s'",
+                         verb, group, stream);
 }
 
 static void put_letter(struct output *out, const Railgun__DeadLetter *letter,
@@ -31,11 +31,8 @@ static void put_letter(struct output *out, const Railgun__DeadLetter *letter,
     output_number(out, "offset", letter->offset);
     output_text(out, "state", span_of(letter->dlq_offset != 0 ? "dead" : "dying"));
     output_number(out, "dlq_offset", letter->dlq_offset);
-    output_text(out, "dlq_stream", span_of(dlq_stream != NULL ? dlq_stream : ""));
-    output_text(out, "reason", span_of(letter->reason != NULL ? letter->reason : ""));
-    output_number(out, "failed", letter->failed);
-    output_number(out, "attempts", letter->attempts);
-    output_text(out, "last_error", span_of(letter->last_error != NULL ? letter->last_error : ""));
+    output_text(out, "dlq_stream", text_of(dlq_stream));
+    report_columns(out, &letter->base, "reason failed attempts last_error");
     output_end(out);
 }
 
@@ -66,23 +63,20 @@ static int dlq_ls(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     while (more && limit > 0) {
-        Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
         LOCAL_MESSAGE(Railgun__DeadLettersOk, answer);
-        /* casts away const */
-        memcpy(&request.stream, &args.arguments[0], sizeof(request.stream));
-        memcpy(&request.group, &args.arguments[1], sizeof(request.group));
-        request.has_op = true;
-        request.op = RAILGUN__DEAD_LETTERS__OP__LIST;
-        request.has_after = true;
-        request.after = after;
-        request.has_limit = true;
-        request.limit = (uint32_t) (limit < PAGE ? limit : PAGE);
-        request.has_stream_id = true;
-        request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-        result = ASK(ctl, ASK_DEAD_LETTERS, &request, railgun__dead_letters_ok, what, &answer);
+        Railgun__DeadLetters request = {
+            MESSAGE(dead_letters),
+            .stream = borrowed(args.arguments[0]),
+            .group = borrowed(args.arguments[1]),
+            WITH(op, RAILGUN__DEAD_LETTERS__OP__LIST),
+            WITH(after, after),
+            WITH(limit, (uint32_t) (limit < PAGE ? limit : PAGE)),
+            .has_stream_id = true,
+            .stream_id = {sizeof(id.bytes), id.bytes},
+        };
+        result = ASK(ctl, &request, what, &answer);
         if (result != 0) {
             output_discard(&out);
             return result;
@@ -93,8 +87,7 @@ static int dlq_ls(struct ctl *ctl, int argc, char **argv)
         }
         more = answer->more && answer->n_items > 0;
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* --- show --- */
@@ -135,8 +128,8 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
     }
     if (result < 0) {
         rg_reader_close(&reader);
-        return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                        "cannot read record %" PRIu64 " of stream '%s'", dlq_offset, dlq_stream);
+        return CTL_FAIL_CALL(ctl, result, "cannot read record %" PRIu64 " of stream '%s'",
+                             dlq_offset, dlq_stream);
     }
     if (!is_copy(&record, stream, group, letter->offset)) {
         rg_reader_close(&reader);
@@ -266,12 +259,10 @@ static int change_run(struct ctl *ctl, const struct command_help *help, int argc
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "group", span_of(args.arguments[1]));
     output_number(out, "messages", changed);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int dlq_replay(struct ctl *ctl, int argc, char **argv)

@@ -25,15 +25,12 @@ static int group_ls(struct ctl *ctl, int argc, char **argv)
         "messages are not "
         "acknowledged (lag) and in flight, and the number of members."};
     struct options_result args;
-    Railgun__List request = RAILGUN__LIST__INIT;
 
     if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
         return args.exit_code;
     }
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.counts = true;
-    /* casts away const */
-    memcpy(&request.stream, &args.arguments[0], sizeof(request.stream));
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, .counts = true,
+                             .stream = borrowed(args.arguments[0])};
     return ask_list(ctl, &request, "list groups", show_group_item);
 }
 
@@ -58,25 +55,20 @@ static int group_info(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     show_group(out, answer->group);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static void put_pending(struct output *out, const Railgun__PendingRange *range)
 {
     char human[32];
-    char state[ASK_WORD_SIZE];
+    char state[REPORT_WORD_SIZE];
     output_object(out, NULL);
-    output_number(out, "first", range->first);
-    output_number(out, "last", range->last);
-    output_text(
-        out, "state",
-        span_of(ask_word(&railgun__pending_range__state__descriptor, (int) range->state, state)));
-    output_text(out, "consumer", span_of(range->consumer != NULL ? range->consumer : ""));
-    output_number(out, "attempt", range->attempt);
-    output_number(out, "failed", range->failed);
-    output_number_as(out, "age_ms", range->age_ms, output_duration(range->age_ms, human));
-    output_text(out, "due",
-                span_of(range->due_us != 0 ? output_time_us(range->due_us, human) : ""));
+    report_columns(out, &range->base, "first last");
+    output_text(out, "state",
+                span_of(report_word(&railgun__pending_range__state__descriptor, (int) range->state,
+                                    state)));
+    report_columns(out, &range->base,
+                   "consumer attempt failed age_ms:duration due=due_us:time_if_set");
     output_text(out, "deadline_in",
                 span_of(range->has_deadline_ms ? output_duration(range->deadline_ms, human) : ""));
     output_end(out);
@@ -108,20 +100,19 @@ static int group_pending(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_list(out, NULL);
+    struct output *out = report_list(ctl);
     while (more && limit > 0) {
-        Railgun__Pending request = RAILGUN__PENDING__INIT;
         LOCAL_MESSAGE(Railgun__PendingOk, answer);
-        memcpy(&request.stream, &args.arguments[0], sizeof(request.stream));
-        memcpy(&request.group, &args.arguments[1], sizeof(request.group));
-        request.has_after = true;
-        request.after = after;
-        request.has_limit = true;
-        request.limit = (uint32_t) (limit < 1000 ? limit : 1000);
-        request.has_stream_id = true;
-        request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-        result = ASK(ctl, ASK_PENDING, &request, railgun__pending_ok, what, &answer);
+        Railgun__Pending request = {
+            MESSAGE(pending),
+            .stream = borrowed(args.arguments[0]),
+            .group = borrowed(args.arguments[1]),
+            WITH(after, after),
+            WITH(limit, (uint32_t) (limit < 1000 ? limit : 1000)),
+            .has_stream_id = true,
+            .stream_id = {sizeof(id.bytes), id.bytes},
+        };
+        result = ASK(ctl, &request, what, &answer);
         if (result != 0) {
             output_discard(&out);
             return result;
@@ -132,8 +123,7 @@ static int group_pending(struct ctl *ctl, int argc, char **argv)
         }
         more = answer->more && answer->n_ranges > 0;
     }
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static int group_delete(struct ctl *ctl, int argc, char **argv)
@@ -156,13 +146,11 @@ static int group_delete(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(args.arguments[0]));
     output_text(out, "group", span_of(args.arguments[1]));
     output_text(out, "result", span_of("deleted"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int cmd_group(struct ctl *ctl, int argc, char **argv)

@@ -43,11 +43,6 @@ static struct named named_of(const struct options_result *args, const char *verb
     return self;
 }
 
-static struct span text_of(const char *text)
-{
-    return span_of(text != NULL ? text : "");
-}
-
 /* Describe a group that must be a push. Returns 0 or an exit code. */
 static int describe(struct ctl *ctl, const struct named *push, Railgun__DescribeOk **ret_answer)
 {
@@ -63,12 +58,10 @@ static int describe(struct ctl *ctl, const struct named *push, Railgun__Describe
 /* An older server would take a push for an ordinary group. Returns 0 or an exit code. */
 static int check_server(struct ctl *ctl, const char *what)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
     LOCAL_MESSAGE(Railgun__ListOk, answer);
-    request.has_kind = request.has_limit = request.has_pushes = request.pushes = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.limit = 1;
-    int result = ASK(ctl, ASK_LIST, &request, railgun__list_ok, what, &answer);
+    Railgun__List request = {MESSAGE(list), WITH(pushes, true),
+                             WITH(kind, RAILGUN__KIND__KIND_GROUP), WITH(limit, 1)};
+    int result = ASK(ctl, &request, what, &answer);
     if (result == 0 && !answer->pushes) {
         result = ctl_refuse(ERR_UNSUPPORTED, "this server knows no pushes: upgrade it");
     }
@@ -79,8 +72,7 @@ static int check_server(struct ctl *ctl, const char *what)
 static int show_result(const struct ctl *ctl, const struct named *push, const char *result,
                        const char *secret)
 {
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(push->stream));
     output_text(out, "push", span_of(push->name));
     output_text(out, "result", span_of(result));
@@ -153,22 +145,16 @@ static int headers_put(const char *path, ProtobufCMessage *spec)
 static Railgun__Ensure request_of(const struct named *push, Railgun__GroupSpec *spec,
                                   uint64_t version)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.name = (char *) (uintptr_t) push->stream; /* protobuf-c has no const */
-    request.group = (char *) (uintptr_t) push->name;
-    request.has_version = version != UINT64_MAX;
-    request.version = version;
-    request.group_spec = spec;
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        WITH(kind, RAILGUN__KIND__KIND_GROUP),
+        .name = borrowed(push->stream),
+        .group = borrowed(push->name),
+        .has_version = version != UINT64_MAX,
+        .version = version,
+        .group_spec = spec,
+    };
     return request;
-}
-
-static int ask_ensure(struct ctl *ctl, const Railgun__Ensure *request,
-                      Railgun__EnsureOk **ret_answer, Railgun__Error **ret_refusal)
-{
-    return ask_quietly(ctl, ASK_ENSURE, &request->base, &railgun__ensure_ok__descriptor,
-                       (ProtobufCMessage **) (void *) ret_answer, ret_refusal);
 }
 
 /* The server compares secrets. So "unchanged" means that this very one is stored: the library has
@@ -188,12 +174,12 @@ static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensur
     const struct ensure_object object = {"push", push->stream, push->name};
     Railgun__PushSpec *spec = request->group_spec->push;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = 0;
-    spec->secret = (char *) (uintptr_t) secret;
+    spec->secret = borrowed(secret);
     request->has_mode = is_made_here;
     request->mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    int error = is_made_here ? ask_ensure(ctl, request, &answer, &refusal) : 0;
+    int error = is_made_here ? ASK_QUIETLY(ctl, request, &answer, &refusal) : 0;
     if (error != 0) {
         result = ensure_explain(ctl, &object, error, refusal, push->what, true);
     } else if (is_made_here && has_stored(answer)) {
@@ -270,20 +256,19 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
 static int change_secrets(struct ctl *ctl, const struct named *push, Railgun__PushSpec change)
 {
     const struct ensure_object object = {"push", push->stream, push->name};
-    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = describe(ctl, push, &stored);
     if (result != 0) {
         return result;
     }
     change.url = stored->group->spec->push->url;
-    spec.push = &change;
+    Railgun__GroupSpec spec = {MESSAGE(group_spec), .push = &change};
     Railgun__Ensure request = request_of(push, &spec, stored->group->version + 1);
     request.has_mode = true;
     request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
-    int error = ask_ensure(ctl, &request, &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error != 0) {
         result = ensure_explain(ctl, &object, error, refusal, push->what, false);
     } else if (!has_stored(answer)) {
@@ -307,9 +292,8 @@ static int push_rotate(struct ctl *ctl, int argc, char **argv)
     }
     const struct named push = named_of(&args, "change the secret of");
     struct buf secret = {0};
-    Railgun__PushSpec change = RAILGUN__PUSH_SPEC__INIT;
     int result = secret_get(secret_file, &secret);
-    change.secret = (char *) (uintptr_t) buf_text(&secret);
+    Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(buf_text(&secret))};
     result = result != 0 ? result : change_secrets(ctl, &push, change);
     if (result == 0) {
         result = show_result(ctl, &push, "rotated", secret_file == NULL ? change.secret : NULL);
@@ -331,28 +315,17 @@ static int push_retire(struct ctl *ctl, int argc, char **argv)
     }
     const struct named push = named_of(&args, "retire the old secret of");
     char none[] = "";
-    Railgun__PushSpec change = RAILGUN__PUSH_SPEC__INIT;
-    change.old_secret = none;
+    Railgun__PushSpec change = {MESSAGE(push_spec), .old_secret = none};
     int result = change_secrets(ctl, &push, change);
     return result != 0 ? result : show_result(ctl, &push, "retired", NULL);
 }
 
 static void put_item(struct output *out, const Railgun__ListItem *item)
 {
-    output_text(out, "stream", text_of(item->name));
-    output_text(out, "push", text_of(item->group));
-    if (item->push_state != NULL) {
-        output_text(out, "state", span_of(item->push_state));
-    } else {
-        output_unknown(out, "state");
-    }
-    if (item->has_lag) {
-        output_number(out, "lag", item->lag);
-    } else {
-        output_unknown(out, "lag");
-    }
-    output_text(out, "url", text_of(item->push_url));
-    output_text(out, "last_error", text_of(item->push_error));
+    report_columns(out, &item->base, "stream=name push=group");
+    report_text(out, "state", item->push_state);
+    report_number_if(out, "lag", item->has_lag, item->lag);
+    report_columns(out, &item->base, "url=push_url last_error=push_error");
 }
 
 static int push_ls(struct ctl *ctl, int argc, char **argv)
@@ -363,13 +336,13 @@ static int push_ls(struct ctl *ctl, int argc, char **argv)
         "running, failing, paused, unserved (no pushd has joined), denied (its maker may not read "
         "the stream), no_secret."};
     struct options_result args;
-    Railgun__List request = RAILGUN__LIST__INIT;
     if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
         return args.exit_code;
     }
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.counts = request.has_pushes = request.pushes = true;
-    request.stream = (char *) (uintptr_t) args.arguments[0];
+    Railgun__List request = {
+        MESSAGE(list),      .kind = RAILGUN__KIND__KIND_GROUP,     .counts = true,
+        WITH(pushes, true), .stream = borrowed(args.arguments[0]),
+    };
     int result = check_server(ctl, "list pushes");
     return result != 0 ? result : ask_list(ctl, &request, "list pushes", put_item);
 }
@@ -402,17 +375,10 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     const Railgun__PushSpec *spec = info->spec->push;
     bool is_single = spec->format == RAILGUN__PUSH_SPEC__FORMAT__FORMAT_SINGLE;
     LOCAL_BUF(remedy);
-    char time[32];
     remedy_append(&remedy, info);
-    output_text(out, "stream", text_of(info->stream));
-    output_text(out, "push", text_of(info->name));
-    output_text(out, "state", text_of(info->push_state));
-    output_text(out, "paused_by", text_of(info->pause_reason));
-    output_text(out, "last_error", text_of(info->push_error));
-    output_text(out, "last_error_time",
-                span_of(info->push_error_us != 0 ? output_time_us(info->push_error_us, time) : ""));
-    output_text(out, "next_try",
-                span_of(info->next_due_us != 0 ? output_time_us(info->next_due_us, time) : ""));
+    report_columns(out, &info->base,
+                   "stream push=name state=push_state paused_by=pause_reason last_error=push_error "
+                   "last_error_time=push_error_us:time_if_set next_try=next_due_us:time_if_set");
     output_text(out, "remedy", buf_span(&remedy));
     if (info->push_lost != 0) {
         buf_reset(&remedy);
@@ -425,14 +391,10 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     output_text(out, "url", text_of(spec->url));
     output_text(out, "headers", text_of(info->push_headers));
     output_text(out, "format", span_of(is_single ? "single" : "batch"));
-    output_number(out, "floor", info->floor);
-    output_number(out, "lag", info->lag);
-    output_number(out, "dead", info->dead);
-    output_number(out, "epoch", info->epoch);
+    report_columns(out, &info->base, "floor lag dead epoch");
     output_text(out, "owner", text_of(info->n_members != 0 ? info->owner : NULL));
     output_text(out, "maker", text_of(spec->maker));
-    output_number(out, "secrets", info->push_secrets);
-    output_number(out, "version", info->version);
+    report_columns(out, &info->base, "secrets=push_secrets version");
 }
 
 static int push_info(struct ctl *ctl, int argc, char **argv)
@@ -450,11 +412,9 @@ static int push_info(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     put_info(out, answer->group);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 /* `is_to_run`: refuse a push that needs more than `push resume`. */
@@ -474,14 +434,14 @@ static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
 
 static int accept_loss(struct ctl *ctl, const struct named *push)
 {
-    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
-    LOCAL_MESSAGE(Railgun__GroupControlOk, answer);
-    request.stream = (char *) (uintptr_t) push->stream; /* protobuf-c has no const */
-    request.group = (char *) (uintptr_t) push->name;
-    request.has_op = request.has_accept_loss = request.accept_loss = true;
-    request.op = RAILGUN__GROUP_CONTROL__OP__RESUME;
-    int result =
-        ASK(ctl, FRAME__GROUP_CONTROL, &request, railgun__group_control_ok, push->what, &answer);
+    Railgun__GroupControl request = {
+        MESSAGE(group_control),
+        .stream = borrowed(push->stream),
+        .group = borrowed(push->name),
+        WITH(accept_loss, true),
+        WITH(op, RAILGUN__GROUP_CONTROL__OP__RESUME),
+    };
+    int result = ASK(ctl, &request, push->what, NULL);
     return result != 0 ? result : show_result(ctl, push, "resumed", NULL);
 }
 
@@ -511,7 +471,7 @@ static int switch_run(struct ctl *ctl, const struct command_help *help, int argc
         error = rg_group_resume(ctl->client, push.stream, push.name, NULL);
     }
     rg_group_info_free(&info);
-    return error != 0 ? ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot %s", push.what)
+    return error != 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", push.what)
                       : show_result(ctl, &push, is_pause ? "paused" : "resumed", NULL);
 }
 

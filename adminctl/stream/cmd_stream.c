@@ -34,7 +34,6 @@ static int stream_ls(struct ctl *ctl, int argc, char **argv)
         "adminctl stream ls [--prefix TEXT] [--deleted]",
         "List the streams by name, with their number of records and size."};
     struct options_result args;
-    Railgun__List request = RAILGUN__LIST__INIT;
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
         return args.exit_code;
@@ -42,9 +41,8 @@ static int stream_ls(struct ctl *ctl, int argc, char **argv)
     if (deleted) {
         return retire_list(ctl, prefix);
     }
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.counts = true;
-    memcpy(&request.prefix, &prefix, sizeof(request.prefix)); /* casts away const */
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, .counts = true,
+                             .prefix = borrowed(prefix)};
     return ask_list(ctl, &request, "list streams", show_stream_item);
 }
 
@@ -69,7 +67,7 @@ static int stream_info(struct ctl *ctl, int argc, char **argv)
     }
     struct output *out = output_new(ctl->format);
     show_stream(out, answer->stream);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int cmd_stream(struct ctl *ctl, int argc, char **argv)

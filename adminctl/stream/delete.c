@@ -29,8 +29,7 @@ static int id_parse(const char *text, struct uuid *ret_id, bool *ret_has_id)
 static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__DeleteOk *answer,
                         bool is_shredded)
 {
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     show_stream_deleted(out, name, answer);
     if (is_shredded) {
         output_boolean(out, "shredded", true);
@@ -41,7 +40,7 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
                  "Those of the store cannot be read any more once you have changed the master key "
                  "(`adminctl store key --rotate`) and destroyed the old one");
     }
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int retire_delete(struct ctl *ctl, int argc, char **argv)
@@ -66,9 +65,8 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     char what[320];
     struct uuid id = {{0}};
     bool has_id = false;
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    Railgun__DeleteOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__DeleteOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     struct shred shred = {0};
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
@@ -81,7 +79,7 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
+    Railgun__Delete request = {MESSAGE(delete), .name = borrowed(args.arguments[0])};
     (void) snprintf(what, sizeof(what), "delete stream '%.255s'", args.arguments[0]);
     result = shreds ? store_require(ctl, NULL) : ctl_connect(ctl);
     result = result == 0 && shreds ? shred_begin(ctl, request.name, what, &shred) : result;
@@ -96,21 +94,15 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     request.now = now || shreds;
     request.has_stream_id = has_id;
     request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-    int error = ask_quietly(ctl, ASK_DELETE, &request.base, &railgun__delete_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error == ERR_NOT_FOUND && shreds && has_id) { /* deleted for good: wait for its objects */
-        SCAN_FREE(&refusal);
         return shred_wait(ctl, &shred, uuid_span(&id));
     }
     if (error != 0) {
         return ask_explain(ctl, error, refusal, what);
     }
-    result = shreds
-                 ? shred_wait(ctl, &shred, span_make(answer->stream_id.data, answer->stream_id.len))
-                 : 0;
-    result = result == 0 ? show_deleted(ctl, args.arguments[0], answer, shreds) : result;
-    SCAN_FREE(&answer);
-    return result;
+    result = shreds ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
+    return result == 0 ? show_deleted(ctl, args.arguments[0], answer, shreds) : result;
 }
 
 int retire_undelete(struct ctl *ctl, int argc, char **argv)
@@ -128,7 +120,6 @@ int retire_undelete(struct ctl *ctl, int argc, char **argv)
     char what[320];
     struct uuid id = {{0}};
     bool has_id = false;
-    Railgun__Undelete request = RAILGUN__UNDELETE__INIT;
     LOCAL_MESSAGE(Railgun__UndeleteOk, answer);
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
@@ -138,41 +129,34 @@ int retire_undelete(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    memcpy(&request.name, &args.arguments[0], sizeof(request.name)); /* casts away const */
-    request.has_stream_id = has_id;
-    request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
+    Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(args.arguments[0]),
+                                 .has_stream_id = has_id,
+                                 .stream_id = {sizeof(id.bytes), id.bytes}};
     (void) snprintf(what, sizeof(what), "undelete stream '%.255s'", args.arguments[0]);
-    result = ASK(ctl, ASK_UNDELETE, &request, railgun__undelete_ok, what, &answer);
+    result = ASK(ctl, &request, what, &answer);
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(args.arguments[0]));
     output_text(out, "result", span_of("undeleted"));
     ensure_put_stream_id(out, answer->stream_id);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 static void put_deleted(struct output *out, const Railgun__ListItem *item)
 {
-    char human[32];
     output_text(out, "name", span_of(item->name));
     ensure_put_stream_id(out, item->stream_id);
-    output_text(out, "deleted", span_of(output_time_us(item->deleted_us, human)));
-    output_text(out, "undelete_until", span_of(output_time_us(item->undelete_until_us, human)));
-    output_text(out, "description", span_of(item->description != NULL ? item->description : ""));
+    report_columns(out, &item->base,
+                   "deleted=deleted_us:time undelete_until=undelete_until_us:time description");
 }
 
 int retire_list(struct ctl *ctl, const char *prefix)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.has_deleted = true;
-    request.deleted = true;
-    request.has_limit = true;
-    request.limit = UINT32_MAX;
-    memcpy(&request.prefix, &prefix, sizeof(request.prefix)); /* casts away const */
+    Railgun__List request = {
+        MESSAGE(list),           .kind = RAILGUN__KIND__KIND_STREAM, WITH(deleted, true),
+        WITH(limit, UINT32_MAX), .prefix = borrowed(prefix),
+    };
     return ask_list(ctl, &request, "list deleted streams", put_deleted);
 }

@@ -25,17 +25,14 @@ static int switch_run(struct ctl *ctl, const struct command_help *help, int argc
                  ? rg_group_pause(ctl->client, args.arguments[0], args.arguments[1], &changed)
                  : rg_group_resume(ctl->client, args.arguments[0], args.arguments[1], &changed);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                        "cannot %s group '%s' of stream '%s'", is_pause ? "pause" : "resume",
-                        args.arguments[1], args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot %s group '%s' of stream '%s'",
+                             is_pause ? "pause" : "resume", args.arguments[1], args.arguments[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "group", span_of(args.arguments[1]));
     output_text(out, "state", span_of(is_pause ? "paused" : "running"));
     output_flag(out, "changed", changed);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int group_pause(struct ctl *ctl, int argc, char **argv)
@@ -90,17 +87,14 @@ int group_seek(struct ctl *ctl, int argc, char **argv)
     result = rg_group_seek(ctl->client, args.arguments[0], args.arguments[1], start,
                            (enum rg_on_gap) on_gap, &floor);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                        "cannot seek in group '%s' of stream '%s'", args.arguments[1],
-                        args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot seek in group '%s' of stream '%s'",
+                             args.arguments[1], args.arguments[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "group", span_of(args.arguments[1]));
     output_number(out, "floor", floor);
     output_number(out, "next_offset", floor + 1);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int group_set_floor(struct ctl *ctl, int argc, char **argv)
@@ -128,16 +122,13 @@ int group_set_floor(struct ctl *ctl, int argc, char **argv)
     }
     result = rg_group_set_floor(ctl->client, args.arguments[0], args.arguments[1], floor, note);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                        "cannot set the floor of group '%s' of stream '%s'", args.arguments[1],
-                        args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot set the floor of group '%s' of stream '%s'",
+                             args.arguments[1], args.arguments[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "group", span_of(args.arguments[1]));
     output_number(out, "floor", floor);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }
 
 int group_release(struct ctl *ctl, int argc, char **argv)
@@ -174,14 +165,11 @@ int group_release(struct ctl *ctl, int argc, char **argv)
     result = rg_group_release(ctl->client, args.arguments[0], args.arguments[1], first, last,
                               member != UINT64_MAX ? member : 0, &released);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client),
-                        "cannot release messages of group '%s' of stream '%s'", args.arguments[1],
-                        args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot release messages of group '%s' of stream '%s'",
+                             args.arguments[1], args.arguments[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "group", span_of(args.arguments[1]));
     output_number(out, "released", released);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

@@ -53,12 +53,10 @@ static bool is_there(const Railgun__StreamInfo *info, const uint32_t *nodes, siz
 /* Returns an exit code. A move that was refused does not begin later by itself. */
 static int send_move(struct ctl *ctl, const Railgun__Cluster *request, const char *what)
 {
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    int error = ask_quietly(ctl, ASK_CLUSTER, &request->base, &railgun__cluster_ok__descriptor,
-                            (ProtobufCMessage **) (void *) &answer, &refusal);
+    int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
     if (error != ERR_NO_QUORUM || refusal == NULL) {
-        return error != 0 ? ask_explain(ctl, error, refusal, what) : 0;
+        return ask_explain(ctl, error, refusal, what);
     }
     return ctl_fail_with(error, refusal->detail,
                          "mend what `adminctl cluster status` names, or choose other nodes. "
@@ -84,8 +82,7 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     struct options_result args;
     uint32_t nodes[NODES_MAX];
     char what[320];
-    Railgun__DescribeOk *described = NULL;
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    LOCAL_MESSAGE(Railgun__DescribeOk, described);
 
     if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
         return args.exit_code;
@@ -100,26 +97,21 @@ int stream_move(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__MOVE_STREAM;
-    request.has_log_group = 1;
-    request.log_group = described->stream->log_group;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__MOVE_STREAM),
+                                WITH(log_group, described->stream->log_group)};
     bool is_unchanged = is_there(described->stream, nodes, count);
     request.has_automatic = request.automatic = is_automatic;
     request.n_nodes = count;
     request.nodes = nodes;
-    SCAN_FREE(&described);
     result = send_move(ctl, &request, what);
     if (result != 0) {
         return result;
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(args.arguments[0]));
     output_text(out, "result",
                 span_of(is_automatic   ? "automatic"
                         : is_unchanged ? "unchanged"
                                        : "moving"));
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

@@ -49,15 +49,12 @@ int stream_purge(struct ctl *ctl, int argc, char **argv)
                                   .forget_ids = forget_ids};
     result = rg_stream_purge(ctl->client, args.arguments[0], &what, &purged);
     if (result < 0) {
-        return ctl_fail(ctl, result, rg_last_error(ctl->client), "cannot purge stream '%s'",
-                        args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot purge stream '%s'", args.arguments[0]);
     }
-    struct output *out = output_new(ctl->format);
-    output_object(out, NULL);
+    struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(args.arguments[0]));
     output_number(out, "purged", purged.purged);
     output_number(out, "first_offset", purged.first_offset);
     output_number(out, "next_offset", purged.next_offset);
-    output_end(out);
-    return output_finish(&out) < 0 ? CTL_FAILED : CTL_OK;
+    return report_end(&out);
 }

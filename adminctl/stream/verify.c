@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
@@ -52,30 +51,23 @@ static bool is_down(int error, const Railgun__Error *refusal)
            (refusal != NULL && info != NULL && info->class_ == ERR_CLASS_RETRY);
 }
 
-static uint64_t now_ms(void)
-{
-    return timesource_monotonic_ms(timesource_system());
-}
-
 /* Returns errors like ask_quietly. */
 static int ask_replica(struct verifying *self, const Railgun__Verify *request,
                        Railgun__VerifyOk **ret_answer, Railgun__Error **ret_refusal)
 {
     for (;;) {
-        uint64_t began_ms = now_ms();
-        int error =
-            ask_quietly(self->ctl, ASK_VERIFY, &request->base, &railgun__verify_ok__descriptor,
-                        (ProtobufCMessage **) (void *) ret_answer, ret_refusal);
+        uint64_t began_ms = ctl_now_ms();
+        int error = ASK_QUIETLY(self->ctl, request, ret_answer, ret_refusal);
         if (error == 0) {
             /* leave the disk to others at least half of the time */
-            (void) poll(NULL, 0, 1 + (int) (now_ms() - began_ms));
+            (void) poll(NULL, 0, 1 + (int) (ctl_now_ms() - began_ms));
         }
         if (!is_down(error, *ret_refusal) || self->waited_ms >= DOWN_MS) {
             return error;
         }
         SCAN_FREE(ret_refusal);
         (void) poll(NULL, 0, WAIT_MS);
-        self->waited_ms += now_ms() - began_ms;
+        self->waited_ms += ctl_now_ms() - began_ms;
     }
 }
 
@@ -83,25 +75,21 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
                   struct compare_part *ret_part)
 {
     struct verifying *self = ud;
-    Railgun__Verify request = RAILGUN__VERIFY__INIT;
-    Railgun__VerifyOk *answer = NULL;
-    Railgun__Error *refusal = NULL;
+    LOCAL_MESSAGE(Railgun__VerifyOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     char what[NAMESPACES_WHAT_SIZE + 32];
-    memcpy(&request.stream, &self->name, sizeof(request.stream)); /* casts away const */
-    request.has_stream_id = request.has_node = request.has_first = request.has_before = 1;
-    request.stream_id = self->id;
-    request.node = node;
-    request.first = first;
-    request.before = before;
+    Railgun__Verify request = {
+        MESSAGE(verify),           .stream = borrowed(self->name),
+        WITH(stream_id, self->id), WITH(node, node),
+        WITH(first, first),        WITH(before, before),
+    };
     int error = ask_replica(self, &request, &answer, &refusal);
     if (error == 0) {
         *ret_part = (struct compare_part){answer->first, answer->next, answer->checksum,
                                           answer->damaged, answer->unusable};
-        SCAN_FREE(&answer);
         return 0;
     }
     if (is_down(error, refusal)) {
-        SCAN_FREE(&refusal);
         return 1;
     }
     size_t size = strlen(namespaces_what(self->ctl, "verify", self->name, what));
@@ -127,19 +115,10 @@ static void put_row(struct verifying *self, uint32_t node, const char *state, ui
                 self->shows_paths && self->ctl->namespace_ != NULL
                     ? name_path(span_of(self->ctl->namespace_), span_of(self->name), room)
                     : span_of(self->name));
-    if (node != 0) {
-        output_number(self->out, "node", node);
-    } else {
-        output_unknown(self->out, "node");
-    }
+    report_number_if(self->out, "node", node != 0, node);
     output_text(self->out, "state", span_of(state));
-    if (first <= last) {
-        output_number(self->out, "first", first);
-        output_number(self->out, "last", last);
-    } else {
-        output_unknown(self->out, "first");
-        output_unknown(self->out, "last");
-    }
+    report_number_if(self->out, "first", first <= last, first);
+    report_number_if(self->out, "last", first <= last, last);
     output_end(self->out);
     if (strcmp(state, "ok") != 0 && self->exit_code == CTL_OK) {
         self->exit_code = VERIFY_DEGRADED;
@@ -159,10 +138,9 @@ static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t
 /* Let the leader read the stream's objects. */
 static int verify_store(struct verifying *self)
 {
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    Railgun__ClusterOk *state = NULL;
-    Railgun__DescribeOk *answer = NULL;
-    request.op = RAILGUN__CLUSTER__OP__STORE;
+    LOCAL_MESSAGE(Railgun__ClusterOk, state);
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
     int result = store_send(self->ctl, &request, "get the state of the store", &state);
     const Railgun__StoreInfo *store = state != NULL ? state->store : NULL;
     if (result == 0 && (store == NULL || store->address == NULL)) {
@@ -182,8 +160,6 @@ static int verify_store(struct verifying *self)
     for (size_t i = 0; info != NULL && i < info->n_missing; i++) {
         put_row(self, 0, "missing", info->missing[i]->first, info->missing[i]->last);
     }
-    SCAN_FREE(&answer);
-    SCAN_FREE(&state);
     self->exit_code = result != 0 ? result : self->exit_code;
     return result;
 }

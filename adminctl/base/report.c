@@ -1,0 +1,139 @@
+/* report: see the header. */
+#include "adminctl/base/report.h"
+
+#include <ctype.h>
+#include <stdio.h>
+
+#include "adminctl/base/ctl.h"
+#include "common/base/invariant.h"
+#include "common/base/str.h"
+
+struct output *report_object(const struct ctl *ctl)
+{
+    struct output *out = output_new(ctl->format);
+    output_object(out, NULL);
+    return out;
+}
+
+struct output *report_list(const struct ctl *ctl)
+{
+    struct output *out = output_new(ctl->format);
+    output_list(out, NULL);
+    return out;
+}
+
+int report_end(struct output **out)
+{
+    return output_finish(out) < 0 ? CTL_FAILED : CTL_OK;
+}
+
+static void put_number(struct output *out, const char *title, struct span form, bool is_set,
+                       uint64_t value)
+{
+    char human[32];
+    if (span_is(form, "bytes")) {
+        output_number_as(out, title, value, output_bytes(value, human));
+    } else if (span_is(form, "duration")) {
+        output_number_as(out, title, value, output_duration(value, human));
+    } else if (span_is(form, "duration_if_set")) {
+        output_text(out, title, span_of(is_set ? output_duration(value, human) : ""));
+    } else if (span_is(form, "time")) {
+        output_text(out, title, span_of(output_time_us(value, human)));
+    } else if (span_is(form, "time_if_set")) {
+        output_text(out, title, span_of(value != 0 ? output_time_us(value, human) : ""));
+    } else {
+        INVARIANT(form.size == 0);
+        output_number(out, title, value);
+    }
+}
+
+const char *report_word(const ProtobufCEnumDescriptor *type, int value, char word[REPORT_WORD_SIZE])
+{
+    const ProtobufCEnumValue *found = protobuf_c_enum_descriptor_get_value(type, value);
+    (void) snprintf(word, REPORT_WORD_SIZE, "%s", found != NULL ? found->name : "unknown");
+    for (char *at = word; *at != '\0'; at++) {
+        *at = (char) tolower((unsigned char) *at);
+    }
+    return word;
+}
+
+void report_columns(struct output *out, const ProtobufCMessage *message, const char *columns)
+{
+    for (struct span rest = span_of(columns); rest.size != 0;) {
+        char title[64];
+        char name[64];
+        struct span form = str_take(&rest, ' ');
+        struct span names = str_take(&form, ':');
+        (void) str_copy(title, sizeof(title), str_take(&names, '=')); /* both fit */
+        (void) str_copy(name, sizeof(name), names.size != 0 ? names : span_of(title));
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
+        INVARIANT(field != NULL && field->label == PROTOBUF_C_LABEL_OPTIONAL);
+        if (field->type == PROTOBUF_C_TYPE_STRING) {
+            output_text(out, title, text_of(MEMBER_AT(char *, message, field->offset)));
+        } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
+            output_flag(out, title, MEMBER_AT(int, message, field->offset));
+        } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
+            char word[REPORT_WORD_SIZE];
+            output_text(out, title,
+                        span_of(report_word(field->descriptor,
+                                            MEMBER_AT(int, message, field->offset), word)));
+        } else {
+            bool is_wide =
+                field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64;
+            INVARIANT(is_wide || field->type == PROTOBUF_C_TYPE_UINT32);
+            put_number(out, title, form, MEMBER_AT(int, message, field->quantifier_offset),
+                       is_wide ? MEMBER_AT(uint64_t, message, field->offset)
+                               : MEMBER_AT(uint32_t, message, field->offset));
+        }
+    }
+}
+
+void report_number_if(struct output *out, const char *name, bool is_known, uint64_t value)
+{
+    if (is_known) {
+        output_number(out, name, value);
+    } else {
+        output_unknown(out, name);
+    }
+}
+
+void report_bytes_if(struct output *out, const char *name, bool is_known, uint64_t value)
+{
+    char human[32];
+    if (is_known) {
+        output_number_as(out, name, value, output_bytes(value, human));
+    } else {
+        output_unknown(out, name);
+    }
+}
+
+void report_text(struct output *out, const char *name, const char *text)
+{
+    if (text != NULL) {
+        output_text(out, name, span_of(text));
+    } else {
+        output_unknown(out, name);
+    }
+}
+
+void report_time(struct output *out, const char *name, uint64_t time_us)
+{
+    char human[32];
+    report_text(out, name, time_us != 0 ? output_time_us(time_us, human) : NULL);
+}
+
+const char *or_empty(const char *text)
+{
+    return text != NULL ? text : "";
+}
+
+struct span text_of(const char *text)
+{
+    return span_of(or_empty(text));
+}
+
+struct span bytes_of(ProtobufCBinaryData bytes)
+{
+    return span_make(bytes.data, bytes.len);
+}
