@@ -70,7 +70,7 @@ void report_columns(struct output *out, const ProtobufCMessage *message, const c
             protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
         INVARIANT(field != NULL && field->label == PROTOBUF_C_LABEL_OPTIONAL);
         if (field->type == PROTOBUF_C_TYPE_STRING) {
-            output_text(out, title, text_of(MEMBER_AT(char *, message, field->offset)));
+            output_text(out, title, span_or_empty(MEMBER_AT(char *, message, field->offset)));
         } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
             output_flag(out, title, MEMBER_AT(int, message, field->offset));
         } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
@@ -128,7 +128,7 @@ const char *or_empty(const char *text)
     return text != NULL ? text : "";
 }
 
-struct span text_of(const char *text)
+struct span span_or_empty(const char *text)
 {
     return span_of(or_empty(text));
 }

@@ -27,7 +27,7 @@ void report_time(struct output *out, const char *name, uint64_t time_us);
 
 /* Read fields of an answer, which may be absent. */
 const char *or_empty(const char *text);
-struct span text_of(const char *text);
+struct span span_or_empty(const char *text);
 struct span bytes_of(ProtobufCBinaryData bytes);
 /* The member of a message at an offset that its descriptor names. */
 #define MEMBER_AT(type, message, offset)                                                           \

@@ -12,8 +12,7 @@
 
 enum { SCALE_MAX = 16, SCALE_TEXT_MAX = 2048, SCALE_PORT_SIZE = 8, SCALE_ADDRESS_SIZE = 64 };
 
-/* The frontd for NATS and Kafka clients is the last instance that other nodes can reach. */
-enum { SCALE_GATEWAY = SCALE_MAX - 1, SCALE_PROTOCOLS = 2 };
+enum { SCALE_PROTOCOLS = 2 };
 extern const char *const scale_protocols[SCALE_PROTOCOLS];
 
 struct scale {

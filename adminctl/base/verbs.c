@@ -42,7 +42,7 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
     const char *synonym = typed != NULL ? suggest_synonym(typed) : NULL;
     const char *elsewhere = find_elsewhere(name, typed);
     int result = CTL_USAGE;
-    suggest_start(&suggest, text_of(typed));
+    suggest_start(&suggest, span_or_empty(typed));
     for (size_t i = 0; i < count; i++) {
         buf_printf(&names, "%s%s", i > 0 ? ", " : "", verbs[i].name);
         suggest_try(&suggest, verbs[i].name);

@@ -71,8 +71,8 @@ static void put_node(struct output *out, const struct ctl *ctl, const Railgun__P
     char human[32];
     output_object(out, NULL);
     output_number(out, "node", node->node);
-    output_text_as(out, "zone", text_of(node->zone), node->zone != NULL ? node->zone : "-");
-    output_text(out, "state", text_of(node->state));
+    output_text_as(out, "zone", span_or_empty(node->zone), node->zone != NULL ? node->zone : "-");
+    output_text(out, "state", span_or_empty(node->state));
     output_number_as(out, ctl->format == OUTPUT_JSON ? "down_ms" : "down", down_ms,
                      down_ms != 0 ? output_duration(down_ms, human) : "-");
     report_columns(out, &node->base, "replicas bytes:bytes");
@@ -85,7 +85,7 @@ static void put_node(struct output *out, const struct ctl *ctl, const Railgun__P
 static void put_move(struct output *out, const Railgun__PlanMove *move)
 {
     output_object(out, NULL);
-    output_text(out, "stream", text_of(move->stream));
+    output_text(out, "stream", span_or_empty(move->stream));
     put_known(out, "from", move->has_from, move->from, "");
     put_known(out, "to", move->has_to, move->to, "");
     report_columns(out, &move->base, "bytes:bytes why");
@@ -98,7 +98,7 @@ static void put_wait_json(struct output *out, const Railgun__PlanWait *wait)
     report_columns(out, &wait->base, "reason=kind text stream_count");
     output_list(out, "streams");
     for (size_t i = 0; i < wait->n_streams; i++) {
-        output_text(out, NULL, text_of(wait->streams[i]));
+        output_text(out, NULL, span_or_empty(wait->streams[i]));
     }
     output_end(out);
     output_end(out);
@@ -107,7 +107,7 @@ static void put_wait_json(struct output *out, const Railgun__PlanWait *wait)
 /* These texts are too long for a table. */
 static void put_wait_lines(struct buf *out, const Railgun__PlanWait *wait)
 {
-    buf_append(out, text_of(wait->kind));
+    buf_append(out, span_or_empty(wait->kind));
     if (wait->stream_count != 0) {
         buf_printf(out, ": %" PRIu32 " stream%s", wait->stream_count,
                    wait->stream_count == 1 ? "" : "s");
@@ -116,7 +116,7 @@ static void put_wait_lines(struct buf *out, const Railgun__PlanWait *wait)
         buf_printf(out, "%s%s", i == 0 ? ": " : ", ", wait->streams[i]);
     }
     buf_append_text(out, wait->stream_count > wait->n_streams ? ", ...\n  " : "\n  ");
-    buf_append(out, text_of(wait->text));
+    buf_append(out, span_or_empty(wait->text));
     buf_append_byte(out, '\n');
 }
 

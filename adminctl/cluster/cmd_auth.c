@@ -37,7 +37,7 @@ static int show_who(struct ctl *ctl)
         output_unknown(out, "user"); /* programs on the node's machine may connect without a user */
     }
     access_put_roles(out, user);
-    output_text(out, "namespace", text_of(user->namespace_));
+    output_text(out, "namespace", span_or_empty(user->namespace_));
     output_text(out, "server", span_of(rg_server_address(ctl->client)));
     return report_end(&out);
 }
@@ -84,7 +84,7 @@ static int auth_can(struct ctl *ctl, int argc, char **argv)
     bool is_allowed = answer->allowed != 0;
     struct output *out = report_object(ctl);
     output_flag(out, "allowed", is_allowed);
-    output_text(out, "reason", text_of(answer->reason));
+    output_text(out, "reason", span_or_empty(answer->reason));
     result = report_end(&out);
     return result != CTL_OK || is_allowed ? result : CTL_DENIED;
 }

@@ -69,7 +69,7 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
     }
     for (size_t i = 0; i < answer->n_authorities && result == 0; i++) {
         const char *text = answer->authorities[i]->certificate;
-        result = output_write(text_of(text)) == ERR_IO ? CTL_FAILED : CTL_OK;
+        result = output_write(span_or_empty(text)) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
     return result;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/str.h"
+#include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -188,8 +189,9 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         const Railgun__DaemonInfo *daemon = answer->node->daemons[i];
         const char *name = or_empty(daemon->daemon);
         const char *state = daemon->state != NULL ? daemon->state : "unknown";
-        if (strcmp(state, "down") == 0 && strcmp(name, "frontd-15") == 0 && daemon->pid == 0) {
-            add_stopped(doctor, place, "frontd", SCALE_GATEWAY);
+        if (strcmp(state, "down") == 0 && strcmp(name, PRESENCE_GATEWAY_NAME) == 0 &&
+            daemon->pid == 0) {
+            add_stopped(doctor, place, "frontd", PRESENCE_GATEWAY);
         } else if (strcmp(state, "down") == 0 && is_running(place, name)) {
             add_hung(doctor, place, name);
         } else if (strcmp(state, "waiting") == 0) {

@@ -18,7 +18,7 @@
 static void put_daemon(struct output *out, const Railgun__DaemonInfo *daemon, bool counters)
 {
     output_object(out, NULL);
-    output_text(out, "daemon", text_of(daemon->daemon));
+    output_text(out, "daemon", span_or_empty(daemon->daemon));
     output_text(out, "state", span_of(daemon->state != NULL ? daemon->state : "unknown"));
     report_columns(out, &daemon->base,
                    "pid version uptime_ms:duration rss_bytes:bytes http detail");

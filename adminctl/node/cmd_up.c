@@ -15,6 +15,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/bus/presence.h"
 #include "common/daemon/waiting.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
@@ -217,7 +218,7 @@ static void tell_gateway(const char *dir, struct output *out)
         char run_dir[NODE_PATH_MAX];
         char name[48];
         LOCAL_BUF(text);
-        (void) snprintf(name, sizeof(name), "frontd-%d.%s.address", SCALE_GATEWAY,
+        (void) snprintf(name, sizeof(name), "frontd-%d.%s.address", PRESENCE_GATEWAY,
                         scale_protocols[i]);
         if (node_path(dir, "run", run_dir) == 0 &&
             fs_load(run_dir, name, ADDRESS_TEXT_SIZE + 1, &text) == 0 && text.size != 0) {
@@ -423,8 +424,8 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct scale *asked
 
 static int check_gateway(const struct scale *wish)
 {
-    return scale_has_gateway(wish) && wish->frontd > SCALE_GATEWAY
-               ? ctl_usage("up: with NATS or Kafka, --frontd is at most %d", SCALE_GATEWAY)
+    return scale_has_gateway(wish) && wish->frontd > PRESENCE_GATEWAY
+               ? ctl_usage("up: with NATS or Kafka, --frontd is at most %d", PRESENCE_GATEWAY)
                : 0;
 }
 

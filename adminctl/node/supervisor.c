@@ -19,6 +19,7 @@
 #include "adminctl/base/output.h"
 #include "common/base/backoff.h"
 #include "common/base/err.h"
+#include "common/bus/presence.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
 
@@ -220,7 +221,7 @@ static bool is_frontd(const struct child *child)
 
 static bool is_gateway(const struct supervisor *self, const struct child *child)
 {
-    return is_frontd(child) && child->instance == SCALE_GATEWAY &&
+    return is_frontd(child) && child->instance == PRESENCE_GATEWAY &&
            scale_has_gateway(&self->options->scale);
 }
 

@@ -34,7 +34,7 @@ static int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
 
 static void put_text(struct output *out, const char *name, const char *text)
 {
-    output_text(out, name, text_of(text));
+    output_text(out, name, span_or_empty(text));
 }
 
 /* Print the address and state of the store. `behind` may be NULL. */

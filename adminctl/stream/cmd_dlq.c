@@ -31,7 +31,7 @@ static void put_letter(struct output *out, const Railgun__DeadLetter *letter,
     output_number(out, "offset", letter->offset);
     output_text(out, "state", span_of(letter->dlq_offset != 0 ? "dead" : "dying"));
     output_number(out, "dlq_offset", letter->dlq_offset);
-    output_text(out, "dlq_stream", text_of(dlq_stream));
+    output_text(out, "dlq_stream", span_or_empty(dlq_stream));
     report_columns(out, &letter->base, "reason failed attempts last_error");
     output_end(out);
 }

@@ -357,15 +357,15 @@ static void remedy_append(struct buf *out, const Railgun__GroupInfo *info)
         {"no_secret", "check its URL, and give its secret headers again if it had any; then",
          "rotate"},
     };
-    if (span_is(text_of(info->push_state), "unserved")) {
+    if (span_is(span_or_empty(info->push_state), "unserved")) {
         buf_append_text(out, "start pushd on a node; if it runs, read its log");
     }
     for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++) {
-        if (span_is(text_of(info->push_state), remedies[i][0])) {
+        if (span_is(span_or_empty(info->push_state), remedies[i][0])) {
             buf_printf(out, "%s: adminctl push %s ", remedies[i][1], remedies[i][2]);
-            buf_append(out, text_of(info->stream));
+            buf_append(out, span_or_empty(info->stream));
             buf_append_byte(out, ' ');
-            buf_append(out, text_of(info->name));
+            buf_append(out, span_or_empty(info->name));
         }
     }
 }
@@ -388,12 +388,12 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
                    info->push_lost, info->stream, info->name);
         output_text(out, "lost", buf_span(&remedy));
     }
-    output_text(out, "url", text_of(spec->url));
-    output_text(out, "headers", text_of(info->push_headers));
+    output_text(out, "url", span_or_empty(spec->url));
+    output_text(out, "headers", span_or_empty(info->push_headers));
     output_text(out, "format", span_of(is_single ? "single" : "batch"));
     report_columns(out, &info->base, "floor lag dead epoch");
-    output_text(out, "owner", text_of(info->n_members != 0 ? info->owner : NULL));
-    output_text(out, "maker", text_of(spec->maker));
+    output_text(out, "owner", span_or_empty(info->n_members != 0 ? info->owner : NULL));
+    output_text(out, "maker", span_or_empty(spec->maker));
     report_columns(out, &info->base, "secrets=push_secrets version");
 }
 
@@ -423,8 +423,8 @@ static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = describe(ctl, push, &answer);
     const char *state = result == 0 && is_to_run ? answer->group->push_state : NULL;
-    if (span_is(text_of(state), "denied") || span_is(text_of(state), "no_secret")) {
-        result = ctl_refuse(span_is(text_of(state), "denied") ? ERR_DENIED : ERR_BAD_CONFIG,
+    if (span_is(span_or_empty(state), "denied") || span_is(span_or_empty(state), "no_secret")) {
+        result = ctl_refuse(span_is(span_or_empty(state), "denied") ? ERR_DENIED : ERR_BAD_CONFIG,
                             "cannot %s: it posts nothing while its state is %s. For the remedy, "
                             "see adminctl push info",
                             push->what, state);

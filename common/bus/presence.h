@@ -12,6 +12,11 @@
 
 enum { PRESENCE_INSTANCES_MAX = 64 };
 
+/* The gateway is the frontd for NATS and Kafka clients: the last instance that other nodes can
+ * reach. Users start it with `--instance gateway`. */
+enum { PRESENCE_GATEWAY = 15 };
+#define PRESENCE_GATEWAY_NAME "frontd-15"
+
 struct presence;
 /* An instance started or died. A restart between two checks is not reported: the daemon's new
  * session shows it. */

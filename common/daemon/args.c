@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/mem.h"
+#include "common/bus/presence.h"
 
 enum { ARGS_EXIT_OK = 0, ARGS_EXIT_FAILED = 1, ARGS_EXIT_USAGE = 2 };
 
@@ -50,6 +51,15 @@ static void args_add_set(struct daemon_args *args, const char *key, const char *
     args->sets[args->set_count++] = set;
 }
 
+static void args_add_instance(struct daemon_args *args, const struct daemon_program *program,
+                              const char *text)
+{
+    char gateway[8];
+    bool is_gateway = strcmp(program->name, "frontd") == 0 && strcmp(text, "gateway") == 0;
+    (void) snprintf(gateway, sizeof(gateway), "%d", PRESENCE_GATEWAY);
+    args_add_set(args, "instance=", is_gateway ? gateway : text);
+}
+
 int daemon_args_read(int argc, char **argv, const struct daemon_program *program,
                      struct daemon_args *ret_args)
 {
@@ -69,7 +79,7 @@ int daemon_args_read(int argc, char **argv, const struct daemon_program *program
             ret_args->config_path = optarg;
             break;
         case 'i':
-            args_add_set(ret_args, "instance=", optarg);
+            args_add_instance(ret_args, program, optarg);
             break;
         case 's':
             args_add_set(ret_args, "", optarg);

@@ -224,13 +224,13 @@ static void ask_optional(struct gathering *gathering, const struct frontd *front
 /* Ask the other frontds of this node. Of those that do not run, report only the gateway. */
 static void ask_neighbours(struct gathering *gathering, struct frontd *frontd)
 {
-    static const char gateway[] = "frontd-15";
+    static const char gateway[] = PRESENCE_GATEWAY_NAME;
     bool has_gateway = strcmp(frontd->name, gateway) == 0;
     int instance = 0;
     for (unsigned cursor = 0; (instance = neighbours_next(frontd->neighbours, &cursor)) >= 0;) {
         if (!numbers_is_remote(&frontd->frontds, (unsigned) instance)) {
             ask_neighbour(gathering, (unsigned) instance);
-            has_gateway = has_gateway || instance == presence_instance("frontd", gateway);
+            has_gateway = has_gateway || instance == PRESENCE_GATEWAY;
         }
     }
     if (!has_gateway && presence_is_gateway(frontd->settings->daemon.run_dir, gateway)) {

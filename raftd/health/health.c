@@ -6,6 +6,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/bus/presence.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/report.view.h"
@@ -408,7 +409,7 @@ static void check_level(struct decision *self)
             return;
         }
         while (report_next_daemon(&rest, &daemon)) {
-            is_needed = is_needed || (span_is(daemon.name, "frontd-15") &&
+            is_needed = is_needed || (span_is(daemon.name, PRESENCE_GATEWAY_NAME) &&
                                       span_is(daemon.state, "ready") && daemon.detail.size != 0);
         }
     }
