@@ -10,86 +10,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#define BODY(name) [RAILGUN__FRAME__BODY_##name] = true
-
-/* The body fields of Frame that we know. A test compares this list with the descriptor. */
-static const bool frame_bodies[] = {
-    BODY(PUBLISH),
-    BODY(PUBLISH_OK),
-    BODY(DELIVER),
-    BODY(ACK),
-    BODY(CREDIT),
-    BODY(READ_OK),
-    BODY(HELLO),
-    BODY(HELLO_OK),
-    BODY(AUTH),
-    BODY(AUTH_OK),
-    BODY(PING),
-    BODY(PONG),
-    BODY(GO_AWAY),
-    BODY(ERROR),
-    BODY(READ),
-    BODY(CONSUME),
-    BODY(CONSUME_OK),
-    BODY(ACK_OK),
-    BODY(EXTEND),
-    BODY(EXTEND_OK),
-    BODY(GROUP_EVENT),
-    BODY(CANCEL),
-    BODY(CANCEL_OK),
-    BODY(ENSURE),
-    BODY(ENSURE_OK),
-    BODY(DESCRIBE),
-    BODY(DESCRIBE_OK),
-    BODY(LIST),
-    BODY(LIST_OK),
-    BODY(DELETE),
-    BODY(DELETE_OK),
-    BODY(PENDING),
-    BODY(PENDING_OK),
-    BODY(ES_PUBLISH),
-    BODY(ES_DELIVER),
-    BODY(REQUEST),
-    BODY(RESULT),
-    BODY(REPLY),
-    BODY(ES_PUBLISH_OK),
-    BODY(ES_SUBSCRIBE),
-    BODY(ES_SUBSCRIBE_OK),
-    BODY(REPLY_OK),
-    BODY(REQUEST_CANCEL),
-    BODY(GROUP_CONTROL),
-    BODY(GROUP_CONTROL_OK),
-    BODY(PURGE),
-    BODY(PURGE_OK),
-    BODY(UNDELETE),
-    BODY(UNDELETE_OK),
-    BODY(WATCH),
-    BODY(WATCH_OK),
-    BODY(EVENTS),
-    BODY(DEDUP),
-    BODY(DEDUP_OK),
-    BODY(DEAD_LETTERS),
-    BODY(DEAD_LETTERS_OK),
-    BODY(LOCK),
-    BODY(LOCK_OK),
-    BODY(ES_RETURN),
-    BODY(CLUSTER),
-    BODY(CLUSTER_OK),
-    BODY(ACCESS),
-    BODY(ACCESS_OK),
-    BODY(VERIFY),
-    BODY(VERIFY_OK),
-    BODY(RESTORE),
-    BODY(RESTORE_OK),
-    BODY(PEERS),
-    BODY(SETTLE),
-    BODY(SETTLE_OK),
-    BODY(TXN),
-    BODY(TXN_OK),
-    BODY(PULL),
-    BODY(PULL_OK),
-};
-
 int frame_split(struct span received, uint32_t size_max, struct span *ret_body, size_t *ret_total)
 {
     if (received.size < FRAME_PREFIX_SIZE) {
@@ -139,9 +59,15 @@ void frame_append(struct buf *out, uint32_t channel, uint64_t corr, uint32_t fie
     buf_append(out, body);
 }
 
+/* `number` is neither `channel` nor `corr`. */
 static bool field_is_body(uint32_t number)
 {
-    return number < sizeof(frame_bodies) / sizeof(frame_bodies[0]) && frame_bodies[number];
+    if (number <= FRAME__REPLY) {
+        return true; /* the frequent frames have the first numbers, and need no search */
+    }
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, number);
+    return field != NULL && (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
 }
 
 int frame_parse(struct span frame, struct frame_view *ret_view)

@@ -41,15 +41,16 @@ static unsigned retry_after_ms(int number)
 
 void answer_complete_error(struct buf *out, struct span error)
 {
-    const struct err_info *info = err_find((int) error_view(error).code);
+    struct error_view known = error_view(error);
+    const struct err_info *info = err_find((int) known.code);
     buf_append(out, error);
     if (info == NULL || info->class_ != ERR_CLASS_RETRY) {
         return;
     }
-    if (error_view(error).detail.size == 0) {
+    if (known.detail.size == 0) {
         pb_append_bytes(out, ERROR__DETAIL, span_of(info->meaning));
     }
-    if (error_view(error).retry_after_ms == 0) {
+    if (known.retry_after_ms == 0) {
         pb_append_varint(out, ERROR__RETRY_AFTER_MS, retry_after_ms(info->number));
     }
 }
@@ -75,4 +76,17 @@ void answer_append_without(struct buf *out, struct span message, uint64_t withou
         }
         message = rest;
     }
+}
+
+uint64_t answer_find_number(uint32_t type, struct span body, const char *name)
+{
+    const ProtobufCFieldDescriptor *wanted = protobuf_c_message_descriptor_get_field_by_name(
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, type)->descriptor,
+        name);
+    struct pb_field field;
+    uint64_t number = 0;
+    while (wanted != NULL && pb_next(&body, &field) == 1) {
+        number = field.number == wanted->id && field.type == PB_VARINT ? field.value : number;
+    }
+    return number;
 }

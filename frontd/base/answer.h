@@ -24,4 +24,8 @@ void answer_error_frame(struct buf *out, uint32_t channel, uint64_t corr, int er
  * singular field twice. */
 void answer_append_without(struct buf *out, struct span message, uint64_t without);
 
+/* The field of this name in `body`, which is the message `type` of Frame; 0 if it is absent. For
+ * numbers that many messages have, such as `revision`. */
+uint64_t answer_find_number(uint32_t type, struct span body, const char *name);
+
 #endif

@@ -126,6 +126,15 @@ struct frontd {
 /* The program that main runs; tests run it in a process of its own. */
 extern const struct daemon_program frontd_program;
 
+/* Create a request for which no client waits. */
+static inline struct request *frontd_request_new(struct frontd *self, request_done_fn *done)
+{
+    struct request *request = request_take(self->requests);
+    request->frontd = self;
+    request->done = done;
+    return request;
+}
+
 /* The request has its outcome: release what it held. */
 void frontd_request_end(void *self, struct request *request);
 /* Process again the frames whose handlers returned ERR_AGAIN. */

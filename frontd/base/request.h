@@ -32,6 +32,7 @@ struct request {
     struct list of_session;
     struct session *session;     /* who waits for the outcome; NULL: nobody */
     uint32_t channel;            /* the channel of the client's frame */
+    uint32_t answer;             /* the field of Frame in which the client gets the reply */
     uint64_t corr;               /* 0: the client wants no answer */
     uint64_t publish_bytes;      /* counted in the publish window until the outcome */
     uint64_t reply_bytes;        /* reserved in the output queue for the reply */

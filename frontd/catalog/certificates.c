@@ -254,9 +254,7 @@ void certificates_renew(struct certificates *self)
     }
     warn_of_names(buf_span(&meta));
     pb_append_varint(&meta, CATALOG_SIGN__LIFE_MS, frontd->settings->tls_life_ms);
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
-    request->done = on_signed;
+    struct request *request = frontd_request_new(frontd, on_signed);
     request->is_session_bound = true;
     self->is_asking = true;
     to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN, buf_span(&meta));

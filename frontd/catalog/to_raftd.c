@@ -232,10 +232,8 @@ static void refresh_answered(struct request *request, enum bus_outcome outcome,
 
 static void refresh_ask(struct to_raftd *self)
 {
-    struct request *request = request_take(self->frontd->requests);
+    struct request *request = frontd_request_new(self->frontd, refresh_answered);
     self->refresh_asked++;
-    request->frontd = self->frontd;
-    request->done = refresh_answered;
     request->ud = self->upstream;
     request->is_session_bound = true;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, (struct span){0});
@@ -389,9 +387,7 @@ static void to_raftd_watch(struct to_raftd *self)
     if (!uuid_is_nil(&frontd->cluster)) {
         pb_append_bytes(&meta, CATALOG_WATCH__CLUSTER, uuid_span(&frontd->cluster));
     }
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
-    request->done = watch_done;
+    struct request *request = frontd_request_new(frontd, watch_done);
     request->ud = self->upstream;
     request->is_session_bound = true;
     self->is_watch_open = true;

@@ -49,20 +49,10 @@ static void put_user(struct buf *out, uint32_t field, const Railgun__User *user)
     pb_end(out, whole);
 }
 
-static int access_answer(struct session *self, const struct frame_view *view, struct buf *body)
-{
-    if (view->corr != 0) {
-        session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_ACCESS_OK,
-                     buf_span(body));
-    }
-    buf_release(body);
-    return 0;
-}
-
 static int tell_who(struct session *self, const struct frame_view *view)
 {
     const struct frontd *frontd = self->frontd;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     const Railgun__User *user =
         self->who.user != NULL ? users_find(catalog_users(frontd->catalog), span_of(self->who.user))
                                : NULL;
@@ -72,12 +62,10 @@ static int tell_who(struct session *self, const struct frame_view *view)
     if (removal_is_known(frontd->removal)) {
         pb_append_bytes(&body, ACCESS_OK__REFUSAL, span_of(removal_reason(frontd->removal)));
     }
-    if (pin != NULL) {
-        pb_append_bytes(&body, ACCESS_OK__CA, span_of(pin));
-    }
+    VIEW_WRITE(&body, access_ok, .ca = span_of_field(pin));
     if (user != NULL) {
         put_user(&body, ACCESS_OK__USER, user);
-        return access_answer(self, view, &body);
+        return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
     }
     size_t local = pb_begin(&body, ACCESS_OK__USER);
     pb_append_bytes(&body, USER__NAMESPACE, self->namespace_);
@@ -88,7 +76,7 @@ static int tell_who(struct session *self, const struct frame_view *view)
     if (!self->is_owner && socket != NULL && limits_address_is_loopback(&self->address)) {
         pb_append_bytes(&body, ACCESS_OK__LOCAL_SOCKET, span_of(socket));
     }
-    return access_answer(self, view, &body);
+    return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }
 
 /* --- lists --- */
@@ -144,7 +132,7 @@ static int list(struct session *self, const struct frame_view *view, const Railg
     const struct users *users = catalog_users(self->frontd->catalog);
     bool is_users = request->op == RAILGUN__ACCESS__OP__USERS;
     uint64_t room = self->frontd->settings->frame_bytes_max - ITEM_BYTES_MAX;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     size_t count = 0;
     size_t done = 0;
     if (is_users && request->user != NULL && users_find(users, span_of(request->user)) == NULL) {
@@ -161,14 +149,11 @@ static int list(struct session *self, const struct frame_view *view, const Railg
     }
     mem_free(names);
     if (done < count && request->after == NULL) {
-        buf_release(&body);
         return session_refuse(self, view, ERR_TOO_LARGE,
                               "the list does not fit into limits.frame: use a newer adminctl");
     }
-    if (done < count) {
-        pb_append_varint(&body, ACCESS_OK__MORE, 1);
-    }
-    return access_answer(self, view, &body);
+    VIEW_WRITE(&body, access_ok, .more = done < count);
+    return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }
 
 /* --- what is allowed --- */
@@ -193,9 +178,8 @@ static int tell_whether(struct session *self, const struct frame_view *view,
         name != NULL ? users_find(catalog_users(self->frontd->catalog), span_of(name)) : NULL;
     struct rules_wish wish;
     const char *reason =
-        rules_read_wish(span_of(question->verb != NULL ? question->verb : ""),
-                        span_of(question->resource != NULL ? question->resource : ""), &wish);
-    struct buf body = {0};
+        rules_read_wish(span_of_field(question->verb), span_of_field(question->resource), &wish);
+    LOCAL_BUF(body);
     if (reason != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, reason);
     }
@@ -219,16 +203,10 @@ static int tell_whether(struct session *self, const struct frame_view *view,
                WITH(reason, buf_span(&self->frontd->scratch)));
     buf_reset(&self->frontd->scratch);
     rules_destroy(&rules);
-    return access_answer(self, view, &body);
+    return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }
 
 /* --- changes --- */
-
-static void access_done(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply)
-{
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_ACCESS_OK, ACCESS_OK__REVISION);
-}
 
 /* For the audit log: "ADD_USER shop in games: write; deny pub stream:a". */
 static void describe_change(const Railgun__Access *change, struct buf *out)
@@ -267,40 +245,37 @@ static int access_change(struct session *self, const struct frame_view *view,
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    int result = session_query(self, view, access_done, &request);
+    int result = session_query(self, view, effect_answer, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
+    request->answer = RAILGUN__FRAME__BODY_ACCESS_OK;
     describe_change(change, &detail);
     audit_change(self, request, "change of users", NULL, buf_text(&detail));
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, view->body);
     return 0;
 }
 
-int handle_access(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_access(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Access, access);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__access, &access);
-    if (result != 0) {
-        return result;
-    }
+    const Railgun__Access *access = frame->access;
     if (access->op == RAILGUN__ACCESS__OP__WHOAMI) {
-        result = tell_who(self, view);
-    } else if (access->op == RAILGUN__ACCESS__OP__CAN && access->user == NULL) {
-        result = tell_whether(self, view, access);
-    } else if (!auth_allows(self, view, ACCESS_ROOT)) {
-        result = 0; /* the request was refused and answered */
-    } else if ((result = auth_users_known(self->frontd)) != 0) {
-        result = result == ERR_AGAIN ? result
-                                     : session_refuse(self, view, result, "raftd is not reachable");
-    } else if (access->op == RAILGUN__ACCESS__OP__USERS ||
-               access->op == RAILGUN__ACCESS__OP__QUOTAS) {
-        result = list(self, view, access);
-    } else if (access->op == RAILGUN__ACCESS__OP__CAN) {
-        result = tell_whether(self, view, access);
-    } else {
-        result = access_change(self, view, access);
+        return tell_who(self, view);
     }
-    return result;
+    bool asks_whether = access->op == RAILGUN__ACCESS__OP__CAN;
+    if (asks_whether && access->user == NULL) {
+        return tell_whether(self, view, access);
+    }
+    if (!auth_allows(self, view, ACCESS_ROOT)) {
+        return 0; /* the request was refused and answered */
+    }
+    int result = auth_users_known(self->frontd);
+    if (result != 0) {
+        return result == ERR_AGAIN ? result
+                                   : session_refuse(self, view, result, "raftd is not reachable");
+    }
+    if (access->op == RAILGUN__ACCESS__OP__USERS || access->op == RAILGUN__ACCESS__OP__QUOTAS) {
+        return list(self, view, access);
+    }
+    return asks_whether ? tell_whether(self, view, access) : access_change(self, view, access);
 }

@@ -25,8 +25,7 @@ static int channel_for(struct session *self, const struct frame_view *view, bool
     struct channel *channel = session_find_channel(self, view->channel);
     if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
         channel->sm.state == CHANNEL_ENSURING || channel->sm.state == CHANNEL_ATTACHING) {
-        (void) session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
-        return 1;
+        return session_refuse_step(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (channel->logd == NULL) {
         (void) session_refuse(self, view, ERR_TIMEOUT,
@@ -40,12 +39,6 @@ static int channel_for(struct session *self, const struct frame_view *view, bool
     return 0;
 }
 
-static void ack_done(struct request *request, enum bus_outcome outcome,
-                     const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_ACK_OK, true);
-}
-
 static void sync_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
@@ -53,18 +46,12 @@ static void sync_done(struct request *request, enum bus_outcome outcome,
     if (channel != NULL && outcome == BUS_OK && reply->status == 0) {
         channel->comeback.open_syncs--;
     }
-    ack_done(request, outcome, reply);
-}
-
-static void extend_done(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_EXTEND_OK, true);
+    session_pass_change(request, outcome, reply);
 }
 
 /* Send logd a request about a consumer. */
 static int consumer_ask(struct session *self, const struct frame_view *view, uint16_t type,
-                        request_done_fn *done)
+                        uint32_t answer, request_done_fn *done)
 {
     struct channel *channel = NULL;
     struct request *request = NULL;
@@ -77,8 +64,9 @@ static int consumer_ask(struct session *self, const struct frame_view *view, uin
     }
     int result = session_query(self, view, done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
+    request->answer = answer;
     channel->comeback.open_syncs += is_sync;
     if (is_sync) {
         loop_expect_pause(self->frontd->loop);
@@ -109,8 +97,8 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
         return ERR_PROTOCOL;
     }
     if (view->corr != 0) {
-        return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
-                            ack.sync ? sync_done : ack_done);
+        return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK, RAILGUN__FRAME__BODY_ACK_OK,
+                            ack.sync ? sync_done : session_pass_change);
     }
     if ((uint64_t) ack.ranges.count + ack.nacks.count > HOT_ACK_RANGES_MAX) {
         /* logd would refuse it, and without an answer the consumer would keep its messages for
@@ -131,7 +119,8 @@ int handle_extend(struct session *self, const struct frame_view *view, struct pa
     if (view->corr == 0) {
         return consumer_tell(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND);
     }
-    return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND, extend_done);
+    return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND,
+                        RAILGUN__FRAME__BODY_EXTEND_OK, session_pass_change);
 }
 
 int handle_credit(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -178,5 +167,5 @@ int handle_pull(struct session *self, const struct frame_view *view, struct payl
         channel_touch(channel);
         pull_begin(channel, view->corr, pull_view(view->body).wait_ms);
     }
-    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    return result;
 }

@@ -5,10 +5,10 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/log.pb-c.h"
-#include "common/wire/scan.h"
+#include "common/wire/log.view.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
@@ -69,11 +69,7 @@ static int cancel_now(struct session *self, const struct frame_view *view, struc
                            "the channel was cancelled");
     }
     channel_remove(channel);
-    if (view->corr != 0) {
-        session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_CANCEL_OK,
-                     (struct span){0});
-    }
-    return 0;
+    return session_reply(self, view, RAILGUN__FRAME__BODY_CANCEL_OK, (struct span){0});
 }
 
 static int cancel_ask(struct session *self, const struct frame_view *view, struct channel *channel,
@@ -87,7 +83,7 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     }
     int result = session_request(self, view, cancel_done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     if (channel->corr != 0) {
         session_send_error(self, channel->number, channel->corr, ERR_RS_CANCELLED,
@@ -103,49 +99,37 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     request->done = is_lease ? lease_done : cancel_done;
     request->number = bus_link_id(link);
     LOCAL_BUF(meta);
-    Railgun__LogDetach detach = RAILGUN__LOG_DETACH__INIT;
-    detach.has_count_failed = true;
-    detach.count_failed = cancel->count_failed;
-    /* After GoAway, the library leaves only to attach at another node. */
-    detach.has_comes_back = detach.comes_back =
-        is_drain && conn_state(self->conn) == CONN_DRAINING && self->frontd->peers->count != 0;
-    if (is_drain) {
-        detach.has_drain = detach.drain = true;
-        detach.has_drain_ms = cancel->has_drain_ms;
-        detach.drain_ms = cancel->drain_ms < DRAIN_MAX_MS ? cancel->drain_ms : DRAIN_MAX_MS;
-    }
-    detach.has_lease = detach.lease = is_lease;
-    detach.has_lease_ms = is_lease;
-    detach.lease_ms = cancel->lease_ms;
-    scan_pack(&meta, &detach.base);
-    channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_DETACH, buf_span(&meta),
-                is_drain ? DRAIN_MAX_MS : 0);
+    struct log_detach_view detach = {
+        WITH(count_failed, cancel->count_failed),
+        /* After GoAway, the library leaves only to attach at another node. */
+        .comes_back =
+            is_drain && conn_state(self->conn) == CONN_DRAINING && self->frontd->peers->count != 0,
+        .drain = is_drain,
+        .has_drain_ms = is_drain && cancel->has_drain_ms,
+        .drain_ms = is_drain ? min_u64(cancel->drain_ms, DRAIN_MAX_MS) : 0,
+        .lease = is_lease,
+        .has_lease_ms = is_lease,
+        .lease_ms = is_lease ? cancel->lease_ms : 0,
+    };
+    channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
+                log_detach_view_write(&meta, &detach), is_drain ? DRAIN_MAX_MS : 0);
     return 0;
 }
 
-int handle_cancel(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_cancel(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Cancel, cancel);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__cancel, &cancel);
-    if (result != 0) {
-        return result;
-    }
+    const Railgun__Cancel *cancel = frame->cancel;
     struct channel *channel = session_find_channel(self, view->channel);
     struct subscription *subscription = session_find_subscription(self, view->channel);
     if (subscription != NULL || watchers_cancel(self->frontd->watchers, self, view->channel)) {
         if (subscription != NULL) {
             subscription_cancel(subscription);
         }
-        if (view->corr != 0) {
-            session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_CANCEL_OK,
-                         (struct span){0});
-        }
-    } else if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-               (channel->sm.state == CHANNEL_DRAINING && cancel->drain)) {
-        result = session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
-    } else {
-        result = cancel_ask(self, view, channel, cancel);
+        return session_reply(self, view, RAILGUN__FRAME__BODY_CANCEL_OK, (struct span){0});
     }
-    return result;
+    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
+        (channel->sm.state == CHANNEL_DRAINING && cancel->drain)) {
+        return session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
+    }
+    return cancel_ask(self, view, channel, cancel);
 }

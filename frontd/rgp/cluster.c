@@ -15,6 +15,7 @@
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/repair.pb-c.h"
 #include "common/wire/repair.view.h"
 
 #include "frontd/base/upstream.h"
@@ -29,6 +30,38 @@
 
 enum { DETAIL_MAX = 640 }; /* the audit log cuts off the rest */
 enum { PROBE_MS = 2000 };  /* a raftd that does not answer in this time counts as hung */
+
+#define OP(name) RAILGUN__CLUSTER__OP__##name
+
+enum {
+    /* The role operator may do it. Other operations need the role root, because whoever adds a node
+ * or a certificate authority can do everything. */
+    FOR_OPERATORS = 1,
+    ONLY_ASKS = 2, /* it is not logged */
+    /* The level is raised, or the hold has ended, only when the logds and frontds know it. */
+    AWAITS_EFFECT = 4,
+};
+
+/* An operation without a row needs root, and is logged. */
+static const uint8_t operations[] = {
+    [OP(STATUS)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(AUTHORITIES)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(STORE)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(CHECK_STORE)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(PLAN)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(REMOVE_NODE)] = FOR_OPERATORS,
+    [OP(KEEP_NODE)] = FOR_OPERATORS,
+    [OP(DRAIN_NODE)] = FOR_OPERATORS,
+    [OP(UNDRAIN_NODE)] = FOR_OPERATORS,
+    [OP(MOVE_STREAM)] = FOR_OPERATORS,
+    [OP(REPAIR_STREAM)] = FOR_OPERATORS,
+    [OP(SET)] = FOR_OPERATORS,
+    [OP(TOKENS)] = ONLY_ASKS,
+    [OP(STORE_LIST)] = ONLY_ASKS,
+    [OP(STORE_READ)] = ONLY_ASKS,
+    [OP(UPGRADE)] = AWAITS_EFFECT,
+    [OP(RESUME)] = AWAITS_EFFECT,
+};
 
 /* Append how many streams each node leads, as fields of a ClusterOk. */
 static void put_leads(struct frontd *frontd, struct buf *out)
@@ -68,7 +101,9 @@ static void put_leads(struct frontd *frontd, struct buf *out)
 /* Append the nodes as this frontd last heard of them. */
 static void put_known_nodes(const struct frontd *frontd, struct buf *out)
 {
-    struct span message = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
+    struct span message = {0};
+    struct view_list tables = catalog_changes_view(buf_span(&frontd->nodes)).cluster;
+    (void) view_next_bytes(&tables, &message); /* there is at most one */
     struct cluster_table *table = message.size != 0 ? cluster_table_load(message) : NULL;
     if (table == NULL) {
         table = cluster_table_new();
@@ -157,39 +192,6 @@ static void status_ask(struct request *request, struct span body)
     }
 }
 
-static void cluster_done(struct request *request, enum bus_outcome outcome,
-                         const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_CLUSTER_OK, true);
-}
-
-/* The level is raised, or the hold has ended, only when the logds and frontds know it. */
-static void mode_done(struct request *request, enum bus_outcome outcome,
-                      const struct bus_message *reply)
-{
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_CLUSTER_OK, CLUSTER_OK__REVISION);
-}
-
-static request_done_fn *done_of(uint64_t op)
-{
-    if (op == RAILGUN__CLUSTER__OP__UPGRADE || op == RAILGUN__CLUSTER__OP__RESUME) {
-        return mode_done;
-    }
-    return op == RAILGUN__CLUSTER__OP__STATUS ? status_done : cluster_done;
-}
-
-/* May the role operator do this? Other operations need the role root, because whoever adds a node
- * or a certificate authority can do everything. */
-static bool is_for_operators(uint64_t op)
-{
-    return op == RAILGUN__CLUSTER__OP__STATUS || op == RAILGUN__CLUSTER__OP__REMOVE_NODE ||
-           op == RAILGUN__CLUSTER__OP__REPAIR_STREAM || op == RAILGUN__CLUSTER__OP__MOVE_STREAM ||
-           op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__UNDRAIN_NODE ||
-           op == RAILGUN__CLUSTER__OP__AUTHORITIES || op == RAILGUN__CLUSTER__OP__STORE ||
-           op == RAILGUN__CLUSTER__OP__CHECK_STORE || op == RAILGUN__CLUSTER__OP__PLAN ||
-           op == RAILGUN__CLUSTER__OP__SET || op == RAILGUN__CLUSTER__OP__KEEP_NODE;
-}
-
 /* Append the fields of a ClusterSettings to a text. */
 static void put_settings(struct span settings, struct buf *text)
 {
@@ -204,11 +206,12 @@ static void put_settings(struct span settings, struct buf *text)
 }
 
 /* Append the name of the stream that is moved or repaired. */
-static void put_stream(const struct catalog *catalog, struct span body, struct buf *text)
+static void put_stream(const struct catalog *catalog, const struct cluster_view *cluster,
+                       struct buf *text)
 {
-    struct span choice = repair_view(cluster_view(body).repair).choice;
+    struct span choice = repair_view(cluster->repair).choice;
     uint64_t log_group =
-        choice.size != 0 ? catalog_replicas_view(choice).log_group : cluster_view(body).log_group;
+        choice.size != 0 ? catalog_replicas_view(choice).log_group : cluster->log_group;
     const struct catalog_stream *stream;
     for (size_t at = 0; log_group != 0 && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
         if (stream->log_group == log_group) {
@@ -222,86 +225,86 @@ static void put_stream(const struct catalog *catalog, struct span body, struct b
 }
 
 /* Append the nodes of a move, and the flags that say what a change may do. */
-static void put_options(struct span body, struct buf *text)
+static void put_options(const struct cluster_view *cluster, struct buf *text)
 {
-    struct pb_field field;
+    struct view_list nodes = cluster->nodes;
     const char *before = " to ";
-    while (pb_next(&body, &field) == 1 && text->size < DETAIL_MAX) {
-        if (field.type != PB_VARINT || field.value == 0) {
-            continue;
-        }
-        if (field.number == CLUSTER__NODES) {
-            buf_printf(text, "%s%" PRIu64, before, field.value);
+    for (uint64_t node = 0; view_next_number(&nodes, &node) && text->size < DETAIL_MAX;) {
+        if (node != 0) {
+            buf_printf(text, "%s%" PRIu64, before, node);
             before = ",";
         }
-        buf_append_text(text, field.number == CLUSTER__AUTOMATIC     ? " automatic"
-                              : field.number == CLUSTER__ACCEPT_LOSS ? " accept_loss"
-                              : field.number == CLUSTER__FORCE       ? " force"
-                                                                     : "");
     }
+    buf_printf(text, "%s%s%s", cluster->accept_loss ? " accept_loss" : "",
+               cluster->force ? " force" : "", cluster->automatic ? " automatic" : "");
 }
 
-static void log_change(const struct session *self, struct request *request, uint64_t op,
-                       struct span body)
+/* Some operations change something only with certain fields. A client that waits for a removal
+ * repeats its request, which cannot begin another one. */
+static bool changes_nothing(const struct cluster_view *cluster)
 {
-    const ProtobufCEnumValue *value =
-        protobuf_c_enum_descriptor_get_value(&railgun__cluster__op__descriptor, (int) op);
-    if (value != NULL && op != RAILGUN__CLUSTER__OP__STATUS && op != RAILGUN__CLUSTER__OP__TOKENS &&
-        op != RAILGUN__CLUSTER__OP__AUTHORITIES && op != RAILGUN__CLUSTER__OP__STORE &&
-        op != RAILGUN__CLUSTER__OP__STORE_LIST && op != RAILGUN__CLUSTER__OP__STORE_READ &&
-        op != RAILGUN__CLUSTER__OP__CHECK_STORE && op != RAILGUN__CLUSTER__OP__PLAN &&
-        (op != RAILGUN__CLUSTER__OP__SET || cluster_view(body).settings.size != 0)) {
+    return (cluster->op == OP(SET) && cluster->settings.size == 0) ||
+           (cluster->op == OP(REMOVE_NODE) && cluster->again && !cluster->accept_loss) ||
+           (cluster->op == OP(REPAIR_STREAM) &&
+            repair_view(cluster->repair).step != RAILGUN__REPAIR__STEP__CHOOSE);
+}
+
+static void log_change(const struct session *self, struct request *request,
+                       const struct cluster_view *cluster)
+{
+    const ProtobufCEnumValue *op =
+        protobuf_c_enum_descriptor_get_value(&railgun__cluster__op__descriptor, (int) cluster->op);
+    if (op != NULL) {
         LOCAL_BUF(detail);
-        uint64_t node = cluster_view(body).node;
-        buf_printf(&detail, node != 0 ? "%s node %u" : "%s", value->name, (unsigned) node);
-        put_stream(self->frontd->catalog, body, &detail);
-        put_options(body, &detail);
-        put_settings(cluster_view(body).settings, &detail);
+        buf_printf(&detail, cluster->node != 0 ? "%s node %u" : "%s", op->name, cluster->node);
+        put_stream(self->frontd->catalog, cluster, &detail);
+        put_options(cluster, &detail);
+        put_settings(cluster->settings, &detail);
         audit_change(self, request, "change of the cluster", NULL, buf_text(&detail));
     }
-}
-
-/* A client that waits for a removal repeats its request, which cannot begin another one. */
-static bool only_waits(uint64_t op, struct span body)
-{
-    return op == RAILGUN__CLUSTER__OP__REMOVE_NODE && cluster_view(body).again == 1 &&
-           !cluster_view(body).accept_loss;
 }
 
 int handle_cluster(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct request *request = NULL;
-    uint64_t op = cluster_view(view->body).op;
+    struct cluster_view cluster = cluster_view(view->body);
+    uint32_t op = cluster.op;
+    unsigned traits = op < sizeof(operations) ? operations[op] : 0;
     (void) owner;
-    if (op == RAILGUN__CLUSTER__OP__CLOSE_CONNECTION) {
+    if (op == OP(CLOSE_CONNECTION)) {
         return describe_connections_close(self, view);
     }
-    if (!is_for_operators(op) && !auth_allows(self, view, ACCESS_ROOT)) {
+    if ((traits & FOR_OPERATORS) == 0 && !auth_allows(self, view, ACCESS_ROOT)) {
         return 0;
     }
-    /* raftd reads only the low 32 bits */
-    if ((uint32_t) op == RAILGUN__CLUSTER__OP__RECOVER && !self->is_owner &&
+    if (op == OP(RECOVER) && !self->is_owner &&
         (self->who.user != NULL || !limits_address_is_loopback(&self->address))) {
         return auth_deny(self, view, NULL,
                          "a token is not enough: run it on the machine of a node, as the "
                          "node's user or with sudo");
     }
-    if (repair_is_for_logd(view->body)) {
-        return repair_ask_logd(self, view);
+    uint32_t node = op == OP(REPAIR_STREAM) ? repair_view(cluster.repair).node : 0;
+    if (node != 0) { /* this step of a repair is for the logd of that node (repair.proto) */
+        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_REPAIR,
+                                   .meta = cluster.repair};
+        return pass_to_node(self, view, node, &out, RAILGUN__FRAME__BODY_CLUSTER_OK,
+                            "its logd cannot be reached");
     }
-    if (op != RAILGUN__CLUSTER__OP__STATUS && !to_raftd_has_room(self->frontd->raftd)) {
+    if (op != OP(STATUS) && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    int result = session_query(self, view, done_of(op), &request);
+    request_done_fn *done = (traits & AWAITS_EFFECT) != 0 ? effect_answer : session_pass_change;
+    int result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
-    if (op == RAILGUN__CLUSTER__OP__STATUS) {
+    if (op == OP(STATUS)) {
         status_ask(request, view->body);
         return 0;
     }
-    if (!repair_only_asks(view->body) && !only_waits(op, view->body)) {
-        log_change(self, request, op, view->body);
+    request->answer = RAILGUN__FRAME__BODY_CLUSTER_OK;
+    if ((traits & ONLY_ASKS) == 0 && !changes_nothing(&cluster)) {
+        log_change(self, request, &cluster);
     }
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, view->body);
     return 0;

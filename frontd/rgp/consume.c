@@ -3,8 +3,6 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -18,7 +16,6 @@
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/to_raftd.h"
-#include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/spec_rights.h"
 
@@ -80,8 +77,7 @@ static bool consume_differs(struct session *self, const struct frame_view *view,
     answer_error_body(&body, ERR_DIFFERS, NULL);
     unsigned count = attach_differs(&body, ERROR__DIFF, buf_span(&wanted), group->spec);
     if (count != 0) {
-        ++*self->frontd->counters.errors;
-        session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_ERROR, buf_span(&body));
+        session_send_error_body(self, view->channel, view->corr, buf_span(&body));
     }
     return count != 0;
 }
@@ -100,12 +96,7 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
 {
     struct frontd *frontd = request->frontd;
     struct channel *channel = channels_find(frontd->channels, request->consumer);
-    request->error = outcome == BUS_OK        ? reply->status
-                     : outcome == BUS_UNKNOWN ? ERR_TIMEOUT
-                                              : ERR_NO_QUORUM;
-    if (request->error == 0) {
-        audit_ensured(request, reply->meta);
-    }
+    (void) ensure_group_done(request, outcome, reply); /* errors are told apart below */
     if (channel == NULL) {
         return;
     }
@@ -123,10 +114,10 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
         attach_refuse(channel, reply->status, NULL);
         return;
     }
-    uint64_t result = ensure_ok_view(reply->meta).result;
-    channel->created = result == RAILGUN__ENSURE_OK__RESULT__CREATED;
+    struct ensure_ok_view ok = ensure_ok_view(reply->meta);
+    channel->created = ok.result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     request->resume = consume_resume;
-    to_raftd_when(frontd->raftd, request, ensure_ok_view(reply->meta).revision);
+    to_raftd_when(frontd->raftd, request, ok.revision);
 }
 
 /* Then a node that is alone lets raftd raise its level, together with the group's Ensure. */
@@ -135,40 +126,9 @@ static bool lacks_level(const struct frontd *frontd, const Railgun__Consume *con
     return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
 }
 
-static void consume_ensure(struct channel *channel, Railgun__Consume *consume)
+int handle_consume(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    struct frontd *frontd = channel->session->frontd;
-    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
-    Railgun__Ensure ensure = RAILGUN__ENSURE__INIT;
-    LOCAL_BUF(ensure_bytes);
-    LOCAL_BUF(meta);
-    ensure.has_kind = true;
-    ensure.kind = RAILGUN__KIND__KIND_GROUP;
-    ensure.name = consume->stream;
-    ensure.group = consume->group;
-    ensure.has_version = true;
-    ensure.version = 1;
-    ensure.has_mode = true;
-    ensure.mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    ensure.group_spec = consume->spec != NULL ? consume->spec : &spec;
-    scan_pack(&ensure_bytes, &ensure.base);
-    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, channel->session->namespace_),
-               WITH(ensure, buf_span(&ensure_bytes)),
-               .for_transactions = lacks_level(frontd, consume));
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
-    request->consumer = channel->consumer;
-    request->done = consume_ensured;
-    struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM,
-                               span_of(consume->stream != NULL ? consume->stream : ""),
-                               span_of(consume->group != NULL ? consume->group : "")};
-    audit_change(channel->session, request, "change", &about, "a consumer's new group");
-    to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
-}
-
-static int consume_open(struct session *self, const struct frame_view *view,
-                        Railgun__Consume *consume)
-{
+    Railgun__Consume *consume = frame->consume;
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     char text[128];
@@ -181,9 +141,9 @@ static int consume_open(struct session *self, const struct frame_view *view,
         !spec_rights_allow_keys(self, view, consume->spec)) {
         return 0;
     }
-    int result = session_find_stream(
-        self, view, span_of(consume->stream != NULL ? consume->stream : ""),
-        span_make(consume->stream_id.data, consume->stream_id.len), ERR_NOT_FOUND, &stream);
+    int result = session_find_stream(self, view, span_of_field(consume->stream),
+                                     span_make(consume->stream_id.data, consume->stream_id.len),
+                                     ERR_NOT_FOUND, &stream);
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }
@@ -191,10 +151,10 @@ static int consume_open(struct session *self, const struct frame_view *view,
         result = ERR_AGAIN;
     }
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
-    const struct catalog_group *group = catalog_find_group(
-        frontd->catalog, stream, span_of(consume->group != NULL ? consume->group : ""));
+    const struct catalog_group *group =
+        catalog_find_group(frontd->catalog, stream, span_of_field(consume->group));
     if (group == NULL && !pushes_allow_member(self, stream, NULL, consume->consumer)) {
         return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
     }
@@ -214,18 +174,14 @@ static int consume_open(struct session *self, const struct frame_view *view,
     if ((group != NULL && !lacks_level(frontd, consume)) || channel->is_ephemeral) {
         channel_attach(channel);
     } else {
-        consume_ensure(channel, consume);
+        LOCAL_BUF(spec);
+        if (consume->spec != NULL) {
+            scan_pack(&spec, &consume->spec->base);
+        }
+        struct request *request = frontd_request_new(frontd, consume_ensured);
+        request->consumer = channel->consumer;
+        ensure_group(self, request, stream->name, span_of_field(consume->group), buf_span(&spec),
+                     lacks_level(frontd, consume));
     }
     return 0;
-}
-
-int handle_consume(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__Consume, consume);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__consume, &consume);
-    if (result == 0) {
-        result = consume_open(self, view, consume);
-    }
-    return result;
 }

@@ -1,68 +1,67 @@
-/* control: commands of operators for a group. logd executes them and answers when they are durable.
- * A group that is not in the catalogue may be an in-memory one. */
+/* control: the messages for logd with which operators control a group, and list, replay or drop
+ * its dead letters. logd executes them and answers when they are durable. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
-#include "frontd/stream/to_logd.h"
+#include "frontd/session/pushes.h"
 
-static void control_done(struct request *request, enum bus_outcome outcome,
-                         const struct bus_message *reply)
+/* A group that is not in the catalogue may be an in-memory one. */
+int wrap_group_control(struct session *self, const struct frame_view *view,
+                       const Railgun__Frame *frame, const struct catalog_stream *stream,
+                       struct buf *meta)
 {
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_GROUP_CONTROL_OK, true);
-}
-
-static int control_ask(struct session *self, const struct frame_view *view,
-                       Railgun__GroupControl *control)
-{
-    const struct catalog_stream *stream = NULL;
-    const struct catalog_group *group = NULL;
-    Railgun__LogGroupControl message = RAILGUN__LOG_GROUP_CONTROL__INIT;
-    struct buf meta = {0};
-    struct span name = span_of(control->group != NULL ? control->group : "");
-    int result =
-        session_find_stream(self, view, span_of(control->stream != NULL ? control->stream : ""),
-                            (struct span){0}, ERR_NOT_FOUND, &stream);
-    if (result == 0 && name.size == 0) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "which group?");
+    Railgun__GroupControl *control = frame->group_control;
+    struct span name = span_of_field(control->group);
+    if (name.size == 0) {
+        return session_refuse_step(self, view, ERR_BAD_REQUEST, "which group?");
     }
-    if (result == 0 && control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "op: not valid"); /* it has extra bits */
+    if (control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) { /* it has its own row and rights */
+        return session_refuse_step(self, view, ERR_BAD_REQUEST, "op: not valid");
     }
-    if (result == 0 && control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
-        return session_refuse(self, view, ERR_DENIED, "only pushd reports on a push");
-    }
-    if (result == 0) {
-        group = catalog_find_group(self->frontd->catalog, stream, name);
+    if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
+        return session_refuse_step(self, view, ERR_DENIED, "only pushd reports on a push");
     }
     if (control->report != NULL && control->report->answer != NULL &&
         catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_JOBS) {
         control->report->answer[0] = '\0'; /* an older frontd would show it to everybody */
     }
+    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
+    Railgun__LogGroupControl message = RAILGUN__LOG_GROUP_CONTROL__INIT;
     message.has_group_id = group != NULL;
     message.group_id = group != NULL ? group->group_id : 0;
     message.control = control;
-    scan_pack(&meta, &message.base);
+    scan_pack(meta, &message.base);
     if (group != NULL) {
-        pb_append_bytes(&meta, LOG_GROUP_CONTROL__SPEC, group->spec);
+        pb_append_bytes(meta, LOG_GROUP_CONTROL__SPEC, group->spec);
     }
-    return to_logd_query(self, view, result, stream, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL,
-                         &meta, control_done);
+    return 0;
 }
 
-int handle_group_control(struct session *self, const struct frame_view *view, struct payload *owner)
+/* In-memory groups have no dead letters. */
+int wrap_dead_letters(struct session *self, const struct frame_view *view,
+                      const Railgun__Frame *frame, const struct catalog_stream *stream,
+                      struct buf *meta)
 {
-    LOCAL_MESSAGE(Railgun__GroupControl, control);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__group_control, &control);
-    if (result == 0) {
-        result = control_ask(self, view, control);
+    Railgun__DeadLetters *ask = frame->dead_letters;
+    const struct catalog_group *group = NULL;
+    if (session_find_group(self, view, stream, span_of_field(ask->group), &group) != 0) {
+        return 1;
     }
-    return result;
+    if (ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY && pushes_posts_batches(group)) {
+        return session_refuse_step(self, view, ERR_BAD_REQUEST,
+                                   "the receiver of this push takes records only in order: publish "
+                                   "the dead letter again");
+    }
+    Railgun__LogDeadLetters message = RAILGUN__LOG_DEAD_LETTERS__INIT;
+    message.has_group_id = true;
+    message.group_id = group->group_id;
+    message.ask = ask;
+    scan_pack(meta, &message.base);
+    return 0;
 }

@@ -14,7 +14,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
@@ -64,13 +63,9 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
 {
     LOCAL_BUF(detail);
     LOCAL_BUF(nodes);
-    struct pb_field field;
-    unsigned count = 0;
-    bool moves = stream_info_view(buf_span(&request->keep)).copying;
-    for (struct span rest = buf_span(&request->keep); pb_next(&rest, &field) == 1;) {
-        if (field.number == STREAM_INFO__NODES) {
-            buf_printf(&nodes, "%s%" PRIu64, count++ == 0 ? "" : ", ", field.value);
-        }
+    struct stream_info_view info = stream_info_view(buf_span(&request->keep));
+    for (uint64_t node = 0; view_next_number(&info.nodes, &node);) {
+        buf_printf(&nodes, "%s%" PRIu64, nodes.size == 0 ? "" : ", ", node);
     }
     if (outcome == BUS_OK) {
         buf_append(&detail, error_view(reply->meta).detail);
@@ -81,14 +76,13 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
                    upstream_name(request->upstream));
     }
     buf_printf(&detail, "%sthe stream's %s %s", detail.size != 0 ? "; " : "",
-               count == 1 ? "replica is on node" : "replicas are on nodes", buf_text(&nodes));
-    if (moves) {
+               info.nodes.count == 1 ? "replica is on node" : "replicas are on nodes",
+               buf_text(&nodes));
+    if (info.copying) {
         buf_append_text(&detail, " when its move has ended. Until then, `adminctl cluster status` "
                                  "names the nodes that have its records");
     }
-    request->error = ERR_NO_QUORUM;
-    session_send_error(request->session, request->channel, request->corr, ERR_NO_QUORUM,
-                       buf_text(&detail));
+    session_fail_request(request, ERR_NO_QUORUM, buf_text(&detail));
 }
 
 /* The leader is the logd that has answered. When the request began, the stream may have had another
@@ -115,20 +109,6 @@ static void describe_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-static void pending_done(struct request *request, enum bus_outcome outcome,
-                         const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_PENDING_OK, false);
-}
-
-static void locked_append(struct buf *out, uint32_t to, struct span message, uint32_t from)
-{
-    struct span item;
-    while (pb_next_bytes(&message, from, &item)) {
-        pb_append_bytes(out, to, item);
-    }
-}
-
 static void node_append(struct buf *out, const struct frontd *frontd, uint64_t node)
 {
     pb_append_varint(out, STREAM_INFO__NODES, node);
@@ -137,30 +117,18 @@ static void node_append(struct buf *out, const struct frontd *frontd, uint64_t n
     }
 }
 
-/* Append the node of each replica in a CatalogStream. `from` is the number of the field with the
- * replicas. Returns false if there are none. */
-static bool nodes_append(struct buf *out, const struct frontd *frontd, struct span message,
-                         uint32_t from)
-{
-    struct span item;
-    bool has_any = false;
-    while (pb_next_bytes(&message, from, &item)) {
-        node_append(out, frontd, catalog_replica_view(item).node);
-        has_any = true;
-    }
-    return has_any;
-}
-
 static void replicas_append(struct buf *out, const struct frontd *frontd,
                             const struct catalog_stream *stream)
 {
-    if (nodes_append(out, frontd, stream->message, CATALOG_STREAM__PLACEMENT)) {
-        if (!catalog_stream_view(stream->message).settled) {
-            pb_append_varint(out, STREAM_INFO__COPYING, 1);
-        }
-    } else if (!nodes_append(out, frontd, stream->message, CATALOG_STREAM__FOUNDERS)) {
+    struct catalog_stream_view entry = catalog_stream_view(stream->message);
+    bool is_placed = entry.placement.count != 0;
+    VIEW_EACH (catalog_replica, replica, is_placed ? entry.placement : entry.founders) {
+        node_append(out, frontd, replica.node);
+    }
+    if (!is_placed && entry.founders.count == 0) {
         node_append(out, frontd, CLUSTER_FOUNDER);
     }
+    VIEW_WRITE(out, stream_info, .copying = is_placed && !entry.settled);
 }
 
 static void stream_head(struct buf *out, const struct catalog_stream *stream)
@@ -168,8 +136,8 @@ static void stream_head(struct buf *out, const struct catalog_stream *stream)
     VIEW_WRITE(out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
                WITH(version, stream->version), WITH(spec, stream->spec),
                WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
-               WITH(log_group, stream->log_group));
-    locked_append(out, STREAM_INFO__LOCKED, stream->message, CATALOG_STREAM__LOCKED);
+               WITH(log_group, stream->log_group),
+               .locked = catalog_stream_view(stream->message).locked);
 }
 
 static void group_head(struct buf *out, const struct catalog_stream *stream,
@@ -180,8 +148,8 @@ static void group_head(struct buf *out, const struct catalog_stream *stream,
         return;
     }
     VIEW_WRITE(out, group_info, WITH(stream, group->stream), WITH(name, group->name),
-               WITH(version, group->version), WITH(spec, group->spec));
-    locked_append(out, GROUP_INFO__LOCKED, group->message, CATALOG_GROUP__LOCKED);
+               WITH(version, group->version), WITH(spec, group->spec),
+               .locked = catalog_group_view(group->message).locked);
 }
 
 uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
@@ -191,21 +159,20 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
     uint64_t count = 0;
     const struct roster *roster =
         hash_get(catalog_rosters(frontd->catalog)->by_key, name_path(namespace_, group, room));
-    struct span rest = roster != NULL ? buf_span(&roster->message) : span_of("");
-    struct span member;
-    for (uint64_t number = 1; pb_next_bytes(&rest, CATALOG_ROSTER__MEMBERS, &member); number++) {
+    struct span message = roster != NULL ? buf_span(&roster->message) : span_of("");
+    uint64_t number = 0;
+    VIEW_EACH (roster_member, member, catalog_roster_view(message).members) {
+        number++;
         struct span partitions = span_of("");
         bool is_idle = true;
-        for (struct span topic, topics = member;
-             pb_next_bytes(&topics, ROSTER_MEMBER__TOPICS, &topic);) {
-            struct span name = roster_topic_view(topic).name;
-            struct span its = roster_topic_view(topic).partitions;
-            is_idle &= its.size == 0;
+        VIEW_EACH (roster_topic, topic, member.topics) {
+            struct span name = topic.name;
+            is_idle &= topic.partitions.size == 0;
             if (span_begins_with(stream, name) &&
                 (name.size == stream.size ||
                  span_begins_with(span_make(stream.data + name.size, stream.size - name.size),
                                   span_of("._p")))) {
-                partitions = its;
+                partitions = topic.partitions;
             }
         }
         bool is_shown = is_idle || partitions.size != 0;
@@ -213,33 +180,24 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
         if (is_shown && out != NULL) {
             VIEW_WRITE(out, group_info,
                        WITH_MESSAGE(members, member_info, WITH(member, number),
-                                    WITH(consumer, roster_member_view(member).client),
-                                    WITH(address, roster_member_view(member).host),
+                                    WITH(consumer, member.client), WITH(address, member.host),
                                     WITH(partitions, partitions)));
         }
     }
     return count;
 }
 
-/* Find a group in the catalogue. *ret_group is NULL for a group that may be in memory only. Returns
- * 0, or 1 if the request was refused and answered. */
-static int find_group(struct session *self, const struct frame_view *view,
-                      const struct catalog_stream *stream, struct span name,
-                      const struct catalog_group **ret_group)
-{
-    *ret_group = catalog_find_group(self->frontd->catalog, stream, name);
-    return *ret_group == NULL && name.size == 0
-               ? session_find_group(self, view, stream, name, ret_group)
-               : 0;
-}
-
-static void group_ref(struct buf *out, const struct catalog_group *group, struct span name)
+/* Append a LogGroupRef. `group` is NULL for a group that may be in memory only. Returns 0, or 1 if
+ * the request was refused and answered. */
+static int group_ref(struct session *self, const struct frame_view *view,
+                     const struct catalog_group *group, struct span name, struct buf *out)
 {
     if (group != NULL) {
         pb_append_varint(out, LOG_GROUP_REF__GROUP_ID, group->group_id);
-    } else {
-        pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
+        return 0;
     }
+    pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
+    return name.size != 0 ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
 }
 
 /* Ask logd. Return values: see session_handler_fn. */
@@ -251,12 +209,13 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     const struct catalog_group *group = NULL;
     struct request *request = NULL;
     bool is_group = describe->kind == RAILGUN__KIND__KIND_GROUP;
-    int result =
-        session_find_stream(self, view, span_of(describe->name != NULL ? describe->name : ""),
-                            (struct span){0}, ERR_NOT_FOUND, &stream);
-    struct span name = span_of(describe->group != NULL ? describe->group : "");
+    int result = session_find_stream(self, view, span_of_field(describe->name), (struct span){0},
+                                     ERR_NOT_FOUND, &stream);
+    struct span name = span_of_field(describe->group);
+    LOCAL_BUF(ref);
     if (result == 0 && is_group) {
-        result = find_group(self, view, stream, name, &group);
+        group = catalog_find_group(frontd->catalog, stream, name);
+        result = group_ref(self, view, group, name, &ref);
     }
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
@@ -265,12 +224,10 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         result = session_query(self, view, describe_done, &request);
     }
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
-    LOCAL_BUF(ref);
     if (is_group) {
         request->number = DESCRIBE_OK__GROUP;
-        group_ref(&ref, group, name);
         group_head(&request->keep, stream, group);
         pushes_append_info(frontd, stream, group, &request->keep);
         if (frontd->ports == NULL) { /* gateways ask in order to find native consumers */
@@ -291,67 +248,40 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-int handle_describe(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_describe(struct session *self, const struct frame_view *view,
+                    const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Describe, describe);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__describe, &describe);
-    if (result != 0) {
-        return result;
+    const Railgun__Describe *describe = frame->describe;
+    struct span name = span_of_field(describe->name);
+    Railgun__Kind kind = describe->kind;
+    if ((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) {
+        return 0; /* answered */
     }
-    bool is_cluster = describe->kind == RAILGUN__KIND__KIND_CLUSTER;
-    bool is_stream =
-        describe->kind == RAILGUN__KIND__KIND_STREAM || describe->kind == RAILGUN__KIND__KIND_GROUP;
-    if (((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) ||
-        (is_stream &&
-         !auth_allows_look(self, view, span_of(describe->name != NULL ? describe->name : "")))) {
-        result = 0; /* answered */
-    } else if (is_stream) {
-        result = describe_ask(self, view, describe);
-    } else if (describe->kind == RAILGUN__KIND__KIND_NODE || is_cluster) {
-        result =
-            auth_allows(self, view, ACCESS_OPERATE) ? describe_node(self, view, is_cluster) : 0;
-    } else if (describe->kind == RAILGUN__KIND__KIND_CONNECTIONS) {
-        result = auth_allows(self, view, ACCESS_OPERATE) ? describe_connections(self, view) : 0;
-    } else if (describe->kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        result =
-            describe_exchange(self, view, span_of(describe->name != NULL ? describe->name : ""));
-    } else {
-        result = session_refuse(self, view, ERR_BAD_REQUEST,
-                                "kind: stream, group, node or exchange is needed");
+    if (kind == RAILGUN__KIND__KIND_STREAM || kind == RAILGUN__KIND__KIND_GROUP) {
+        return auth_allows_look(self, view, name) ? describe_ask(self, view, describe) : 0;
     }
-    return result;
+    bool is_cluster = kind == RAILGUN__KIND__KIND_CLUSTER;
+    if (kind == RAILGUN__KIND__KIND_NODE || is_cluster) {
+        return auth_allows(self, view, ACCESS_OPERATE) ? describe_node(self, view, is_cluster) : 0;
+    }
+    if (kind == RAILGUN__KIND__KIND_CONNECTIONS) {
+        return auth_allows(self, view, ACCESS_OPERATE) ? describe_connections(self, view) : 0;
+    }
+    if (kind == RAILGUN__KIND__KIND_EXCHANGE) {
+        return describe_exchange(self, view, name);
+    }
+    return session_refuse(self, view, ERR_BAD_REQUEST,
+                          "kind: stream, group, node or exchange is needed");
 }
 
-static int pending_ask(struct session *self, const struct frame_view *view,
-                       const Railgun__Pending *pending)
+int wrap_pending(struct session *self, const struct frame_view *view, const Railgun__Frame *frame,
+                 const struct catalog_stream *stream, struct buf *meta)
 {
-    const struct catalog_stream *stream = NULL;
-    const struct catalog_group *group = NULL;
-    struct buf ref = {0};
-    int result = session_find_stream(
-        self, view, span_of(pending->stream != NULL ? pending->stream : ""),
-        span_make(pending->stream_id.data, pending->stream_id.len), ERR_NOT_FOUND, &stream);
-    struct span name = span_of(pending->group != NULL ? pending->group : "");
-    if (result == 0) {
-        result = find_group(self, view, stream, name, &group);
-    }
-    group_ref(&ref, group, name);
-    pb_append_varint(&ref, LOG_GROUP_REF__AFTER, pending->after);
-    if (pending->has_limit) {
-        pb_append_varint(&ref, LOG_GROUP_REF__LIMIT, pending->limit);
-    }
-    return to_logd_query(self, view, result, stream, RAILGUN__BUS_TYPE__BUS_LOG_PENDING, &ref,
-                         pending_done);
-}
-
-int handle_pending(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__Pending, pending);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__pending, &pending);
-    if (result == 0) {
-        result = pending_ask(self, view, pending);
-    }
+    const Railgun__Pending *pending = frame->pending;
+    struct span name = span_of_field(pending->group);
+    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
+    int result = group_ref(self, view, group, name, meta);
+    VIEW_WRITE(meta, log_group_ref, WITH(after, pending->after), .has_limit = pending->has_limit,
+               .limit = pending->limit);
     return result;
 }

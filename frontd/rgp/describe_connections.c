@@ -49,10 +49,10 @@ static void search_visit(void *ud, struct conn *conn)
     }
     const char *protocol = session->outlet->protocol;
     const struct span texts[] = {
-        [CONNECTION_INFO__USER] = span_of(session->who.user != NULL ? session->who.user : ""),
+        [CONNECTION_INFO__USER] = span_of_field(session->who.user),
         [CONNECTION_INFO__NAMESPACE] = session->namespace_,
         [CONNECTION_INFO__ADDRESS] = span_of(session->address_text),
-        [CONNECTION_INFO__PROTOCOL] = span_of(protocol != NULL ? protocol : ""),
+        [CONNECTION_INFO__PROTOCOL] = span_of_field(protocol),
         [CONNECTION_INFO__CLIENT] = span_of(session->client),
     };
     bool matches = self->wanted.size == 0;
@@ -152,7 +152,7 @@ int describe_connections(struct session *self, const struct frame_view *view)
     if (result == 0) {
         ask_all(gathering, describe_view(view->body).name, false);
     }
-    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    return result;
 }
 
 static void close_answer(struct request *asker, struct span parts)
@@ -187,5 +187,5 @@ int describe_connections_close(struct session *self, const struct frame_view *vi
         audit_change(self, gathering->asker, "change of the cluster", NULL, buf_text(&detail));
         ask_all(gathering, span_make(id.data, min_u64(id.size, ID_SIZE)), true);
     }
-    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    return result;
 }

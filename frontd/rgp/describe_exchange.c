@@ -215,7 +215,7 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
     }
     result = gathering_begin(self, view, exchange_answer, &gathering);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     struct buf *known = &gathering->asker->keep;
     const struct catalog_exchange *stored =

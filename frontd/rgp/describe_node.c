@@ -302,7 +302,7 @@ int describe_node(struct session *self, const struct frame_view *view, bool is_c
     }
     int result = gathering_begin(self, view, node_answer, &gathering);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     ask_upstream(gathering, to_raftd_upstream(frontd->raftd));
     size_t first = 0; /* the first logd is the one of our own node */

@@ -16,6 +16,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/session.h"
@@ -27,9 +28,6 @@ enum {
     EFFECT_CONNECT_MS = 1500,
     EFFECT_LOOK_MS = 20,
     EFFECT_LEADER_MS = FRESHNESS_GRACE_MS + 200,
-    /* fields in the `keep` of the client's request */
-    KEPT_REPLICA = 1, /* the node of each replica of the guarded stream */
-    KEPT_ANSWER = 2,
 };
 
 static_assert(ENSURE_OK__UNCONFIRMED == DELETE_OK__UNCONFIRMED, "finish sends all of them");
@@ -53,7 +51,7 @@ struct node {
 };
 
 struct effect {
-    struct request *request; /* the client's */
+    struct request *request; /* the client's: `keep` has the guarded stream, `meta` the answer */
     struct node *nodes;      /* the first one is this node */
     size_t count;
     unsigned open;
@@ -67,19 +65,8 @@ struct effect {
 
 void effect_guard(struct request *request, const struct catalog_stream *stream)
 {
-    struct span item;
-    if (stream == NULL) {
-        return;
-    }
-    struct span rest = stream->message;
-    uint32_t list = pb_find_bytes(rest, CATALOG_STREAM__MEMBERS).size != 0
-                        ? CATALOG_STREAM__MEMBERS
-                        : CATALOG_STREAM__FOUNDERS;
-    while (pb_next_bytes(&rest, list, &item)) {
-        pb_append_varint(&request->keep, KEPT_REPLICA, catalog_replica_view(item).node);
-    }
-    if (request->keep.size == 0) {
-        pb_append_varint(&request->keep, KEPT_REPLICA, CLUSTER_FOUNDER);
+    if (stream != NULL) {
+        buf_append(&request->keep, stream->message);
     }
 }
 
@@ -98,23 +85,21 @@ static enum state state_of(const struct effect *self, uint64_t number)
  * session with one of any majority, and would hear of it there. */
 static bool may_take_publishes(const struct effect *self)
 {
-    struct span rest = buf_span(&self->request->keep);
-    struct pb_field field;
-    unsigned replicas = 0;
+    struct catalog_stream_view stream = catalog_stream_view(buf_span(&self->request->keep));
+    struct view_list replicas = stream.members.count != 0 ? stream.members : stream.founders;
+    bool is_on_founder = stream.encoded.size != 0 && replicas.count == 0;
+    bool has_unreached = is_on_founder && state_of(self, CLUSTER_FOUNDER) == UNREACHED;
     unsigned confirmed = 0;
-    bool has_unreached = false;
-    while (pb_next(&rest, &field) == 1 && field.number == KEPT_REPLICA) {
-        enum state state = state_of(self, field.value);
-        replicas++;
+    VIEW_EACH (catalog_replica, replica, replicas) {
+        enum state state = state_of(self, replica.node);
         confirmed += state == LOGD_ONLY || state == CONFIRMED;
         has_unreached = has_unreached || state == UNREACHED;
     }
-    return self->count > 1 && has_unreached && 2 * confirmed <= replicas;
+    return self->count > 1 && has_unreached && 2 * confirmed <= replicas.count;
 }
 
 static void refuse(const struct effect *self)
 {
-    struct request *request = self->request;
     LOCAL_BUF(detail);
     buf_append_text(&detail, "the change is stored, but the stream may still accept publishes as "
                              "before, because there is no answer from");
@@ -123,16 +108,14 @@ static void refuse(const struct effect *self)
             buf_printf(&detail, "%s node %" PRIu32, named++ != 0 ? "," : "", self->nodes[i].number);
         }
     }
-    request->error = ERR_TIMEOUT;
-    session_send_error(request->session, request->channel, request->corr, ERR_TIMEOUT,
-                       buf_text(&detail));
+    session_fail_request(self->request, ERR_TIMEOUT, buf_text(&detail));
 }
 
 static void accept_change(const struct effect *self)
 {
     const struct request *request = self->request;
     LOCAL_BUF(answer);
-    buf_append(&answer, pb_find_bytes(buf_span(&request->keep), KEPT_ANSWER));
+    buf_append(&answer, buf_span(&request->meta));
     for (size_t i = 0; i < self->count; i++) {
         const struct node *node = &self->nodes[i];
         /* The logd of a lone node reads the catalogue when it starts. */
@@ -142,7 +125,7 @@ static void accept_change(const struct effect *self)
             pb_append_varint(&answer, ENSURE_OK__UNCONFIRMED, node->number);
         }
     }
-    session_send(request->session, request->channel, request->corr, request->type,
+    session_send(request->session, request->channel, request->corr, request->answer,
                  buf_span(&answer));
 }
 
@@ -171,9 +154,8 @@ static void on_answer(struct request *question, enum bus_outcome outcome,
     struct effect *self = node->effect;
     node->question = NULL;
     if (!self->is_relaying && outcome == BUS_OK && reply->status == 0) {
-        node->state = log_seen_ok_view(reply->meta).is_outdated  ? OUTDATED
-                      : log_seen_ok_view(reply->meta).others_lag ? LOGD_ONLY
-                                                                 : CONFIRMED;
+        struct log_seen_ok_view ok = log_seen_ok_view(reply->meta);
+        node->state = ok.is_outdated ? OUTDATED : ok.others_lag ? LOGD_ONLY : CONFIRMED;
     }
     if (--self->open == 0) {
         go_on(self);
@@ -214,9 +196,7 @@ static void ask(struct effect *self)
             node->state == (self->is_relaying ? UNREACHED : CONFIRMED)) {
             continue;
         }
-        node->question = request_take(frontd->requests);
-        node->question->frontd = frontd;
-        node->question->done = on_answer;
+        node->question = frontd_request_new(frontd, on_answer);
         node->question->ud = node;
         node->question->is_session_bound = true;
         self->open++;
@@ -279,13 +259,13 @@ static void on_confirmed(struct request *question, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
     struct effect *self = question->ud;
-    struct span rest = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct pb_field field;
+    struct span seen = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct view_list nodes = log_seen_view(seen).nodes;
     /* while the bus closes, no session can begin, and nobody is asked */
     self->is_connecting = outcome == BUS_OK || !question->frontd->is_draining;
-    while (pb_next(&rest, &field) == 1) {
-        for (size_t i = 0; field.number == LOG_SEEN__NODES && i < self->count; i++) {
-            if (self->nodes[i].number == field.value) {
+    for (uint64_t node = 0; view_next_number(&nodes, &node);) {
+        for (size_t i = 0; i < self->count; i++) {
+            if (self->nodes[i].number == node) {
                 self->nodes[i].state = CONFIRMED;
             }
         }
@@ -305,9 +285,7 @@ static bool ask_leader(struct effect *self)
     freshness_put_question(frontd->freshness, self->request->number, &meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM,
                                .meta = buf_span(&meta)};
-    struct request *question = request_take(frontd->requests);
-    question->frontd = frontd;
-    question->done = on_confirmed;
+    struct request *question = frontd_request_new(frontd, on_confirmed);
     question->ud = self;
     question->is_session_bound = true;
     upstream_ask(raftd, question, &out, EFFECT_LEADER_MS);
@@ -344,14 +322,15 @@ static void begin(struct request *request)
 }
 
 void effect_answer(struct request *request, enum bus_outcome outcome,
-                   const struct bus_message *reply, uint32_t field_ok, uint32_t field_revision)
+                   const struct bus_message *reply)
 {
     if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
-        session_pass_reply(request, outcome, reply, field_ok, true);
+        session_pass_change(request, outcome, reply);
         return;
     }
-    pb_append_bytes(&request->keep, KEPT_ANSWER, reply->meta);
-    request->type = (uint16_t) field_ok;
+    buf_reset(&request->meta);
+    buf_append(&request->meta, reply->meta);
     request->resume = begin;
-    to_raftd_when(request->frontd->raftd, request, pb_find_varint(reply->meta, field_revision));
+    to_raftd_when(request->frontd->raftd, request,
+                  answer_find_number(request->answer, reply->meta, "revision"));
 }

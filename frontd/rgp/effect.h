@@ -17,9 +17,8 @@
  * `stream` may be NULL. */
 void effect_guard(struct request *request, const struct catalog_stream *stream);
 
-/* Call it in the request's `done`. The client gets raftd's answer as the message `field_ok`, whose
- * field `field_revision` has the revision of the change. */
-void effect_answer(struct request *request, enum bus_outcome outcome,
-                   const struct bus_message *reply, uint32_t field_ok, uint32_t field_revision);
+/* The client gets raftd's answer as the message request->answer, whose field `revision` has the
+ * revision of the change. */
+request_done_fn effect_answer;
 
 #endif

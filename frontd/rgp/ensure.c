@@ -1,14 +1,14 @@
-/* ensure: Ensure, Delete, Undelete and Lock. raftd makes the change; the client is answered when
- * it is in effect (effect.h). */
+/* ensure: Ensure and Delete, and the Ensure for a consumer's new group. raftd makes the change; the
+ * client is answered when it is in effect (effect.h). */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
@@ -17,13 +17,18 @@
 #include "frontd/session/pushes.h"
 #include "frontd/session/spec_rights.h"
 
+static const struct pass ENSURE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
+                                   .answer = RAILGUN__FRAME__BODY_ENSURE_OK};
+static const struct pass DELETE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,
+                                   .answer = RAILGUN__FRAME__BODY_DELETE_OK};
+
 static void ensure_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
     if (outcome == BUS_OK && reply->status == 0) {
         audit_ensured(request, reply->meta);
     }
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_ENSURE_OK, ENSURE_OK__REVISION);
+    effect_answer(request, outcome, reply);
 }
 
 /* The client has allowed the loss of data without the right to, and raftd was not told. raftd
@@ -35,29 +40,8 @@ static void ensure_without_loss_done(struct request *request, enum bus_outcome o
         ensure_done(request, outcome, reply);
         return;
     }
-    request->error = ERR_DENIED;
-    if (request->session != NULL) {
-        session_send_error(request->session, request->channel, request->corr, ERR_DENIED,
-                           "a change that may remove records needs manage, or the role admin");
-    }
-}
-
-static void delete_done(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply)
-{
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_DELETE_OK, DELETE_OK__REVISION);
-}
-
-static void undelete_done(struct request *request, enum bus_outcome outcome,
-                          const struct bus_message *reply)
-{
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_UNDELETE_OK, UNDELETE_OK__REVISION);
-}
-
-static void lock_done(struct request *request, enum bus_outcome outcome,
-                      const struct bus_message *reply)
-{
-    effect_answer(request, outcome, reply, RAILGUN__FRAME__BODY_LOCK_OK, LOCK_OK__REVISION);
+    session_fail_request(request, ERR_DENIED,
+                         "a change that may remove records needs manage, or the role admin");
 }
 
 /* Check kind and names of what is to be changed. Returns NULL if they are valid. */
@@ -70,10 +54,9 @@ static const char *names_problem(bool has_kind, Railgun__Kind kind, const char *
         return "kind: stream, group or exchange is needed";
     }
     const char *problem = session_name_problem(is_exchange ? "exchange" : "stream",
-                                               span_of(name != NULL ? name : ""), text, capacity);
+                                               span_of_field(name), text, capacity);
     if (problem == NULL && kind == RAILGUN__KIND__KIND_GROUP) {
-        problem =
-            session_name_problem("group", span_of(group != NULL ? group : ""), text, capacity);
+        problem = session_name_problem("group", span_of_field(group), text, capacity);
     }
     return problem;
 }
@@ -81,25 +64,6 @@ static const char *names_problem(bool has_kind, Railgun__Kind kind, const char *
 static const struct catalog_stream *stream_named(const struct session *self, const char *name)
 {
     return catalog_find_stream(self->frontd->catalog, self->namespace_, span_of(name));
-}
-
-/* `guarded` is for effect_guard. */
-static int change_ask(struct session *self, const struct frame_view *view, request_done_fn *done,
-                      uint16_t type, const struct catalog_stream *guarded)
-{
-    struct request *request = NULL;
-    if (!to_raftd_has_room(self->frontd->raftd)) {
-        return ERR_AGAIN;
-    }
-    int result = session_query(self, view, done, &request);
-    if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
-    }
-    LOCAL_BUF(meta);
-    effect_guard(request, guarded);
-    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, self->namespace_), WITH(ensure, view->body));
-    to_raftd_ask(self->frontd->raftd, request, type, buf_span(&meta));
-    return 0;
 }
 
 static int ensure_ask(struct session *self, const struct frame_view *view,
@@ -127,15 +91,14 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
                       ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
     const struct catalog_stream *guarded = sets_fence ? stream_named(self, ensure->name) : NULL;
     if (may_manage || !ensure->allow_data_loss) {
-        return change_ask(self, view, ensure_done, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
+        return pass_to_raftd(self, view, &ENSURE, ensure_done, guarded);
     }
     LOCAL_BUF(body);
     struct frame_view harmless = *view;
     buf_append(&body, view->body);
     pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 0); /* the last value of a field counts */
     harmless.body = buf_span(&body);
-    return change_ask(self, &harmless, ensure_without_loss_done,
-                      RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, guarded);
+    return pass_to_raftd(self, &harmless, &ENSURE, ensure_without_loss_done, guarded);
 }
 
 /* Pass the request on with the client's user as the maker of the push. */
@@ -153,28 +116,21 @@ static int ensure_push(struct session *self, const struct frame_view *view, Rail
     return result;
 }
 
-int handle_ensure(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_ensure(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Ensure, ensure);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__ensure, &ensure);
-    if (result == 0 && spec_rights_allow_keys(self, view, ensure->group_spec) &&
-        spec_rights_allow_subjects(self, view, ensure->stream)) {
-        bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
-        result = is_push ? ensure_push(self, view, ensure) : ensure_ask(self, view, ensure);
+    Railgun__Ensure *ensure = frame->ensure;
+    if (!spec_rights_allow_keys(self, view, ensure->group_spec) ||
+        !spec_rights_allow_subjects(self, view, ensure->stream)) {
+        return 0;
     }
-    return result;
+    bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
+    return is_push ? ensure_push(self, view, ensure) : ensure_ask(self, view, ensure);
 }
 
-int handle_delete(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_delete(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Delete, delete);
+    const Railgun__Delete *delete = frame->delete_;
     char text[128];
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__delete, &delete);
-    if (result != 0) {
-        return result;
-    }
     const char *problem = names_problem(delete->has_kind, delete->kind, delete->name, delete->group,
                                         text, sizeof(text));
     bool is_guarded =
@@ -183,18 +139,36 @@ int handle_delete(struct session *self, const struct frame_view *view, struct pa
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    return change_ask(self, view, delete_done, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, guarded);
+    return pass_to_raftd(self, view, &DELETE, effect_answer, guarded);
 }
 
-/* The next two functions check no names, because raftd does. */
-int handle_undelete(struct session *self, const struct frame_view *view, struct payload *owner)
+void ensure_group(struct session *self, struct request *request, struct span stream,
+                  struct span group, struct span spec, bool for_transactions)
 {
-    (void) owner;
-    return change_ask(self, view, undelete_done, RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE, NULL);
+    struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM, stream, group};
+    struct ensure_view ensure = {
+        .kind = RAILGUN__KIND__KIND_GROUP,
+        .name = stream,
+        .group = group,
+        .version = 1,
+        .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
+        WITH(group_spec, spec),
+    };
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, catalog_ensure, .namespace_ = self->namespace_, .ensure_view = &ensure,
+               .for_transactions = for_transactions);
+    audit_change(self, request, "change", &about, "a consumer's new group");
+    to_raftd_ask(self->frontd->raftd, request, ENSURE.type, buf_span(&meta));
 }
 
-int handle_lock(struct session *self, const struct frame_view *view, struct payload *owner)
+int ensure_group_done(struct request *request, enum bus_outcome outcome,
+                      const struct bus_message *reply)
 {
-    (void) owner;
-    return change_ask(self, view, lock_done, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, NULL);
+    request->error = outcome == BUS_OK        ? reply->status
+                     : outcome == BUS_UNKNOWN ? ERR_TIMEOUT
+                                              : ERR_NO_QUORUM;
+    if (request->error == 0) {
+        audit_ensured(request, reply->meta);
+    }
+    return request->error;
 }

@@ -13,8 +13,11 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/scan.h"
 
+#include "frontd/base/answer.h"
 #include "frontd/responses/responses.h"
+#include "frontd/rgp/effect.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/routers/routers.h"
 #include "frontd/session/audit.h"
@@ -28,46 +31,58 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
+/* One of the topics of a frame. */
+static struct span frame_topic(const struct frame_view *view)
+{
+    if (view->field != BODY(ES_SUBSCRIBE)) {
+        return es_message_view(request_view(view->body).message).topic; /* of the last message */
+    }
+    struct view_list matchers = es_subscribe_view(view->body).matchers;
+    struct span last = {0};
+    for (struct span each; view_next_bytes(&matchers, &each);) {
+        last = each;
+    }
+    return last;
+}
+
+static_assert(ES_PUBLISH__MESSAGES == REQUEST__MESSAGE, "frame_topic reads both");
+
 /* Read what a frame is about. Returns 0; 1 if that is no stream and no topic; or ERR_PROTOCOL. */
 static int frame_wish(const struct frame_view *view, const struct frame_kind *kind,
                       struct rules_wish *ret_wish)
 {
     struct rules_wish wish = {.verb = kind->verb, .kind = RULES_STREAM};
-    uint64_t what = RAILGUN__KIND__KIND_GROUP;
+    uint32_t what = RAILGUN__KIND__KIND_STREAM;
     int result = 0;
-    switch (kind->about) {
-    case ABOUT_NOTHING:
+    if (kind->about == ABOUT_NOTHING) {
         return 1;
-    case ABOUT_TOPICS: /* one of them */
-        wish.kind = RULES_TOPIC;
-        wish.name = view->field == BODY(ES_SUBSCRIBE)
-                        ? pb_find_bytes(view->body, ES_SUBSCRIBE__MATCHERS)
-                        : es_message_view(pb_find_bytes(view->body, ES_PUBLISH__MESSAGES)).topic;
-        break;
-    case ABOUT_STREAM:
-        result = PB_READ(view->body, PB_TO(1, &wish.name));
-        break;
-    case ABOUT_STREAM_GROUP:
-        result = PB_READ(view->body, PB_TO(1, &wish.name), PB_TO(2, &wish.group));
-        break;
-    case ABOUT_KIND:
-        what = RAILGUN__KIND__KIND_STREAM;
-        result = PB_READ(view->body, PB_TO(1, &what), PB_TO(2, &wish.name), PB_TO(3, &wish.group));
-        break;
     }
-    /* Compare only the low 32 bits, because the handlers read the field `kind` as a 32-bit
-     * number. A request about a whole stream must not pass as one about a group that it names. */
-    if ((uint32_t) what != RAILGUN__KIND__KIND_GROUP) {
+    if (kind->about == ABOUT_TOPICS) {
+        wish.kind = RULES_TOPIC;
+        wish.name = frame_topic(view);
+    } else if (kind->about == ABOUT_KIND) {
+        struct describe_view head; /* these messages begin like a Describe */
+        result = describe_view_read(view->body, &head);
+        what = head.kind;
+        wish.name = head.name;
+        wish.group = head.group;
+    } else {
+        struct watch_view head; /* and these like a Watch */
+        result = watch_view_read(view->body, &head);
+        what = kind->about == ABOUT_STREAM_GROUP ? RAILGUN__KIND__KIND_GROUP : what;
+        wish.name = head.stream;
+        wish.group = head.group;
+    }
+    /* A request about a whole stream must not pass as one about a group that it names. */
+    if (what != RAILGUN__KIND__KIND_GROUP) {
         wish.group = (struct span){0};
     }
     if (wish.name.size == 0 && (wish.kind == RULES_STREAM || view->field == BODY(ES_SUBSCRIBE))) {
         wish.name = span_of("#"); /* all */
     }
     *ret_wish = wish;
-    return result != 0 ? result : (uint32_t) what == RAILGUN__KIND__KIND_EXCHANGE;
+    return result != 0 ? result : what == RAILGUN__KIND__KIND_EXCHANGE;
 }
-
-static_assert(ES_PUBLISH__MESSAGES == REQUEST__MESSAGE, "frame_wish reads both");
 
 /* May a client that has rules, or lacks the role, send this? Returns 0 if so, 1 if the frame was
  * refused and answered, or ERR_PROTOCOL. */
@@ -88,27 +103,6 @@ static int frame_check(struct session *self, const struct frame_view *view,
     return result < 0 ? result : !auth_allows(self, view, kind->verb);
 }
 
-/* Is a frame with the verb `ensure` or `manage` logged? Not if it only asks. The records of a
- * restore lie between two Ensures, which are logged. */
-static bool frame_is_logged(const struct frame_view *view)
-{
-    switch (view->field) {
-    case BODY(DEAD_LETTERS):
-        return dead_letters_view(view->body).op != RAILGUN__DEAD_LETTERS__OP__LIST;
-    case BODY(DEDUP):
-        return dedup_view(view->body).forget;
-    case BODY(ENSURE):
-        return ensure_view(view->body).mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
-    case BODY(GROUP_CONTROL):
-        return group_control_view(view->body).op != RAILGUN__GROUP_CONTROL__OP__REPORT ||
-               push_report_view(group_control_view(view->body).report).pause;
-    case BODY(LOCK):
-        return pb_find_bytes(view->body, LOCK__PATHS).data != NULL;
-    default:
-        return view->field != BODY(RESTORE);
-    }
-}
-
 /* For the audit log: "delete orders", "group_control orders@billing SEEK". */
 static void frame_describe(const struct frame_view *view, const struct rules_wish *wish,
                            struct buf *out)
@@ -117,10 +111,9 @@ static void frame_describe(const struct frame_view *view, const struct rules_wis
         protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field);
     const ProtobufCFieldDescriptor *op =
         protobuf_c_message_descriptor_get_field_by_name(field->descriptor, "op");
+    int number = (int) answer_find_number(view->field, view->body, "op");
     const ProtobufCEnumValue *value =
-        op != NULL ? protobuf_c_enum_descriptor_get_value(op->descriptor,
-                                                          (int) pb_find_varint(view->body, op->id))
-                   : NULL;
+        op != NULL ? protobuf_c_enum_descriptor_get_value(op->descriptor, number) : NULL;
     buf_printf(out, "%s ", field->name);
     buf_append(out, wish->name);
     buf_append_text(out, wish->group.size != 0 ? "@" : "");
@@ -130,35 +123,47 @@ static void frame_describe(const struct frame_view *view, const struct rules_wis
     }
 }
 
-/* Handle a frame that changes a stream, group or exchange, and log who does this to what. */
-static int frame_change(struct session *self, const struct frame_view *view,
-                        const struct frame_kind *kind, struct payload *owner)
+/* The frame has opened a request that changes a stream, group or exchange: log who does this. */
+static void frame_log(struct session *self, const struct frame_view *view,
+                      const struct frame_kind *kind)
 {
     struct rules_wish wish = {0};
-    struct buf detail = {0};
-    uint64_t open = self->request_count;
-    int result = kind->handle(self, view, owner);
-    /* a frame that waits, or was refused at once, has opened no request */
-    if (self->request_count > open && frame_is_logged(view)) {
-        bool is_stream = frame_wish(view, kind, &wish) == 0;
-        frame_describe(view, &wish, &detail);
-        audit_change(self, LIST_ENTRY(self->requests.previous, struct request, of_session),
-                     is_stream ? "change" : "change of an exchange", is_stream ? &wish : NULL,
-                     buf_text(&detail));
-        buf_release(&detail);
+    LOCAL_BUF(detail);
+    bool is_stream = frame_wish(view, kind, &wish) == 0;
+    frame_describe(view, &wish, &detail);
+    audit_change(self, LIST_ENTRY(self->requests.previous, struct request, of_session),
+                 is_stream ? "change" : "change of an exchange", is_stream ? &wish : NULL,
+                 buf_text(&detail));
+}
+
+/* Handle a frame that is not read in place. */
+static int frame_handle(struct session *self, const struct frame_view *view,
+                        const struct frame_kind *kind)
+{
+    if (kind->raftd.type != 0) {
+        return pass_to_raftd(self, view, &kind->raftd, effect_answer, NULL);
     }
-    return result;
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field);
+    LOCAL_MESSAGE(ProtobufCMessage, message);
+    int result = scan_unpack(view->body, field->descriptor, NULL, &message);
+    if (result != 0) {
+        return result;
+    }
+    Railgun__Frame frame = RAILGUN__FRAME__INIT;
+    frame.body_case = (Railgun__Frame__BodyCase) view->field;
+    frame.hello = (void *) message; /* all bodies are members of one union */
+    return kind->handle != NULL ? kind->handle(self, view, &frame)
+                                : pass_to_logd(self, view, &kind->logd, &frame, message);
 }
 
 /* On a removed node, the operator may look at everything. But changes would never reach the
  * cluster. Other clients are sent away. */
-static bool is_refused_after_removal(const struct session *self, const struct frame_view *view,
-                                     const struct frame_kind *kind)
+static bool is_refused_after_removal(const struct session *self, const struct frame_kind *kind)
 {
     return self->is_owner && removal_is_known(self->frontd->removal) &&
            (kind->verb == ACCESS_PUB || kind->verb == ACCESS_ENSURE ||
-            kind->verb == ACCESS_MANAGE || view->field == BODY(CONSUME) ||
-            view->field == BODY(TXN) || view->field == BODY(GROUP_CONTROL));
+            kind->verb == ACCESS_MANAGE || kind->writes);
 }
 
 int session_frame(void *ud, struct span frame, struct payload *owner)
@@ -185,31 +190,31 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
         return session_refuse(self, &view, ERR_UNKNOWN_FRAME, NULL);
     }
-    if (is_refused_after_removal(self, &view, kind)) {
+    if (is_refused_after_removal(self, kind)) {
         return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view.corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0)) {
         result = frame_check(self, &view, kind);
     }
+    /* quotas limit only publishes, replies and transactions */
+    bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
+    result = result == 0 && is_limited ? quotas_check_publish(self, &view) : result;
     if (result != 0) {
         return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
     }
-    /* quotas limit only publishes, replies and transactions */
-    bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB ||
-                                              view.field == BODY(REPLY) || view.field == BODY(TXN));
-    result = is_limited ? quotas_check_publish(self, &view) : 0;
-    if (result != 0) {
-        return result < 0 ? result : 0;
+    uint64_t open = self->request_count;
+    result = kind->in_place != NULL ? kind->in_place(self, &view, owner)
+                                    : frame_handle(self, &view, kind);
+    /* a frame that waits, or was refused at once, has opened no request */
+    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE) &&
+        self->request_count > open && (kind->is_logged == NULL || kind->is_logged(view.body))) {
+        frame_log(self, &view, kind);
     }
-    if (kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE) {
-        return frame_change(self, &view, kind, owner);
-    }
-    result = kind->handle(self, &view, owner);
-    if (result == 0 && is_limited) {
+    if (result >= 0 && is_limited) {
         quotas_published(self, view.body.size);
     }
-    return result;
+    return result < 0 ? result : 0;
 }
 
 static void session_room(void *ud)

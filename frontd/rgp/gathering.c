@@ -4,33 +4,16 @@
 
 #include "common/base/mem.h"
 
-/* Never called, as the client's request is not sent anywhere. */
-static void asker_done(struct request *request, enum bus_outcome outcome,
-                       const struct bus_message *reply)
-{
-    (void) request;
-    (void) outcome;
-    (void) reply;
-}
-
-static struct gathering *gathering_new(struct request *asker,
-                                       void (*answer)(struct request *asker, struct span parts))
-{
-    struct gathering *self = MEM_NEW(struct gathering);
-    self->asker = asker;
-    self->open = 1;
-    self->answer = answer;
-    return self;
-}
-
 int gathering_begin(struct session *session, const struct frame_view *view,
                     void (*answer)(struct request *asker, struct span parts),
                     struct gathering **ret_gathering)
 {
     struct request *asker = NULL;
-    int result = session_query(session, view, asker_done, &asker);
+    /* It needs no `done`, as the client's request is not sent anywhere. */
+    int result = session_query(session, view, NULL, &asker);
     if (result == 0) {
-        *ret_gathering = gathering_new(asker, answer);
+        *ret_gathering = MEM_NEW(struct gathering);
+        **ret_gathering = (struct gathering){.asker = asker, .open = 1, .answer = answer};
     }
     return result;
 }
@@ -38,9 +21,7 @@ int gathering_begin(struct session *session, const struct frame_view *view,
 struct request *gathering_part(struct gathering *self, request_done_fn *done)
 {
     struct frontd *frontd = self->asker->frontd;
-    struct request *part = request_take(frontd->requests);
-    part->frontd = frontd;
-    part->done = done;
+    struct request *part = frontd_request_new(frontd, done);
     part->gathering = self;
     part->is_session_bound = true;
     self->open++;

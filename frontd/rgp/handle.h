@@ -1,39 +1,42 @@
-/* handle: one handler for each type of frame that clients send. */
+/* handle: the functions that the table of frames names (kinds.c). */
 #ifndef FRONTD_RGP_HANDLE_H
 #define FRONTD_RGP_HANDLE_H
 
-#include "frontd/session/session.h"
+#include "frontd/rgp/pass.h"
+
+/* Like a session_handler_fn, for a request that was decoded: frame->read is a Railgun__Read, and so
+ * on. The handler may change the request, which is freed when the handler returns. */
+typedef int request_handler_fn(struct session *self, const struct frame_view *view,
+                               const Railgun__Frame *frame);
+
+request_handler_fn handle_auth;
+request_handler_fn handle_read;
+request_handler_fn handle_watch;
+request_handler_fn handle_consume;
+request_handler_fn handle_ensure;
+request_handler_fn handle_delete;
+request_handler_fn handle_verify;
+request_handler_fn handle_cancel;
+request_handler_fn handle_describe;
+request_handler_fn handle_list;
+request_handler_fn handle_access;
+request_handler_fn handle_set_floor;
+
+pass_wrap_fn wrap_pending;
+pass_wrap_fn wrap_group_control;
+pass_wrap_fn wrap_dead_letters;
 
 session_handler_fn handle_hello;
-session_handler_fn handle_auth;
 session_handler_fn handle_ping;
 session_handler_fn handle_pong;
 session_handler_fn handle_publish;
-session_handler_fn handle_read;
-session_handler_fn handle_consume;
 session_handler_fn handle_credit;
 session_handler_fn handle_pull;
 session_handler_fn handle_ack;
 session_handler_fn handle_extend;
-session_handler_fn handle_cancel;
 session_handler_fn handle_settle;
-session_handler_fn handle_ensure;
-session_handler_fn handle_describe;
-session_handler_fn handle_list;
-session_handler_fn handle_delete;
-session_handler_fn handle_undelete;
-session_handler_fn handle_lock;
 session_handler_fn handle_cluster;
-session_handler_fn handle_access;
-session_handler_fn handle_pending;
-session_handler_fn handle_group_control;
-session_handler_fn handle_set_floor;
-session_handler_fn handle_dead_letters;
-session_handler_fn handle_watch;
-session_handler_fn handle_purge;
 session_handler_fn handle_restore;
-session_handler_fn handle_verify;
-session_handler_fn handle_dedup;
 session_handler_fn handle_es_publish;
 session_handler_fn handle_es_return;
 session_handler_fn handle_es_subscribe;
@@ -50,14 +53,12 @@ session_handler_fn handle_txn;
 uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
                                 struct span stream, struct span group, struct buf *out);
 
-/* Returns the logd of this node; NULL if there is no session with it. */
-struct upstream *verify_find_logd(const struct frontd *frontd, uint64_t node);
-
-/* About a Cluster request: is it a step of a repair that a logd answers? One that changes nothing
- * in the catalogue? */
-bool repair_is_for_logd(struct span cluster);
-bool repair_only_asks(struct span cluster);
-/* Returns the same as a session_handler_fn. */
-int repair_ask_logd(struct session *self, const struct frame_view *view);
+/* Let raftd create a consumer's group with this GroupSpec, unless it exists. Takes the request,
+ * whose `done` must call ensure_group_done. */
+void ensure_group(struct session *self, struct request *request, struct span stream,
+                  struct span group, struct span spec, bool for_transactions);
+/* Note the outcome for the audit log. Returns 0 or the error. */
+int ensure_group_done(struct request *request, enum bus_outcome outcome,
+                      const struct bus_message *reply);
 
 #endif

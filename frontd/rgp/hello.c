@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -68,7 +69,7 @@ static int hello_login(struct session *self, const struct frame_view *view,
     }
     if (result == 0) {
         self->drops_copies = hello->drops_copies;
-        hello_remember(self, span_of(hello->client != NULL ? hello->client : ""));
+        hello_remember(self, span_of_field(hello->client));
         session_set_namespace(self, hello->namespace_);
         result = quotas_enter(self->frontd->quotas, self);
         detail = "the namespace has as many connections as its quota allows";
@@ -94,49 +95,32 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
 {
     const struct frontd *frontd = self->frontd;
     const struct settings *settings = frontd->settings;
-    char server[] = "railgun " RAILGUN_VERSION;
     struct uuid session = uuid_random();
-    struct uuid cluster = frontd->cluster;
-    Railgun__HelloOk ok = RAILGUN__HELLO_OK__INIT;
-    ok.has_version = true;
-    ok.version = PROTOCOL_VERSION;
-    ok.server = server;
-    ok.has_heartbeat_ms = true;
-    ok.heartbeat_ms = heartbeat_ms;
-    ok.has_session = true;
-    ok.session = (ProtobufCBinaryData){sizeof(session.bytes), session.bytes};
-    ok.has_publish_window = true;
-    ok.publish_window = quotas_publish_window(self);
-    ok.publish_rate = quotas_publish_rate(self);
-    ok.has_publish_rate = ok.publish_rate != 0;
-    ok.has_frame_max = true;
-    ok.frame_max = settings->frame_bytes_max;
-    ok.has_record_max = true;
-    ok.record_max = settings->record_bytes_max;
-    ok.has_batch_max = true;
-    ok.batch_max = settings->batch_bytes_max;
-    ok.has_batch_records_max = true;
-    ok.batch_records_max = (uint32_t) settings->batch_records_max;
-    ok.has_channels_max = true;
-    ok.channels_max = (uint32_t) settings->channels_max;
-    if (!uuid_is_nil(&cluster)) {
-        ok.has_cluster = true;
-        ok.cluster = (ProtobufCBinaryData){sizeof(cluster.bytes), cluster.bytes};
-        ok.has_node = true;
-        ok.node = frontd->node;
-    }
-    ok.user = self->who.user;
-    ok.has_expires_us = self->who.expires_us != 0;
-    ok.expires_us = self->who.expires_us;
-    ok.n_peers = frontd->peers->count;
-    ok.peers = frontd->peers->pointers;
-    ok.has_takes_filters = ok.takes_filters = true;
-    ok.has_takes_numbers = true;
-    ok.takes_numbers = to_logd_has_replicas(frontd->logd);
-    ok.has_reached = reached != 0;
-    ok.reached = reached;
+    struct hello_ok_view limits = {
+        .version = PROTOCOL_VERSION,
+        .server = span_of("railgun " RAILGUN_VERSION),
+        .heartbeat_ms = heartbeat_ms,
+        .session = uuid_span(&session),
+        WITH(publish_window, quotas_publish_window(self)),
+        WITH(frame_max, settings->frame_bytes_max),
+        WITH(record_max, settings->record_bytes_max),
+        WITH(batch_max, settings->batch_bytes_max),
+        WITH(batch_records_max, (uint32_t) settings->batch_records_max),
+        WITH(channels_max, (uint32_t) settings->channels_max),
+    };
     LOCAL_BUF(body);
-    scan_pack(&body, &ok.base);
+    hello_ok_view_write(&body, &limits);
+    if (!uuid_is_nil(&frontd->cluster)) {
+        VIEW_WRITE(&body, hello_ok, .cluster = uuid_span(&frontd->cluster),
+                   WITH(node, frontd->node));
+    }
+    for (size_t i = 0; i < frontd->peers->count; i++) {
+        pb_append_bytes(&body, HELLO_OK__PEERS, span_of(frontd->peers->address[i]));
+    }
+    VIEW_WRITE(
+        &body, hello_ok, .user = span_of_field(self->who.user), .expires_us = self->who.expires_us,
+        WITH(takes_numbers, to_logd_has_replicas(frontd->logd)),
+        .publish_rate = quotas_publish_rate(self), .reached = reached, .takes_filters = true);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
 }
 
@@ -155,12 +139,11 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     if (result == 0) {
         result = hello_login(self, view, hello);
     }
-    uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
-    uint32_t reached =
-        result == 0 ? cut_off_count_reached(self, hello->streams, hello->n_streams) : 0;
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0; /* other errors were answered */
     }
+    uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
+    uint32_t reached = cut_off_count_reached(self, hello->streams, hello->n_streams);
     conn_greeted(self->conn, heartbeat_ms);
     hello_answer(self, view, heartbeat_ms, reached);
     if (self->frontd->is_draining) {
@@ -169,16 +152,11 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     return 0;
 }
 
-int handle_auth(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_auth(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    LOCAL_MESSAGE(Railgun__Auth, credential);
+    const Railgun__Auth *credential = frame->auth;
     LOCAL_BUF(body);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__auth, &credential);
-    if (result != 0) {
-        return result;
-    }
-    result = auth_renew(self, credential);
+    int result = auth_renew(self, credential);
     if (result != 0) {
         return session_refuse(self, view, result, NULL);
     }

@@ -1,116 +1,130 @@
-/* kinds: see the header. This file does not compile if a frame is missing in the table. */
+/* kinds: see the header. A frame without a row is refused as unknown. */
 #include "frontd/rgp/kinds.h"
 
-#include <assert.h>
-#include <stddef.h>
-
-#include "common/wire/client.pb-c.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 
-#include "frontd/rgp/handle.h"
+#define BODY(name) RAILGUN__FRAME__BODY_##name
+#define BUS(name)  RAILGUN__BUS_TYPE__BUS_##name
 
-/* FROM_CLIENT(frame, handler, verb, about) and FROM_SERVER(frame). */
-#define FRAME_KINDS(FROM_CLIENT, FROM_SERVER)                                                      \
-    FROM_CLIENT(HELLO, handle_hello, ACCESS_FREE, ABOUT_NOTHING)                                   \
-    FROM_CLIENT(AUTH, handle_auth, ACCESS_FREE, ABOUT_NOTHING)                                     \
-    FROM_CLIENT(PING, handle_ping, ACCESS_FREE, ABOUT_NOTHING)                                     \
-    FROM_CLIENT(PONG, handle_pong, ACCESS_FREE, ABOUT_NOTHING)                                     \
-    FROM_CLIENT(PUBLISH, handle_publish, ACCESS_PUB, ABOUT_STREAM)                                 \
-    FROM_CLIENT(ES_PUBLISH, handle_es_publish, ACCESS_PUB, ABOUT_TOPICS)                           \
-    FROM_CLIENT(REQUEST, handle_request, ACCESS_PUB, ABOUT_TOPICS)                                 \
-    FROM_CLIENT(READ, handle_read, ACCESS_SUB, ABOUT_STREAM)                                       \
-    FROM_CLIENT(WATCH, handle_watch, ACCESS_SUB, ABOUT_STREAM_GROUP)                               \
-    FROM_CLIENT(ES_SUBSCRIBE, handle_es_subscribe, ACCESS_SUB, ABOUT_TOPICS)                       \
-    FROM_CLIENT(CONSUME, handle_consume, ACCESS_CONSUME, ABOUT_STREAM_GROUP)                       \
-    FROM_CLIENT(SETTLE, handle_settle, ACCESS_CONSUME, ABOUT_STREAM_GROUP)                         \
-    FROM_CLIENT(PENDING, handle_pending, ACCESS_CONSUME, ABOUT_STREAM_GROUP)                       \
-    FROM_CLIENT(ENSURE, handle_ensure, ACCESS_ENSURE, ABOUT_KIND)                                  \
-    FROM_CLIENT(DELETE, handle_delete, ACCESS_MANAGE, ABOUT_KIND)                                  \
-    FROM_CLIENT(UNDELETE, handle_undelete, ACCESS_MANAGE, ABOUT_STREAM)                            \
-    FROM_CLIENT(LOCK, handle_lock, ACCESS_MANAGE, ABOUT_KIND)                                      \
-    FROM_CLIENT(GROUP_CONTROL, handle_group_control, ACCESS_MANAGE, ABOUT_STREAM_GROUP)            \
-    FROM_CLIENT(DEAD_LETTERS, handle_dead_letters, ACCESS_MANAGE, ABOUT_STREAM_GROUP)              \
-    FROM_CLIENT(PURGE, handle_purge, ACCESS_MANAGE, ABOUT_STREAM)                                  \
-    FROM_CLIENT(RESTORE, handle_restore, ACCESS_MANAGE, ABOUT_STREAM)                              \
-    FROM_CLIENT(DEDUP, handle_dedup, ACCESS_MANAGE, ABOUT_STREAM)                                  \
-    FROM_CLIENT(VERIFY, handle_verify, ACCESS_OPERATE, ABOUT_NOTHING)                              \
-    FROM_CLIENT(CLUSTER, handle_cluster, ACCESS_OPERATE, ABOUT_NOTHING)                            \
-    /* no check: these are about channels and requests that the client was allowed to open */      \
-    FROM_CLIENT(CREDIT, handle_credit, ACCESS_FREE, ABOUT_NOTHING)                                 \
-    FROM_CLIENT(PULL, handle_pull, ACCESS_FREE, ABOUT_NOTHING)                                     \
-    FROM_CLIENT(ACK, handle_ack, ACCESS_FREE, ABOUT_NOTHING)                                       \
-    FROM_CLIENT(EXTEND, handle_extend, ACCESS_FREE, ABOUT_NOTHING)                                 \
-    FROM_CLIENT(CANCEL, handle_cancel, ACCESS_FREE, ABOUT_NOTHING)                                 \
-    FROM_CLIENT(ES_RETURN, handle_es_return, ACCESS_FREE, ABOUT_NOTHING)                           \
-    FROM_CLIENT(REQUEST_CANCEL, handle_request_cancel, ACCESS_FREE, ABOUT_NOTHING)                 \
-    /* the handler decides whether these need a verb */                                            \
-    FROM_CLIENT(REPLY, handle_reply, ACCESS_FREE, ABOUT_NOTHING)                                   \
-    FROM_CLIENT(TXN, handle_txn, ACCESS_FREE, ABOUT_NOTHING)                                       \
-    FROM_CLIENT(DESCRIBE, handle_describe, ACCESS_FREE, ABOUT_NOTHING)                             \
-    FROM_CLIENT(LIST, handle_list, ACCESS_FREE, ABOUT_NOTHING)                                     \
-    FROM_CLIENT(ACCESS, handle_access, ACCESS_FREE, ABOUT_NOTHING)                                 \
-    FROM_SERVER(HELLO_OK)                                                                          \
-    FROM_SERVER(AUTH_OK)                                                                           \
-    FROM_SERVER(GO_AWAY)                                                                           \
-    FROM_SERVER(ERROR)                                                                             \
-    FROM_SERVER(PUBLISH_OK)                                                                        \
-    FROM_SERVER(DELIVER)                                                                           \
-    FROM_SERVER(READ_OK)                                                                           \
-    FROM_SERVER(ES_DELIVER)                                                                        \
-    FROM_SERVER(RESULT)                                                                            \
-    FROM_SERVER(CONSUME_OK)                                                                        \
-    FROM_SERVER(ACK_OK)                                                                            \
-    FROM_SERVER(EXTEND_OK)                                                                         \
-    FROM_SERVER(GROUP_EVENT)                                                                       \
-    FROM_SERVER(CANCEL_OK)                                                                         \
-    FROM_SERVER(SETTLE_OK)                                                                         \
-    FROM_SERVER(TXN_OK)                                                                            \
-    FROM_SERVER(PULL_OK)                                                                           \
-    FROM_SERVER(ENSURE_OK)                                                                         \
-    FROM_SERVER(DESCRIBE_OK)                                                                       \
-    FROM_SERVER(LIST_OK)                                                                           \
-    FROM_SERVER(DELETE_OK)                                                                         \
-    FROM_SERVER(PENDING_OK)                                                                        \
-    FROM_SERVER(GROUP_CONTROL_OK)                                                                  \
-    FROM_SERVER(PURGE_OK)                                                                          \
-    FROM_SERVER(UNDELETE_OK)                                                                       \
-    FROM_SERVER(ES_PUBLISH_OK)                                                                     \
-    FROM_SERVER(ES_SUBSCRIBE_OK)                                                                   \
-    FROM_SERVER(REPLY_OK)                                                                          \
-    FROM_SERVER(WATCH_OK)                                                                          \
-    FROM_SERVER(EVENTS)                                                                            \
-    FROM_SERVER(DEDUP_OK)                                                                          \
-    FROM_SERVER(DEAD_LETTERS_OK)                                                                   \
-    FROM_SERVER(LOCK_OK)                                                                           \
-    FROM_SERVER(CLUSTER_OK)                                                                        \
-    FROM_SERVER(ACCESS_OK)                                                                         \
-    FROM_SERVER(VERIFY_OK)                                                                         \
-    FROM_SERVER(RESTORE_OK)                                                                        \
-    FROM_SERVER(PEERS)
+static const char *purge_problem(const Railgun__Frame *frame)
+{
+    const Railgun__Purge *purge = frame->purge;
+    if (purge->has_before && purge->has_keep) {
+        return "before, or keep, not both";
+    }
+    return purge->has_before && purge->before == 0 ? "before: offsets begin with 1" : NULL;
+}
 
-#define CLIENT_ROW(frame, handler, verb, about)                                                    \
-    [RAILGUN__FRAME__BODY_##frame] = {handler, verb, about},
-#define SERVER_ROW(frame) [RAILGUN__FRAME__BODY_##frame] = {NULL, ACCESS_FREE, ABOUT_NOTHING},
-static const struct frame_kind kinds[] = {FRAME_KINDS(CLIENT_ROW, SERVER_ROW)};
+/* --- the audit log leaves out requests that only ask --- */
 
-#define CLIENT_COUNT(frame, handler, verb, about) +1
-#define SERVER_COUNT(frame)                       +1
-enum { NOT_IN_BODY = 2 }; /* number of fields of Frame outside `body`: channel and corr */
-static_assert((0 FRAME_KINDS(CLIENT_COUNT, SERVER_COUNT)) == FRAME__FIELDS_TOTAL - NOT_IN_BODY,
-              "a frame of client.proto has no row: say who may send it");
+static bool dead_letters_is_logged(struct span body)
+{
+    return dead_letters_view(body).op != RAILGUN__DEAD_LETTERS__OP__LIST;
+}
+
+static bool dedup_is_logged(struct span body)
+{
+    return dedup_view(body).forget;
+}
+
+static bool ensure_is_logged(struct span body)
+{
+    return ensure_view(body).mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
+}
+
+static bool group_control_is_logged(struct span body)
+{
+    struct group_control_view control = group_control_view(body);
+    return control.op != RAILGUN__GROUP_CONTROL__OP__REPORT ||
+           push_report_view(control.report).pause;
+}
+
+static bool lock_is_logged(struct span body)
+{
+    return lock_view(body).paths.count != 0;
+}
+
+static bool restore_is_logged(struct span body)
+{
+    (void) body;
+    return false; /* its records lie between two Ensures, which are logged */
+}
+
+/* --- the table --- */
+
+static const struct frame_kind kinds[] = {
+    [BODY(HELLO)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_hello},
+    [BODY(AUTH)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_auth},
+    [BODY(PING)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ping},
+    [BODY(PONG)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_pong},
+    [BODY(PUBLISH)] = {ACCESS_PUB, ABOUT_STREAM, .in_place = handle_publish},
+    [BODY(ES_PUBLISH)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_es_publish},
+    [BODY(REQUEST)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_request},
+    [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .handle = handle_read},
+    [BODY(WATCH)] = {ACCESS_SUB, ABOUT_STREAM_GROUP, .handle = handle_watch},
+    [BODY(ES_SUBSCRIBE)] = {ACCESS_SUB, ABOUT_TOPICS, .in_place = handle_es_subscribe},
+    [BODY(CONSUME)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .handle = handle_consume,
+                       .writes = true},
+    [BODY(SETTLE)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .in_place = handle_settle},
+    [BODY(PENDING)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
+                       .logd = {BUS(LOG_PENDING), BODY(PENDING_OK), .is_safe = true,
+                                .wrap = wrap_pending}},
+    [BODY(ENSURE)] = {ACCESS_ENSURE, ABOUT_KIND, .handle = handle_ensure,
+                      .is_logged = ensure_is_logged},
+    [BODY(DELETE)] = {ACCESS_MANAGE, ABOUT_KIND, .handle = handle_delete},
+    [BODY(UNDELETE)] = {ACCESS_MANAGE, ABOUT_STREAM,
+                        .raftd = {BUS(CATALOG_UNDELETE), BODY(UNDELETE_OK)}},
+    [BODY(LOCK)] = {ACCESS_MANAGE, ABOUT_KIND, .raftd = {BUS(CATALOG_LOCK), BODY(LOCK_OK)},
+                    .is_logged = lock_is_logged},
+    [BODY(GROUP_CONTROL)] = {ACCESS_MANAGE, ABOUT_STREAM_GROUP,
+                             .logd = {BUS(LOG_GROUP_CONTROL), BODY(GROUP_CONTROL_OK),
+                                      .wrap = wrap_group_control},
+                             .is_logged = group_control_is_logged},
+    [BODY(DEAD_LETTERS)] = {ACCESS_MANAGE, ABOUT_STREAM_GROUP,
+                            .logd = {BUS(LOG_DEAD_LETTERS), BODY(DEAD_LETTERS_OK),
+                                     .wrap = wrap_dead_letters},
+                            .is_logged = dead_letters_is_logged},
+    /* not safe to repeat, as "all" means something else a moment later */
+    [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
+                     .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem}},
+    [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
+                       .is_logged = restore_is_logged},
+    [BODY(DEDUP)] = {ACCESS_MANAGE, ABOUT_STREAM,
+                     .logd = {BUS(LOG_DEDUP), BODY(DEDUP_OK), .is_safe = true},
+                     .is_logged = dedup_is_logged},
+    [BODY(VERIFY)] = {ACCESS_OPERATE, ABOUT_NOTHING, .handle = handle_verify},
+    [BODY(CLUSTER)] = {ACCESS_OPERATE, ABOUT_NOTHING, .in_place = handle_cluster},
+    /* no check: these are about channels and requests that the client was allowed to open */
+    [BODY(CREDIT)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_credit},
+    [BODY(PULL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_pull},
+    [BODY(ACK)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ack},
+    [BODY(EXTEND)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_extend},
+    [BODY(CANCEL)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_cancel},
+    [BODY(ES_RETURN)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_es_return},
+    [BODY(REQUEST_CANCEL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_request_cancel},
+    /* the handler decides whether these need a verb */
+    [BODY(REPLY)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_reply, .has_quota = true},
+    [BODY(TXN)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_txn, .has_quota = true,
+                   .writes = true},
+    [BODY(DESCRIBE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_describe},
+    [BODY(LIST)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_list},
+    [BODY(ACCESS)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_access},
+};
 
 const struct frame_kind *frame_kind(uint32_t field)
 {
-    bool is_known = field < sizeof(kinds) / sizeof(kinds[0]) && kinds[field].handle != NULL;
-    return is_known ? &kinds[field] : NULL;
+    const struct frame_kind *kind = &kinds[field < sizeof(kinds) / sizeof(kinds[0]) ? field : 0];
+    bool has_row = kind->in_place != NULL || kind->handle != NULL || kind->logd.type != 0 ||
+                   kind->raftd.type != 0;
+    return has_row ? kind : NULL;
 }
 
 const struct frame_kind *frame_kind_of(const struct frame_view *view)
 {
-    static const struct frame_kind set_floor = {handle_set_floor, ACCESS_CONSUME,
-                                                ABOUT_STREAM_GROUP};
-    bool sets_floor = view->field == RAILGUN__FRAME__BODY_GROUP_CONTROL &&
+    static const struct frame_kind set_floor = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
+                                                .handle = handle_set_floor, .writes = true};
+    bool sets_floor = view->field == BODY(GROUP_CONTROL) &&
                       group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;
     return sets_floor ? &set_floor : frame_kind(view->field);
 }

@@ -10,7 +10,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 
 #include "frontd/rgp/gathering.h"
 #include "frontd/rgp/namespaces.h"
@@ -74,7 +73,7 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
                          struct buf *out)
 {
     const struct catalog *catalog = self->frontd->catalog;
-    struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
+    struct span prefix = span_of_field(list->prefix);
     const struct catalog_stream *stream = NULL;
     for (size_t cursor = 0; (stream = catalog_next_deleted(catalog, &cursor)) != NULL;) {
         if (!span_equal(stream->namespace_, namespace_of(self, list)) ||
@@ -96,8 +95,8 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
                          struct buf *out, struct buf *counts)
 {
     struct catalog *catalog = self->frontd->catalog;
-    struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
-    struct span after = span_of(list->after != NULL ? list->after : "");
+    struct span prefix = span_of_field(list->prefix);
+    struct span after = span_of_field(list->after);
     const struct catalog_stream *stream = NULL;
     for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
          after = stream->name) {
@@ -132,12 +131,12 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
                         struct buf *out, struct buf *counts)
 {
     struct catalog *catalog = self->frontd->catalog;
-    struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
-    struct span only = span_of(list->stream != NULL ? list->stream : "");
+    struct span prefix = span_of_field(list->prefix);
+    struct span only = span_of_field(list->stream);
     struct span after_stream;
     struct span after_group;
     const struct catalog_group *group = NULL;
-    after_split(span_of(list->after != NULL ? list->after : ""), &after_stream, &after_group);
+    after_split(span_of_field(list->after), &after_stream, &after_group);
     while ((group = catalog_next_group(catalog, namespace_of(self, list), after_stream, after_group,
                                        only, prefix)) != NULL) {
         after_stream = group->stream;
@@ -173,8 +172,8 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
 static void list_exchanges(struct catalog *catalog, struct span namespace_,
                            const Railgun__List *list, uint32_t limit, struct buf *out)
 {
-    struct span prefix = span_of(list->prefix != NULL ? list->prefix : "");
-    struct span after = span_of(list->after != NULL ? list->after : "");
+    struct span prefix = span_of_field(list->prefix);
+    struct span after = span_of_field(list->after);
     const struct catalog_exchange *exchange = NULL;
     if (after.size == 0 && prefix.size == 0) {
         VIEW_WRITE(out, list_ok, WITH_MESSAGE(items, list_item, WITH(name, (struct span){0})));
@@ -282,7 +281,7 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
                      ? gathering_begin(self, view, counts_answer, &gathering)
                      : ERR_AGAIN;
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     buf_append(&gathering->asker->keep, items);
     for (size_t cursor = 0; (upstream = to_logd_next(logd, &cursor)) != NULL;) {
@@ -294,9 +293,9 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
     return 0;
 }
 
-static int list_answer(struct session *self, const struct frame_view *view,
-                       const Railgun__List *list)
+int handle_list(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
+    const Railgun__List *list = frame->list;
     struct frontd *frontd = self->frontd;
     uint32_t limit =
         list->has_limit && list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
@@ -318,7 +317,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
     if (list->to_serve != NULL) {
         return pushes_answer_pushd(self, view, list->to_serve);
     }
-    struct span only = span_of(list->stream != NULL ? list->stream : "");
+    struct span only = span_of_field(list->stream);
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
         !auth_allows_look(self, view, only)) {
         return 0;
@@ -349,17 +348,6 @@ static int list_answer(struct session *self, const struct frame_view *view,
     } else {
         session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK,
                      buf_span(&body));
-    }
-    return result;
-}
-
-int handle_list(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__List, list);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__list, &list);
-    if (result == 0) {
-        result = list_answer(self, view, list);
     }
     return result;
 }

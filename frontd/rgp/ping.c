@@ -3,8 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/stream/comeback.h"
 
@@ -12,16 +11,13 @@ enum { PING_BYTES_MAX = 64 };
 
 int handle_ping(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct span data = {0};
+    struct ping_view ping;
     (void) owner;
-    int result = PB_READ(view->body, PB_TO(PING__DATA, &data));
-    if (result != 0 || data.size > PING_BYTES_MAX) {
+    if (ping_view_read(view->body, &ping) != 0 || ping.data.size > PING_BYTES_MAX) {
         return ERR_PROTOCOL;
     }
     LOCAL_BUF(body);
-    if (data.size != 0) {
-        pb_append_bytes(&body, PONG__DATA, data);
-    }
+    VIEW_WRITE(&body, pong, .data = ping.data);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));
     return 0;
 }

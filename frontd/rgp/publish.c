@@ -108,7 +108,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
         result = session_request(self, view, publish_done, &request);
     }
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     request->publish_bytes = view->body.size;
     self->publish_bytes += request->publish_bytes;

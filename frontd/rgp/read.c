@@ -42,10 +42,7 @@ static void read_resume(struct request *request)
         read_send(request, stream);
         return;
     }
-    if (request->session != NULL) {
-        session_send_error(request->session, request->channel, request->corr, ERR_STREAM_DELETED,
-                           NULL);
-    }
+    session_fail_request(request, ERR_STREAM_DELETED, NULL);
     (void) crowd_leave(request); /* it has waited */
     frontd_request_end(request->frontd, request);
 }
@@ -53,14 +50,13 @@ static void read_resume(struct request *request)
 /* Returns true if the request now waits for room for a page of this size. */
 static bool read_waits(struct request *request, uint64_t bytes)
 {
-    struct span read = buf_span(&request->keep);
     /* Kafka's fetches have a budget of their own. */
     if (strcmp(request->session->outlet->protocol, "kafka") == 0 ||
         !crowd_must_wait(request->session, bytes)) {
         return false;
     }
-    if (read_view(read).wait_ms != 0 &&
-        start_view(read_view(read).start).at != RAILGUN__START__AT__AT_OFFSET) {
+    struct read_view read = read_view(buf_span(&request->keep));
+    if (read.wait_ms != 0 && start_view(read.start).at != RAILGUN__START__AT__AT_OFFSET) {
         return false; /* read again, "latest" would be behind the records that it has waited for */
     }
     shares_release(request); /* it is not the stream that makes it wait */
@@ -122,16 +118,17 @@ static bool session_has_reply_room(struct session *self, uint64_t bytes)
     return false;
 }
 
-static int read_ask(struct session *self, const struct frame_view *view, Railgun__Read *read)
+int handle_read(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
+    Railgun__Read *read = frame->read;
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     struct request *request = NULL;
     struct span pin = span_make(read->stream_id.data, read->stream_id.len);
     uint64_t bytes = read_bytes(frontd->settings, read);
 
-    int result = session_find_stream(self, view, span_of(read->stream != NULL ? read->stream : ""),
-                                     pin, ERR_NOT_FOUND, &stream);
+    int result =
+        session_find_stream(self, view, span_of_field(read->stream), pin, ERR_NOT_FOUND, &stream);
     if (result == 0 && !to_logd_reaches(frontd->logd, stream) &&
         !to_logd_reaches_all(frontd->logd) &&
         self->reply_bytes >= frontd->settings->outbound_bytes_max / 2) {
@@ -147,7 +144,7 @@ static int read_ask(struct session *self, const struct frame_view *view, Railgun
         result = session_query(self, view, read_done, &request);
     }
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     request->reply_bytes = bytes + READ_OVERHEAD_BYTES;
     self->reply_bytes += request->reply_bytes;
@@ -164,15 +161,4 @@ static int read_ask(struct session *self, const struct frame_view *view, Railgun
         read_send(request, stream);
     }
     return 0;
-}
-
-int handle_read(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__Read, read);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__read, &read);
-    if (result == 0) {
-        result = read_ask(self, view, read);
-    }
-    return result;
 }

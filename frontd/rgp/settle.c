@@ -10,22 +10,17 @@
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
-#include "frontd/stream/to_logd.h"
 
 enum { SETTLE_BYTES_MAX = 48 << 10 }; /* 1,000 receipts and a reason fit */
 
-static void settle_done(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_SETTLE_OK, true);
-}
+static const struct pass SETTLE = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SETTLE,
+                                   .answer = RAILGUN__FRAME__BODY_SETTLE_OK};
 
 int handle_settle(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     const struct catalog_stream *stream = NULL;
     const struct catalog_group *group = NULL;
-    struct span name = settle_view(view->body).group;
-    struct buf meta = {0};
+    struct settle_view settle = settle_view(view->body);
     (void) owner;
     if (view->body.size > SETTLE_BYTES_MAX) {
         return session_refuse(self, view, ERR_TOO_LARGE, "too many receipts, or a long reason");
@@ -35,9 +30,9 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
         return result;
     }
     uint64_t mark = self->catalog_mark;
-    result = session_find_stream(self, view, settle_view(view->body).stream, (struct span){0},
-                                 ERR_NOT_FOUND, &stream);
-    if (result == 0 && catalog_find_group(self->frontd->catalog, stream, name) == NULL) {
+    result =
+        session_find_stream(self, view, settle.stream, (struct span){0}, ERR_NOT_FOUND, &stream);
+    if (result == 0 && catalog_find_group(self->frontd->catalog, stream, settle.group) == NULL) {
         /* A fetch at another frontd may have created the group a moment ago. */
         self->catalog_mark = mark;
         if (!to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
@@ -45,11 +40,12 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
         }
     }
     if (result == 0) {
-        result = session_find_group(self, view, stream, name, &group);
+        result = session_find_group(self, view, stream, settle.group, &group);
     }
-    if (result == 0) {
-        VIEW_WRITE(&meta, log_settle, WITH(group_id, group->group_id), WITH(settle, view->body));
+    if (result != 0) {
+        return result;
     }
-    return to_logd_query(self, view, result, stream, RAILGUN__BUS_TYPE__BUS_LOG_SETTLE, &meta,
-                         settle_done);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_settle, WITH(group_id, group->group_id), WITH(settle, view->body));
+    return pass_to_leader(self, view, &SETTLE, stream, buf_span(&meta));
 }

@@ -4,7 +4,6 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -21,18 +20,6 @@
 #include "frontd/stream/to_logd.h"
 
 /* The functions below return 0; ERR_AGAIN; or 1 if they have refused the frame. */
-static int refuse(struct session *self, const struct frame_view *view, int error,
-                  const char *detail)
-{
-    (void) session_refuse(self, view, error, detail); /* returns 0 */
-    return 1;
-}
-
-static void txn_done(struct request *request, enum bus_outcome outcome,
-                     const struct bus_message *reply)
-{
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_TXN_OK, true);
-}
 
 /* Like session_find_stream. A stream that is found must not restart the wait for a later one. */
 static int find_stream(struct session *self, const struct frame_view *view, struct span name,
@@ -55,7 +42,7 @@ static int check_target(struct session *self, const struct frame_view *view,
     char text[128];
     const char *problem = session_name_problem("stream", output->stream, text, sizeof(text));
     if (problem != NULL) {
-        return refuse(self, view, ERR_BAD_REQUEST, problem);
+        return session_refuse_step(self, view, ERR_BAD_REQUEST, problem);
     }
     if (!auth_allows_wish(self, view, &wish)) {
         return 1;
@@ -66,18 +53,19 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result;
     }
-    if (stream_spec_view(stream->spec).fence.size != 0) {
-        return refuse(self, view, ERR_FENCED, "a stream with a fence takes no outputs");
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    if (spec.fence.size != 0) {
+        return session_refuse_step(self, view, ERR_FENCED,
+                                   "a stream with a fence takes no outputs");
     }
-    if (stream_spec_view(stream->spec).restoring) {
-        return refuse(self, view, ERR_READ_ONLY, "the stream is being restored");
+    if (spec.restoring) {
+        return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");
     }
-    VIEW_WRITE(
-        meta, log_txn,
-        WITH_MESSAGE(targets, log_target, WITH(log_group, stream->log_group),
-                     WITH(stream_id, catalog_stream_view(stream->message).stream_id),
-                     WITH(record_max_bytes, stream_spec_view(stream->spec).record_max_bytes),
-                     WITH(dedup, dedup_spec_view(stream_spec_view(stream->spec).dedup).mode)));
+    VIEW_WRITE(meta, log_txn,
+               WITH_MESSAGE(targets, log_target, WITH(log_group, stream->log_group),
+                            WITH(stream_id, uuid_span(&stream->id)),
+                            WITH(record_max_bytes, spec.record_max_bytes),
+                            WITH(dedup, dedup_spec_view(spec.dedup).mode)));
     return 0;
 }
 
@@ -87,11 +75,12 @@ static int find_channel(struct session *self, const struct frame_view *view,
     struct channel *channel = session_find_channel(self, view->channel);
     if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
         channel->sm.state == CHANNEL_ENSURING || channel->sm.state == CHANNEL_ATTACHING) {
-        return refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+        return session_refuse_step(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (channel->logd == NULL) {
-        return refuse(self, view, ERR_STALE_DELIVERY,
-                      "the stream's leader was lost: what was delivered before comes again");
+        return session_refuse_step(
+            self, view, ERR_STALE_DELIVERY,
+            "the stream's leader was lost: what was delivered before comes again");
     }
     *ret_channel = channel;
     return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
@@ -120,7 +109,7 @@ static int find_source(struct session *self, const struct frame_view *view, cons
     result = result == 0 ? session_find_group(self, view, *ret_stream, txn->group, &group) : result;
     if (result == 0 && lacks_level(self->frontd)) {
         if (self->frontd->peers->node_count > 1) {
-            return refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
+            return session_refuse_step(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
         }
         result = session_need_level(self, view, "a transaction");
     }
@@ -145,11 +134,12 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
         result = check_target(self, view, &txn->outputs[i], meta);
         self->output_at_fault = 0;
     }
-    result = result == 0 ? session_query(self, view, txn_done, &request) : result;
+    result = result == 0 ? session_query(self, view, session_pass_change, &request) : result;
     if (result != 0) {
         return result;
     }
     self->catalog_mark = 0;
+    request->answer = RAILGUN__FRAME__BODY_TXN_OK;
     request->publish_bytes = view->body.size;
     self->publish_bytes += request->publish_bytes;
     pb_append_varint(meta, LOG_TXN__REVISION, catalog_revision(frontd->catalog));
@@ -187,6 +177,5 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
     if (txn.batch_bytes > settings->batch_bytes_max) {
         return session_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
     }
-    result = txn_pass(self, view, owner, &txn, &meta);
-    return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    return txn_pass(self, view, owner, &txn, &meta);
 }

@@ -3,14 +3,13 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "frontd/rgp/frames.h"
 #include "frontd/stream/watchers.h"
 
-static int watch_open(struct session *self, const struct frame_view *view,
-                      const Railgun__Watch *watch)
+int handle_watch(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
+    const Railgun__Watch *watch = frame->watch;
     const struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     if (view->corr == 0) {
@@ -26,21 +25,10 @@ static int watch_open(struct session *self, const struct frame_view *view,
         int result = session_find_stream(self, view, span_of(watch->stream), (struct span){0},
                                          ERR_NOT_FOUND, &stream);
         if (result != 0) {
-            return result == ERR_AGAIN ? ERR_AGAIN : 0;
+            return result;
         }
     } else if (watch->group != NULL && watch->group[0] != '\0') {
         return session_refuse(self, view, ERR_BAD_REQUEST, "group: name its stream too");
     }
     return watchers_open(frontd->watchers, self, view);
-}
-
-int handle_watch(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__Watch, watch);
-    (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__watch, &watch);
-    if (result == 0) {
-        result = watch_open(self, view, watch);
-    }
-    return result;
 }

@@ -26,7 +26,7 @@ enum { PAGE_ENTRIES_MAX = 250, PAGE_BYTES = 1 << 20 };
 
 static struct span text_of(const char *text)
 {
-    return span_of(text != NULL ? text : "");
+    return span_of_field(text);
 }
 
 static struct span push_of(const struct catalog_group *group)

@@ -209,9 +209,9 @@ int quotas_check_publish(struct session *session, const struct frame_view *view)
     }
     if (view->corr != 0 &&
         now_ms >= session->held_since_ms + session->frontd->settings->request_timeout_ms) {
-        (void) session_refuse(session, view, may_be_done(view) ? ERR_TIMEOUT : ERR_THROTTLED,
-                              "the namespace publishes more bytes a second than its quota allows");
-        return 1;
+        return session_refuse_step(
+            session, view, may_be_done(view) ? ERR_TIMEOUT : ERR_THROTTLED,
+            "the namespace publishes more bytes a second than its quota allows");
     }
     if (!wheel_timer_is_running(&quota->of->timer)) {
         loop_timer_start(session->frontd->loop, &quota->of->timer, RETRY_MS);

@@ -101,6 +101,15 @@ const char *session_frame_problem(const struct session *self, struct span meta, 
                : NULL;
 }
 
+void session_send_error_body(struct session *self, uint32_t channel, uint64_t corr,
+                             struct span body)
+{
+    ++*self->frontd->counters.errors;
+    if (corr != 0) {
+        session_send(self, channel, corr, BODY(ERROR), body);
+    }
+}
+
 void session_send_error(struct session *self, uint32_t channel, uint64_t corr, int error,
                         const char *detail)
 {
@@ -120,8 +129,24 @@ int session_refuse(struct session *self, const struct frame_view *view, int erro
     return 0;
 }
 
-static void session_send_no_answer(struct request *request, enum bus_outcome outcome,
-                                   bool changes_something)
+int session_reply(struct session *self, const struct frame_view *view, uint32_t field,
+                  struct span body)
+{
+    if (view->corr != 0) {
+        session_send(self, view->channel, view->corr, field, body);
+    }
+    return 0;
+}
+
+void session_fail_request(struct request *request, int error, const char *detail)
+{
+    request->error = error;
+    if (request->session != NULL) {
+        session_send_error(request->session, request->channel, request->corr, error, detail);
+    }
+}
+
+static void session_send_no_answer(struct request *request, enum bus_outcome outcome)
 {
     char detail[96];
     const char *daemon = request->upstream != NULL ? upstream_name(request->upstream) : "logd";
@@ -136,9 +161,7 @@ static void session_send_no_answer(struct request *request, enum bus_outcome out
     } else {
         (void) snprintf(detail, sizeof(detail), "no answer from %s", daemon);
     }
-    bool is_unsure = outcome == BUS_UNKNOWN && changes_something;
-    session_send_error(request->session, request->channel, request->corr,
-                       is_unsure ? ERR_TIMEOUT : ERR_NO_QUORUM, detail);
+    session_fail_request(request, request->error, detail);
 }
 
 void session_pass_reply(struct request *request, enum bus_outcome outcome,
@@ -152,17 +175,26 @@ void session_pass_reply(struct request *request, enum bus_outcome outcome,
         return;
     }
     if (outcome != BUS_OK) {
-        session_send_no_answer(request, outcome, changes_something);
+        session_send_no_answer(request, outcome);
     } else if (reply->status != 0 && reply->meta.size == 0) {
         session_send_error(self, request->channel, request->corr, reply->status, NULL);
     } else if (reply->status != 0) {
-        ++*self->frontd->counters.errors;
-        if (request->corr != 0) {
-            session_send(self, request->channel, request->corr, BODY(ERROR), reply->meta);
-        }
+        session_send_error_body(self, request->channel, request->corr, reply->meta);
     } else if (request->corr != 0) {
         session_send(self, request->channel, request->corr, field, reply->meta);
     }
+}
+
+void session_pass_change(struct request *self, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    session_pass_reply(self, outcome, reply, self->answer, true);
+}
+
+void session_pass_answer(struct request *self, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    session_pass_reply(self, outcome, reply, self->answer, false);
 }
 
 /* --- requests --- */
@@ -199,19 +231,16 @@ int session_request(struct session *self, const struct frame_view *view, request
         return ERR_AGAIN;
     }
     if (self->frontd->is_grace_over) {
-        (void) session_refuse(self, view, ERR_GOING_AWAY, NULL);
-        return 1;
+        return session_refuse_step(self, view, ERR_GOING_AWAY, NULL);
     }
     if (session_corr_is_open(self, view->corr)) {
-        (void) session_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
-        return 1;
+        return session_refuse_step(self, view, ERR_BAD_REQUEST,
+                                   "corr is in use by an open request");
     }
-    struct request *request = request_take(self->frontd->requests);
-    request->frontd = self->frontd;
+    struct request *request = frontd_request_new(self->frontd, done);
     request->session = self;
     request->channel = view->channel;
     request->corr = view->corr;
-    request->done = done;
     session_corr_open(self, view->corr);
     list_push_back(&self->requests, &request->of_session);
     self->request_count++;
@@ -224,8 +253,7 @@ int session_query(struct session *self, const struct frame_view *view, request_d
 {
     if (view->corr == 0) {
         /* only counts the error: a request with corr 0 gets no answer */
-        (void) session_refuse(self, view, ERR_BAD_REQUEST, NULL);
-        return 1;
+        return session_refuse_step(self, view, ERR_BAD_REQUEST, NULL);
     }
     return session_request(self, view, done, ret_request);
 }
@@ -258,10 +286,7 @@ static void session_refuse_changed(struct session *self, const struct frame_view
     LOCAL_BUF(body);
     answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
     pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
-    ++*self->frontd->counters.errors;
-    if (view->corr != 0) {
-        session_send(self, view->channel, view->corr, BODY(ERROR), buf_span(&body));
-    }
+    session_send_error_body(self, view->channel, view->corr, buf_span(&body));
 }
 
 int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
@@ -296,8 +321,7 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
      * this node, and hear of nobody. */
     if (!stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
         freshness_lacks_stream(frontd->freshness, stream->log_group)) {
-        (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
-        return 1;
+        return session_refuse_step(self, view, ERR_NO_QUORUM, OUTDATED);
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
         session_refuse_changed(self, view, stream);
@@ -314,8 +338,7 @@ int session_find_group(struct session *self, const struct frame_view *view,
 {
     const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
     if (group == NULL) {
-        (void) session_refuse(self, view, ERR_NOT_FOUND, "no such group");
-        return 1;
+        return session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
     }
     *ret_group = group;
     return 0;
@@ -336,6 +359,5 @@ int session_need_level(struct session *self, const struct frame_view *view, cons
     buf_printf(&detail,
                "%s needs level 3. When all nodes have this version, run `adminctl cluster upgrade`",
                feature);
-    (void) session_refuse(self, view, error, buf_text(&detail)); /* returns 0 */
-    return 1;
+    return session_refuse_step(self, view, error, buf_text(&detail));
 }

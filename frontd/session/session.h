@@ -98,8 +98,15 @@ static inline bool session_is_marked(const struct session *self, uint64_t corr, 
     return self->has_marked_corrs && (corr & mark) != 0;
 }
 
+/* The text of a string field, which is NULL if the field is absent. */
+static inline struct span span_of_field(const char *text)
+{
+    return span_of(text != NULL ? text : "");
+}
+
 /* Handles a frame. Returns 0 when the frame is done, even if the answer was an error; or ERR_AGAIN
- * to get it again later. Other errors close the connection. */
+ * to get it again later. Other errors close the connection. A handler may pass on the 1 of a step
+ * that has refused the frame, which means the same as 0. */
 typedef int session_handler_fn(struct session *self, const struct frame_view *view,
                                struct payload *owner);
 
@@ -132,6 +139,23 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
 int session_refuse(struct session *self, const struct frame_view *view, int error,
                    const char *detail);
 
+/* The same in a step of a handler. Returns 1, so that the handler does not go on. */
+static inline int session_refuse_step(struct session *self, const struct frame_view *view,
+                                      int error, const char *detail)
+{
+    session_send_error(self, view->channel, view->corr, error, detail);
+    return 1;
+}
+
+/* Answer the request in `view`, unless its corr is 0. Always returns 0. */
+int session_reply(struct session *self, const struct frame_view *view, uint32_t field,
+                  struct span body);
+/* Send an Error that has further fields, unless corr is 0. */
+void session_send_error_body(struct session *self, uint32_t channel, uint64_t corr,
+                             struct span body);
+/* The request has failed: tell its client, if that is still there. */
+void session_fail_request(struct request *request, int error, const char *detail);
+
 /* Answer the client, if it is still there, with the outcome of a request. If the reply is a
  * success, the client gets its meta as the message `field`. If the reply is an Error, the client
  * gets this Error. Without a reply, the client gets the Error TIMEOUT if the outcome is unknown, or
@@ -139,6 +163,10 @@ int session_refuse(struct session *self, const struct frame_view *view, int erro
  * without a reply, they always get NO_QUORUM. */
 void session_pass_reply(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply, uint32_t field, bool changes_something);
+/* session_pass_reply as the message request->answer: for a change, and for a request that is safe
+ * to repeat. */
+request_done_fn session_pass_change;
+request_done_fn session_pass_answer;
 
 /* --- requests --- */
 

@@ -17,7 +17,7 @@
 
 static struct span text_of(const char *text)
 {
-    return span_of(text != NULL ? text : "");
+    return span_of_field(text);
 }
 
 static bool may(const struct session *session, enum access_verb verb, struct span stream,

@@ -293,11 +293,9 @@ void channel_attach(struct channel *self)
     self->is_replicated = stream->is_replicated;
     LOCAL_BUF(meta);
     attach_encode(&meta, self, consume, group);
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
+    struct request *request = frontd_request_new(frontd, attach_done);
     request->consumer = self->consumer;
     request->number = ++self->attach_serial;
-    request->done = attach_done;
     request->is_session_bound = !is_first;
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, stream, buf_span(&meta),
                 0);

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -361,8 +360,7 @@ void channel_ask(struct channel *self, struct request *request, uint16_t type, s
 void channel_send(struct channel *self, uint16_t type, struct span meta)
 {
     struct frontd *frontd = self->session->frontd;
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
+    struct request *request = frontd_request_new(frontd, NULL);
     struct bus_outgoing out = {.type = type, .subject = self->consumer, .meta = meta};
     upstream_tell(self->logd, request, &out);
 }
@@ -390,11 +388,9 @@ void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consu
     uint8_t meta[PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX];
     uint8_t *end =
         pb_put_varint(pb_put_tag(meta, LOG_DETACH__COUNT_FAILED, PB_VARINT), count_failed);
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
+    struct request *request = frontd_request_new(frontd, detach_done);
     request->consumer = consumer;
     request->number = bus_link_id(link);
-    request->done = detach_done;
     request->is_session_bound = true;
     frontd->channels->detaching++;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_DETACH,

@@ -44,8 +44,7 @@ static void excess_take(struct session *session, struct bus_message *message)
 {
     conn_allow_excess(session->conn, message->body.bytes.size);
     if (crowd_must_wait(session, message->body.bytes.size)) {
-        struct request *request = request_take(session->frontd->requests);
-        request->frontd = session->frontd;
+        struct request *request = frontd_request_new(session->frontd, NULL);
         request->bus_id = message->ticket;
         bus_message_hold(message);
         crowd_wait(request, message->body.bytes.size, excess_release);

@@ -69,9 +69,7 @@ static void pull_end(struct wheel_timer *timer, void *ud)
     } else if (channel->logd == NULL) {
         loop_timer_start(frontd->loop, timer, RETRY_MS);
     } else {
-        struct request *request = request_take(frontd->requests);
-        request->frontd = frontd;
-        request->done = credit_ended;
+        struct request *request = frontd_request_new(frontd, credit_ended);
         channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT, (struct span){0}, 0);
     }
 }

@@ -173,9 +173,7 @@ static void ask_all(struct stored *self, struct span question)
     for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
         uint64_t key = (uint64_t) upstream_node(logd) + 1;
         if (upstream_link(logd) != NULL && hash64_put(self->asked, key, self) == NULL) {
-            struct request *request = request_take(frontd->requests);
-            request->frontd = frontd;
-            request->done = on_answer;
+            struct request *request = frontd_request_new(frontd, on_answer);
             request->consumer = key;
             buf_append(&request->keep, question);
             upstream_ask(logd, request, &out, TIMEOUT_MS);
@@ -298,11 +296,10 @@ int stored_admit(struct session *session, const struct frame_view *view,
     if (result == 0 || result == ERR_AGAIN) {
         return result;
     }
-    (void) session_refuse(session, view, may_be_done ? ERR_TIMEOUT : result, /* returns 0 */
-                          result == ERR_QUOTA
-                              ? "the namespace stores as many bytes as its quota allows"
-                              : "no node leads the stream, so its size is not known for the quota");
-    return 1;
+    return session_refuse_step(
+        session, view, may_be_done ? ERR_TIMEOUT : result, /* returns 0 */
+        result == ERR_QUOTA ? "the namespace stores as many bytes as its quota allows"
+                            : "no node leads the stream, so its size is not known for the quota");
 }
 
 void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used)

@@ -8,7 +8,6 @@
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/changes.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -237,9 +236,8 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
     if (session->refused_stream == NULL) {
         session->refused_stream = mem_text(stream->name.data, stream->name.size);
     }
-    (void) session_refuse(session, view, error,
-                          "the stream does not answer, and too many requests wait for it");
-    return 1;
+    return session_refuse_step(session, view, error,
+                               "the stream does not answer, and too many requests wait for it");
 }
 
 /* --- requests --- */
@@ -324,25 +322,6 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 {
     to_logd_send(self, request, stream, &(struct bus_outgoing){.type = type, .meta = meta},
                  wait_ms);
-}
-
-int to_logd_query(struct session *session, const struct frame_view *view, int found,
-                  const struct catalog_stream *stream, uint16_t type, struct buf *meta,
-                  request_done_fn *done)
-{
-    struct to_logd *self = session->frontd->logd;
-    struct request *request = NULL;
-    if (found == 0) {
-        found = to_logd_admit(session, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
-    }
-    if (found == 0) {
-        found = session_query(session, view, done, &request);
-    }
-    if (found == 0) {
-        to_logd_ask(self, request, type, stream, buf_span(meta), 0);
-    }
-    buf_release(meta);
-    return found == ERR_AGAIN ? ERR_AGAIN : 0;
 }
 
 /* --- links --- */

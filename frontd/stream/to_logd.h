@@ -69,11 +69,6 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 /* The same for a request with a body. Sets out->subject. */
 void to_logd_send(struct to_logd *self, struct request *request,
                   const struct catalog_stream *stream, struct bus_outgoing *out, uint64_t wait_ms);
-/* Ask about a stream for a client. `found` is what session_find_stream returned: logd is asked only
- * if it is 0. Releases `meta`. Return values: see session_handler_fn. */
-int to_logd_query(struct session *session, const struct frame_view *view, int found,
-                  const struct catalog_stream *stream, uint16_t type, struct buf *meta,
-                  request_done_fn *done);
 
 /* Handle bus events about a link to a logd. */
 bool to_logd_on_up(struct to_logd *self, struct bus_link *link); /* false: not a logd's link */

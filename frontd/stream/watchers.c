@@ -163,9 +163,7 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
     watcher_ask(watcher, request, logd);
     while ((logd = to_logd_next(self->frontd->logd, &cursor)) != NULL) {
         if (upstream_link(logd) != NULL) { /* other logds are asked when they are connected */
-            request = request_take(self->frontd->requests);
-            request->frontd = self->frontd;
-            request->done = also_done;
+            request = frontd_request_new(self->frontd, also_done);
             request->is_session_bound = true;
             watcher_ask(watcher, request, logd);
         }
@@ -251,9 +249,7 @@ void watchers_logd_up(struct watchers *self, struct upstream *logd)
         if (!watcher->is_open) {
             continue; /* the watcher's first request is still queued */
         }
-        struct request *request = request_take(self->frontd->requests);
-        request->frontd = self->frontd;
-        request->done = rewatch_done;
+        struct request *request = frontd_request_new(self->frontd, rewatch_done);
         request->is_session_bound = true;
         watcher_ask(watcher, request, logd);
     }

@@ -153,6 +153,20 @@ TEST(the_permissions_of_all_frames_are_tested)
     }
 }
 
+TEST(each_frame_has_a_row_unless_only_the_server_sends_it)
+{
+    static const char others[] =
+        " channel corr go_away error deliver es_deliver result group_event events peers ";
+    for (unsigned i = 0; i < railgun__frame__descriptor.n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &railgun__frame__descriptor.fields[i];
+        LOCAL_BUF(word);
+        buf_printf(&word, " %s ", field->name);
+        bool is_request =
+            strstr(buf_text(&word), "_ok ") == NULL && strstr(others, buf_text(&word)) == NULL;
+        ck_assert_msg(is_request == (frame_kind(field->id) != NULL), "frame %s", field->name);
+    }
+}
+
 static bool is_allowed(const struct permission *permission, const char *role)
 {
     if (strcmp(permission->roles, "-") == 0) {
