@@ -14,6 +14,7 @@
 
 #include "common/access/roles.h"
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"
 #include "common/bus/mesh.h"
@@ -175,26 +176,14 @@ static void freshness_changed(void *ud)
 
 /* --- metrics --- */
 
-static uint64_t read_parked(void *ud)
+static uint64_t upstreams_sum(const struct frontd *self, uint64_t (*count)(const struct upstream *))
 {
-    const struct frontd *self = ud;
     const struct upstream *logd;
-    uint64_t count = leaders_waiting_count(self->leaders);
+    uint64_t sum = count(to_raftd_upstream(self->raftd));
     for (size_t cursor = 0; (logd = to_logd_next(self->logd, &cursor)) != NULL;) {
-        count += upstream_parked_count(logd);
+        sum += count(logd);
     }
-    return count + upstream_parked_count(to_raftd_upstream(self->raftd));
-}
-
-static uint64_t read_unknown(void *ud)
-{
-    const struct frontd *self = ud;
-    const struct upstream *logd;
-    uint64_t count = 0;
-    for (size_t cursor = 0; (logd = to_logd_next(self->logd, &cursor)) != NULL;) {
-        count += upstream_unknown_count(logd);
-    }
-    return count + upstream_unknown_count(to_raftd_upstream(self->raftd));
+    return sum;
 }
 
 static void put_metrics(void *ud, const struct metrics_out *out)
@@ -219,12 +208,13 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Memory for frames of clients that are incomplete or wait to be passed on.");
     metrics_put(out, "railgun_outbound_bytes", conn_set_outbound_bytes(self->conns),
                 "Output that waits for slow clients.");
-    metrics_put(out, "railgun_requests_parked", read_parked(ud),
+    metrics_put(out, "railgun_requests_parked",
+                leaders_waiting_count(self->leaders) + upstreams_sum(self, upstream_parked_count),
                 "Requests that wait for logd or raftd to return.");
     metrics_put(
         out, "railgun_connections_blocked", conn_set_blocked_count(self->conns),
         "Client connections from which nothing is read for now, because a limit is reached.");
-    metrics_put(out, "railgun_requests_unknown_total", read_unknown(ud),
+    metrics_put(out, "railgun_requests_unknown_total", upstreams_sum(self, upstream_unknown_count),
                 "Requests to logd and raftd with an unknown outcome.");
 }
 
@@ -417,8 +407,8 @@ static void frontd_build(struct frontd *self)
     self->channels = channels_new(self);
     self->crowd = crowd_new(self);
     self->watchers = watchers_new(self);
-    self->peers = MEM_NEW(struct peers);
-    self->ends = hash64_new();
+    self->peers = OWNER_NEW(self->owner, struct peers);
+    self->ends = owner_hash64(self->owner, NULL);
     self->leaders = leaders_new(self);
     bus_relay_peers(self->bus, &(struct bus_relay_options){settings->mesh_healed_ms,
                                                            settings->mesh_relays_all});
@@ -431,9 +421,9 @@ static void frontd_build(struct frontd *self)
     (void) bus_connect(self->bus, "tierd-0"); /* only to ask for its status */
     (void) bus_connect(self->bus, "pushd-0");
     ephemeral_build(self);
-    wheel_timer_init(&self->catalog_timer, catalog_late, self);
-    wheel_timer_init(&self->hourly_timer, warn_insecure, self);
-    wheel_timer_init(&self->drain_timer, drain_look, self);
+    owner_timer(self->owner, &self->catalog_timer, catalog_late, self);
+    owner_timer(self->owner, &self->hourly_timer, warn_insecure, self);
+    owner_timer(self->owner, &self->drain_timer, drain_look, self);
 }
 
 static int frontd_start(struct daemon_context *context, void **ret_self)
@@ -443,6 +433,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
     self->context = context;
     self->settings = (const struct settings *) daemon_values(context);
     self->loop = daemon_loop(context);
+    self->owner = owner_new(self->loop);
     self->bus = daemon_bus(context);
     loop_stay_awake(self->loop, self->settings->awake_us);
     self->name = daemon_name(context);
@@ -482,10 +473,6 @@ static void frontd_stop(void *ud)
     if (self == NULL) {
         return;
     }
-    struct wheel *wheel = loop_wheel(self->loop);
-    wheel_cancel(wheel, &self->catalog_timer);
-    wheel_cancel(wheel, &self->hourly_timer);
-    wheel_cancel(wheel, &self->drain_timer);
     to_logd_bus_closed(self->logd);
     ephemeral_bus_closed(self);
     listener_close(&self->listener);
@@ -497,23 +484,12 @@ static void frontd_stop(void *ud)
     to_raftd_destroy(&self->raftd);
     leaders_destroy(&self->leaders);
     ends_forget_all(self);
-    hash64_destroy(&self->ends);
-    mem_free(self->peers);
     to_logd_destroy(&self->logd);
     web_destroy(&self->web); /* after the requests of its parts have ended */
-    certificates_destroy(&self->certificates);
-    crowd_destroy(&self->crowd);
-    channels_destroy(&self->channels);
     watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);
-    auth_destroy(&self->auth);
-    audit_log_destroy(&self->audit);
-    away_destroy(&self->away);
-    removal_destroy(&self->removal);
-    shares_destroy(&self->shares);
-    cut_off_destroy(&self->cut_off);
-    quotas_destroy(&self->quotas);
-    stored_destroy(&self->stored);
+    INVARIANT(channels_count(self->channels) == 0); /* all were removed with their sessions */
+    owner_destroy(&self->owner);
     freshness_destroy(&self->freshness);
     catalog_destroy(&self->catalog);
     request_pool_destroy(&self->requests);

@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -233,14 +234,14 @@ static int users_put(struct users *self, uint32_t number, struct span message)
 int users_set(struct users *self, struct span bytes)
 {
     struct users *fresh = users_new();
-    struct pb_field field;
-    int result = 0;
-    while (result == 0 && (result = pb_next(&bytes, &field)) == 1) {
-        result = 0;
-        if (field.number == USER_TABLE__USERS || field.number == USER_TABLE__QUOTAS) {
-            result = field.type == PB_BYTES ? users_put(fresh, field.number, field.bytes)
-                                            : ERR_BAD_FORMAT;
-        }
+    struct user_table_view table;
+    struct span item;
+    int result = user_table_view_check(bytes, &table);
+    while (result == 0 && view_next_bytes(&table.users, &item)) {
+        result = users_put(fresh, USER_TABLE__USERS, item);
+    }
+    while (result == 0 && view_next_bytes(&table.quotas, &item)) {
+        result = users_put(fresh, USER_TABLE__QUOTAS, item);
     }
     if (result == 0) {
         struct users before = *self;

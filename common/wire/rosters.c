@@ -24,20 +24,21 @@ void rosters_release(struct rosters *self)
 
 bool rosters_accept(const struct rosters *self, struct span change)
 {
-    const struct roster *old = hash_get(self->by_key, catalog_roster_view(change).key);
-    return catalog_roster_view(change).after == (old != NULL ? old->version : 0);
+    struct catalog_roster_view view = catalog_roster_view(change);
+    const struct roster *old = hash_get(self->by_key, view.key);
+    return view.after == (old != NULL ? old->version : 0);
 }
 
 void rosters_put(struct rosters *self, struct span change, uint64_t snapshot)
 {
-    uint64_t version = catalog_roster_view(change).version;
-    roster_remove(self, catalog_roster_view(change).key);
-    if (version != 0) {
+    struct catalog_roster_view view = catalog_roster_view(change);
+    roster_remove(self, view.key);
+    if (view.version != 0) {
         struct roster *roster = MEM_NEW(struct roster);
         buf_append(&roster->message, change);
         roster->key = catalog_roster_view(buf_span(&roster->message)).key;
-        roster->version = version;
-        roster->node = catalog_roster_view(change).node;
+        roster->version = view.version;
+        roster->node = view.node;
         roster->snapshot = snapshot;
         self->bytes += change.size;
         (void) hash_put(self->by_key, roster->key, roster); /* the key is new */

@@ -9,44 +9,10 @@
 #include "common/base/uuid.h"
 #include "common/bus/numbers.h"
 #include "common/daemon/daemon.h"
+#include "common/run/owner.h"
 
 #include "frontd/base/request.h"
 #include "frontd/base/settings.h"
-
-struct auth;
-struct away;
-struct catalog;
-struct certificates;
-struct channels;
-struct conn_set;
-struct crowd;
-struct cut_off;
-struct drain;
-struct exchanges;
-struct freshness;
-struct inlets;
-struct leaders;
-struct limits;
-struct listener;
-struct neighbours;
-struct peers;
-struct ports;
-struct quotas;
-struct removal;
-struct request_events;
-struct responses;
-struct routers;
-struct routes;
-struct shares;
-struct stored;
-struct subscriptions;
-struct switch_state;
-struct tickets;
-struct to_logd;
-struct to_raftd;
-struct upstream;
-struct watchers;
-struct web;
 
 /* Counters that belong to the daemon's metrics. */
 struct frontd_counters {
@@ -63,6 +29,7 @@ struct frontd {
     struct daemon_context *context;
     const struct settings *settings;
     struct loop *loop;
+    struct owner *owner; /* ends the parts that have no destroy function */
     struct bus *bus;
     const char *name; /* "frontd-0" */
     struct frontd_counters counters;

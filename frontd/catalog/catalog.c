@@ -15,7 +15,6 @@
 #include "common/base/name.h"
 #include "common/base/search.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
@@ -183,8 +182,7 @@ static void stream_remove(struct catalog *self, struct stream *stream)
 {
     size_t cursor = 0;
     struct group *group = NULL;
-    while (stream->groups != NULL &&
-           (group = (struct group *) hash_next(stream->groups, &cursor)) != NULL) {
+    while (stream->groups != NULL && (group = hash_next(stream->groups, &cursor)) != NULL) {
         group_remove(self, group);
     }
     hash_destroy(&stream->groups);
@@ -204,7 +202,7 @@ void catalog_destroy(struct catalog **self)
     size_t cursor = 0;
     struct stream *stream = NULL;
     MEM_FREE(catalog->sorted_streams);
-    while ((stream = (struct stream *) hash64_next(catalog->by_log_group, &cursor)) != NULL) {
+    while ((stream = hash64_next(catalog->by_log_group, &cursor)) != NULL) {
         stream_remove(catalog, stream);
     }
     hash_destroy(&catalog->namesakes);
@@ -231,43 +229,31 @@ static uint8_t *entry_own(struct span message, struct span path, struct span *re
     return bytes;
 }
 
-static bool has_two_founders(struct span message)
-{
-    unsigned count = 0;
-    struct pb_field field;
-    while (pb_next(&message, &field) == 1) {
-        count += field.number == CATALOG_STREAM__FOUNDERS;
-    }
-    return count > 1;
-}
-
 static int stream_read(struct span message, struct catalog_stream *ret_view)
 {
-    struct catalog_stream view = {.namespace_ = span_of(NAME_NAMESPACE), .message = message};
-    struct span id = {0};
-    struct span founder = {0};
-    uint64_t report = 0;
-    int result = PB_READ(
-        message, PB_TO(CATALOG_STREAM__NAMESPACE, &view.namespace_),
-        PB_TO(CATALOG_STREAM__NAME, &view.name), PB_TO(CATALOG_STREAM__STREAM_ID, &id),
-        PB_TO(CATALOG_STREAM__FOUNDERS, &founder), PB_TO(CATALOG_STREAM__REPORT, &report),
-        PB_TO(CATALOG_STREAM__LOG_GROUP, &view.log_group),
-        PB_TO(CATALOG_STREAM__VERSION, &view.version), PB_TO(CATALOG_STREAM__SPEC, &view.spec),
-        PB_TO(CATALOG_STREAM__CREATED_US, &view.created_us),
-        PB_TO(CATALOG_STREAM__DELETED_US, &view.deleted_us));
-    struct span repair = catalog_stream_view(message).repair;
-    if (repair.size != 0) { /* offsets are used again: for clients, it is another stream */
-        id = catalog_repair_view(repair).sender_id;
-    }
-    if (result != 0 || (id.data != NULL && uuid_from_bytes(id, &view.id) != 0) ||
-        view.name.size == 0 || view.log_group == 0) {
+    struct catalog_stream_view entry;
+    if (catalog_stream_view_read(message, &entry) != 0 || entry.name.size == 0 ||
+        entry.log_group == 0) {
         return ERR_PROTOCOL;
     }
-    /* The founders are the first replicas. If more were added later, `report` is set. */
-    view.is_replicated = report != 0 || (founder.size != 0 && has_two_founders(message));
-    view.home = founder.size != 0 ? catalog_replica_view(founder).node : CLUSTER_FOUNDER;
-    *ret_view = view;
-    return 0;
+    struct span founder = view_last_bytes(entry.founders);
+    *ret_view = (struct catalog_stream){
+        .namespace_ = entry.has_namespace_ ? entry.namespace_ : span_of(NAME_NAMESPACE),
+        .name = entry.name,
+        .log_group = entry.log_group,
+        .version = entry.version,
+        .created_us = entry.created_us,
+        .spec = entry.spec,
+        .message = message,
+        .deleted_us = entry.deleted_us,
+        .home = founder.size != 0 ? catalog_replica_view(founder).node : CLUSTER_FOUNDER,
+        /* The founders are the first replicas. If more were added later, `report` is set. */
+        .is_replicated = entry.report != 0 || entry.founders.count > 1,
+    };
+    /* After a repair, offsets are used again: for clients, it is another stream. */
+    struct span id =
+        entry.repair.size != 0 ? catalog_repair_view(entry.repair).sender_id : entry.stream_id;
+    return id.data != NULL && uuid_from_bytes(id, &ret_view->id) != 0 ? ERR_PROTOCOL : 0;
 }
 
 static int catalog_put_stream(struct catalog *self, struct span message)
@@ -279,8 +265,8 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     if (path.size == 0) {
         return ERR_PROTOCOL;
     }
-    struct stream *stream = (struct stream *) hash64_get(self->by_log_group, view.log_group);
-    struct stream *namesake = (struct stream *) hash_get(self->by_path, path);
+    struct stream *stream = hash64_get(self->by_log_group, view.log_group);
+    struct stream *namesake = hash_get(self->by_path, path);
     if (view.deleted_us == 0 && namesake != NULL && namesake != stream) {
         stream_remove(self, namesake); /* the name was given to a new stream */
     }
@@ -302,41 +288,24 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     stream_name(self, stream);
     size_t cursor = 0;
     struct group *group = NULL;
-    while (stream->groups != NULL &&
-           (group = (struct group *) hash_next(stream->groups, &cursor)) != NULL) {
+    while (stream->groups != NULL && (group = hash_next(stream->groups, &cursor)) != NULL) {
         group->view.stream = stream->view.name;
     }
     return 0;
 }
 
-static int group_read(struct span message, struct catalog_group *ret_view)
-{
-    struct catalog_group view = {.message = message};
-    int result = PB_READ(
-        message, PB_TO(CATALOG_GROUP__GROUP_ID, &view.group_id),
-        PB_TO(CATALOG_GROUP__LOG_GROUP, &view.log_group), PB_TO(CATALOG_GROUP__NAME, &view.name),
-        PB_TO(CATALOG_GROUP__VERSION, &view.version), PB_TO(CATALOG_GROUP__SPEC, &view.spec),
-        PB_TO(CATALOG_GROUP__CREATED_US, &view.created_us));
-    if (result != 0 || view.name.size == 0 || view.name.size > NAME_SIZE_MAX ||
-        view.group_id == 0) {
-        return ERR_PROTOCOL;
-    }
-    *ret_view = view;
-    return 0;
-}
-
 static int catalog_put_group(struct catalog *self, struct span message)
 {
-    struct catalog_group view;
-    int result = group_read(message, &view);
-    if (result != 0) {
-        return result;
+    struct catalog_group_view view;
+    if (catalog_group_view_read(message, &view) != 0 || view.name.size == 0 ||
+        view.name.size > NAME_SIZE_MAX || view.group_id == 0) {
+        return ERR_PROTOCOL;
     }
-    struct stream *stream = (struct stream *) hash64_get(self->by_log_group, view.log_group);
+    struct stream *stream = hash64_get(self->by_log_group, view.log_group);
     if (stream == NULL) {
         return ERR_PROTOCOL; /* a stream always comes before its groups */
     }
-    struct group *group = (struct group *) hash64_get(self->groups, view.group_id);
+    struct group *group = hash64_get(self->groups, view.group_id);
     struct group *namesake =
         stream->groups != NULL ? (struct group *) hash_get(stream->groups, view.name) : NULL;
     if (group != NULL && group != namesake) {
@@ -354,9 +323,17 @@ static int catalog_put_group(struct catalog *self, struct span message)
     if (other != NULL) {
         list_push_back(&other->namesakes, &group->namesakes);
     }
-    /* cannot fail: the same bytes were read above */
-    (void) group_read(span_make(group->bytes, message.size), &group->view);
-    group->view.stream = stream->view.name;
+    view = catalog_group_view(span_make(group->bytes, message.size)); /* now of the copy */
+    group->view = (struct catalog_group){
+        .stream = stream->view.name,
+        .name = view.name,
+        .group_id = view.group_id,
+        .log_group = view.log_group,
+        .version = view.version,
+        .created_us = view.created_us,
+        .spec = view.spec,
+        .message = view.encoded,
+    };
     group->of = stream;
     group->generation = self->generation;
     if (stream->groups == NULL) {
@@ -379,14 +356,14 @@ static void catalog_sweep(struct catalog *self)
 {
     size_t cursor = 0;
     struct stream *stream = NULL;
-    while ((stream = (struct stream *) hash64_next(self->by_log_group, &cursor)) != NULL) {
+    while ((stream = hash64_next(self->by_log_group, &cursor)) != NULL) {
         if (stream->generation != self->generation) {
             stream_remove(self, stream);
         }
     }
     cursor = 0;
     struct group *group = NULL;
-    while ((group = (struct group *) hash64_next(self->groups, &cursor)) != NULL) {
+    while ((group = hash64_next(self->groups, &cursor)) != NULL) {
         if (group->generation != self->generation) {
             group_remove(self, group);
         }
@@ -395,66 +372,51 @@ static void catalog_sweep(struct catalog *self)
     rosters_sweep(&self->rosters, self->generation, NULL, NULL);
 }
 
-static void catalog_drop_stream(struct catalog *self, uint64_t log_group)
+static int catalog_drop(struct catalog *self, const struct pb_field *field)
 {
-    struct stream *stream = (struct stream *) hash64_get(self->by_log_group, log_group);
-    if (stream != NULL) {
-        stream_remove(self, stream);
+    if (field->type != PB_VARINT) {
+        return ERR_PROTOCOL; /* raftd does not pack these numbers */
     }
+    bool is_stream = field->number == CATALOG_CHANGES__STREAMS_DELETED;
+    void *entry = hash64_get(is_stream ? self->by_log_group : self->groups, field->value);
+    if (entry != NULL && is_stream) {
+        stream_remove(self, entry);
+    } else if (entry != NULL) {
+        group_remove(self, entry);
+    }
+    return 0;
 }
 
-static void catalog_drop_group(struct catalog *self, uint64_t group_id)
-{
-    struct group *group = (struct group *) hash64_get(self->groups, group_id);
-    if (group != NULL) {
-        group_remove(self, group);
-    }
-}
-
-/* Called for each number of a repeated field. */
-typedef void drop_fn(struct catalog *self, uint64_t number);
-static int catalog_drop_each(struct catalog *self, const struct pb_field *field, drop_fn *drop)
-{
-    if (field->type == PB_VARINT) {
-        drop(self, field->value);
-        return 0;
-    }
-    return ERR_PROTOCOL; /* raftd does not pack these numbers */
-}
-
+/* Changes count in the order in which they were written, also across lists, which a view loses. */
 static int catalog_apply_field(struct catalog *self, const struct pb_field *field)
 {
-    if (field->number == CATALOG_CHANGES__STREAMS && field->type == PB_BYTES) {
+    if (field->number == CATALOG_CHANGES__STREAMS_DELETED ||
+        field->number == CATALOG_CHANGES__GROUPS_DELETED) {
+        return catalog_drop(self, field);
+    }
+    switch (field->type == PB_BYTES ? field->number : 0) {
+    case CATALOG_CHANGES__STREAMS:
         return catalog_put_stream(self, field->bytes);
-    }
-    if (field->number == CATALOG_CHANGES__GROUPS && field->type == PB_BYTES) {
+    case CATALOG_CHANGES__GROUPS:
         return catalog_put_group(self, field->bytes);
-    }
-    if (field->number == CATALOG_CHANGES__STREAMS_DELETED) {
-        return catalog_drop_each(self, field, catalog_drop_stream);
-    }
-    if (field->number == CATALOG_CHANGES__GROUPS_DELETED) {
-        return catalog_drop_each(self, field, catalog_drop_group);
-    }
-    if (field->number == CATALOG_CHANGES__EXCHANGES && field->type == PB_BYTES) {
+    case CATALOG_CHANGES__EXCHANGES:
         return catalog_exchanges_put(self->exchanges, field->bytes, self->generation);
-    }
-    if (field->number == CATALOG_CHANGES__EXCHANGES_DELETED && field->type == PB_BYTES) {
+    case CATALOG_CHANGES__EXCHANGES_DELETED:
         return catalog_exchanges_drop(self->exchanges, field->bytes);
-    }
-    if (field->number == CATALOG_CHANGES__ROSTERS && field->type == PB_BYTES) {
+    case CATALOG_CHANGES__ROSTERS:
         rosters_put(&self->rosters, field->bytes, self->generation);
-    }
-    if (field->number == CATALOG_CHANGES__USERS && field->type == PB_BYTES) {
+        return 0;
+    case CATALOG_CHANGES__USERS: {
         int result = users_set(self->users, field->bytes);
         self->users_serial += result == 0;
         return result;
     }
-    if (field->number == CATALOG_CHANGES__USER_CHANGES && field->type == PB_BYTES) {
+    case CATALOG_CHANGES__USER_CHANGES:
         self->users_serial++;
         return users_apply(self->users, field->bytes);
+    default:
+        return 0;
     }
-    return 0;
 }
 
 static void catalog_update_known(struct catalog *self)
@@ -466,8 +428,8 @@ static void catalog_update_known(struct catalog *self)
 
 int catalog_apply(struct catalog *self, struct span changes)
 {
-    struct changes_head head;
-    if (changes_read_head(changes, &head) != 0) {
+    struct catalog_changes_view head; /* read first, so that a truncated message changes nothing */
+    if (catalog_changes_view_read(changes, &head) != 0) {
         return ERR_PROTOCOL;
     }
     if (head.reset && !self->is_reset) {
@@ -564,8 +526,7 @@ static const struct catalog_stream *stream_find(const struct hash *by_path, stru
                                                 struct span name)
 {
     uint8_t room[NAME_PATH_SIZE_MAX];
-    const struct stream *stream =
-        (const struct stream *) hash_get(by_path, name_path(namespace_, name, room));
+    const struct stream *stream = hash_get(by_path, name_path(namespace_, name, room));
     /* "games/orders" is no name: it must not find "orders" in another namespace */
     return stream != NULL && stream->view.name.size == name.size ? &stream->view : NULL;
 }
@@ -580,8 +541,7 @@ const struct catalog_stream *catalog_next_deleted(const struct catalog *self, si
 {
     const struct stream *stream;
     bool has_some = hash_count(self->by_path) < hash64_count(self->by_log_group);
-    while (has_some &&
-           (stream = (const struct stream *) hash64_next(self->by_log_group, cursor)) != NULL) {
+    while (has_some && (stream = hash64_next(self->by_log_group, cursor)) != NULL) {
         if (stream->view.deleted_us != 0) {
             return &stream->view;
         }
@@ -592,7 +552,7 @@ const struct catalog_stream *catalog_next_deleted(const struct catalog *self, si
 const struct catalog_stream *catalog_walk_streams(const struct catalog *self, size_t *cursor)
 {
     const struct stream *stream;
-    while ((stream = (const struct stream *) hash64_next(self->by_log_group, cursor)) != NULL) {
+    while ((stream = hash64_next(self->by_log_group, cursor)) != NULL) {
         if (stream->view.deleted_us == 0) {
             return &stream->view;
         }
@@ -604,7 +564,7 @@ static const struct catalog_group *groups_walk(const struct hash64 *table, size_
                                                const struct catalog_stream **ret_stream)
 {
     const struct group *group;
-    while ((group = (const struct group *) hash64_next(table, cursor)) != NULL) {
+    while ((group = hash64_next(table, cursor)) != NULL) {
         if (group->of->view.deleted_us == 0) {
             *ret_stream = &group->of->view;
             return &group->view;
@@ -640,8 +600,7 @@ uint64_t catalog_undelete_until_us(const struct catalog_stream *stream)
 bool catalog_stream_has_dedup(const struct catalog_stream *stream)
 {
     struct span dedup = stream_spec_view(stream->spec).dedup;
-    return dedup.data != NULL &&
-           dedup_spec_view(dedup).mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
+    return dedup_spec_view(dedup).mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
 }
 
 size_t catalog_exchange_count(const struct catalog *self)
@@ -677,12 +636,11 @@ const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name)
 {
-    const struct stream *of =
-        (const struct stream *) hash64_get(self->by_log_group, stream->log_group);
+    const struct stream *of = hash64_get(self->by_log_group, stream->log_group);
     if (of == NULL || of->groups == NULL) {
         return NULL;
     }
-    const struct group *group = (const struct group *) hash_get(of->groups, name);
+    const struct group *group = hash_get(of->groups, name);
     return group != NULL ? &group->view : NULL;
 }
 
@@ -732,7 +690,7 @@ static void catalog_sort(struct catalog *self)
     }
     struct stream *stream = NULL;
     self->sorted_streams = MEM_NEW_ARRAY(hash_count(self->by_path), struct stream *);
-    while ((stream = (struct stream *) hash_next(self->by_path, &cursor)) != NULL) {
+    while ((stream = hash_next(self->by_path, &cursor)) != NULL) {
         self->sorted_streams[count++] = stream;
     }
     qsort(self->sorted_streams, count, sizeof(struct stream *), stream_order);

@@ -9,7 +9,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
@@ -120,9 +119,9 @@ static int present(struct certificates *self, struct span answer)
 {
     struct span chains[CHAINS_MAX];
     size_t count = 0;
-    struct span item;
-    while (count < CHAINS_MAX && pb_next_bytes(&answer, CATALOG_SIGN_OK__CHAINS, &item)) {
-        chains[count++] = item;
+    struct view_list all = catalog_sign_ok_view(answer).chains;
+    while (count < CHAINS_MAX && view_next_bytes(&all, &chains[count])) {
+        count++;
     }
     return count != 0 ? tls_server_present(self->tls, chains, count) : ERR_BAD_FORMAT;
 }
@@ -163,9 +162,6 @@ static void on_signed(struct request *request, enum bus_outcome outcome,
 {
     struct certificates *self = request->frontd->certificates;
     uint64_t next_ms = AGAIN_MS;
-    if (self == NULL) {
-        return; /* shutting down */
-    }
     self->is_asking = false;
     self->signed_us = 0;
     int result = outcome != BUS_OK ? ERR_CLOSED : reply->status;
@@ -197,8 +193,9 @@ const char *certificates_pin(const struct certificates *self)
 static void warn_of_names(struct span request)
 {
     LOCAL_BUF(left_out);
+    struct view_list names = catalog_sign_view(request).names;
     struct span name;
-    for (size_t i = 0; pb_next_bytes(&request, CATALOG_SIGN__NAMES, &name); i++) {
+    for (size_t i = 0; view_next_bytes(&names, &name); i++) {
         if (i >= NAMES_MAX) {
             buf_append_text(&left_out, i > NAMES_MAX ? "," : "");
             buf_append(&left_out, name);
@@ -291,13 +288,20 @@ static void put_metrics(void *ud, const struct metrics_out *out)
         "1 if tls.certificate or tls.key cannot be used, for example because it has expired.");
 }
 
+static void certificates_end(void *ud)
+{
+    struct certificates *self = ud;
+    company_destroy(&self->company);
+    tls_context_free(&self->tls);
+}
+
 struct certificates *certificates_new(struct frontd *frontd)
 {
-    struct certificates *self = MEM_NEW(struct certificates);
+    struct certificates *self = OWNER_NEW(frontd->owner, struct certificates);
     self->frontd = frontd;
     self->tls = tls_server_new();
-    wheel_timer_init(&self->renew_timer, renew_fire, self);
-    wheel_timer_init(&self->look_timer, look_fire, self);
+    owner_timer(frontd->owner, &self->renew_timer, renew_fire, self);
+    owner_timer(frontd->owner, &self->look_timer, look_fire, self);
     conn_set_use_tls(frontd->conns, self->tls);
     (void) snprintf(self->file, sizeof(self->file), "%s.certificate", frontd->name);
     take_kept(self);
@@ -308,16 +312,6 @@ struct certificates *certificates_new(struct frontd *frontd)
             company_new(self->tls, frontd->settings->tls_certificate, frontd->settings->tls_key);
         look_fire(&self->look_timer, self);
     }
+    owner_on_end(frontd->owner, certificates_end, self);
     return self;
-}
-
-void certificates_destroy(struct certificates **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->renew_timer);
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->look_timer);
-        company_destroy(&(*self)->company);
-        tls_context_free(&(*self)->tls);
-        MEM_FREE(*self);
-    }
 }

@@ -10,7 +10,6 @@ struct certificates;
 /* Also enables TLS for the frontd's connections. */
 struct certificates *certificates_new(struct frontd *frontd);
 /* Call it after the connections were destroyed. */
-void certificates_destroy(struct certificates **self);
 /* The pin of the newest authority, for connection strings; NULL: not known yet. */
 const char *certificates_pin(const struct certificates *self);
 /* Why tls.certificate cannot be used; "": it can, or none is set. */

@@ -9,8 +9,8 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/base/search.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/catalog.h"
 
@@ -43,19 +43,12 @@ static void exchange_entry_remove(struct catalog_exchanges *self, struct exchang
 
 void catalog_exchanges_destroy(struct catalog_exchanges **self)
 {
-    struct catalog_exchanges *exchanges = *self;
-    size_t cursor = 0;
-    struct exchange_entry *entry = NULL;
-    *self = NULL;
-    if (exchanges == NULL) {
-        return;
+    if (*self != NULL) {
+        catalog_exchanges_sweep(*self, UINT64_MAX); /* no entry has this generation */
+        mem_free((*self)->sorted);
+        hash_destroy(&(*self)->by_key);
+        MEM_FREE(*self);
     }
-    while ((entry = (struct exchange_entry *) hash_next(exchanges->by_key, &cursor)) != NULL) {
-        exchange_entry_remove(exchanges, entry);
-    }
-    mem_free(exchanges->sorted);
-    hash_destroy(&exchanges->by_key);
-    mem_free(exchanges);
 }
 
 /* Make the key of an exchange: namespace, '/', name. A name cannot contain '/'. */
@@ -71,43 +64,23 @@ static struct exchange_entry *exchange_entry_find(const struct catalog_exchanges
 {
     LOCAL_BUF(key);
     exchange_key(&key, namespace_, name);
-    struct exchange_entry *entry = (struct exchange_entry *) hash_get(self->by_key, buf_span(&key));
-    return entry;
-}
-
-static int exchange_read(struct span message, struct catalog_exchange *ret_view)
-{
-    struct catalog_exchange view = {0};
-    int result = PB_READ(message, PB_TO(CATALOG_EXCHANGE__NAMESPACE, &view.namespace_),
-                         PB_TO(CATALOG_EXCHANGE__NAME, &view.name),
-                         PB_TO(CATALOG_EXCHANGE__VERSION, &view.version),
-                         PB_TO(CATALOG_EXCHANGE__SPEC, &view.spec),
-                         PB_TO(CATALOG_EXCHANGE__CREATED_US, &view.created_us));
-    if (result != 0 || view.namespace_.size == 0 || view.name.size == 0) {
-        return ERR_PROTOCOL;
-    }
-    *ret_view = view;
-    return 0;
+    return hash_get(self->by_key, buf_span(&key));
 }
 
 int catalog_exchanges_put(struct catalog_exchanges *self, struct span message, uint64_t generation)
 {
-    struct catalog_exchange view;
-    int result = exchange_read(message, &view);
-    if (result != 0) {
-        return result;
+    if (catalog_exchanges_drop(self, message) != 0) {
+        return ERR_PROTOCOL;
     }
-    struct exchange_entry *entry = exchange_entry_find(self, view.namespace_, view.name);
-    if (entry != NULL) {
-        exchange_entry_remove(self, entry);
-    }
-    entry = MEM_NEW(struct exchange_entry);
+    struct catalog_exchange_view view = catalog_exchange_view(message);
+    struct exchange_entry *entry = MEM_NEW(struct exchange_entry);
     exchange_key(&entry->bytes, view.namespace_, view.name);
     size_t key_size = entry->bytes.size;
     buf_append(&entry->bytes, view.spec);
     const uint8_t *bytes = buf_span(&entry->bytes).data;
     entry->key = span_make(bytes, key_size);
-    entry->view = view;
+    entry->view.version = view.version;
+    entry->view.created_us = view.created_us;
     entry->view.namespace_ = span_make(bytes, view.namespace_.size);
     entry->view.name = span_make(bytes + view.namespace_.size + 1, view.name.size);
     entry->view.spec = span_make(bytes + key_size, view.spec.size);
@@ -119,10 +92,10 @@ int catalog_exchanges_put(struct catalog_exchanges *self, struct span message, u
 
 int catalog_exchanges_drop(struct catalog_exchanges *self, struct span message)
 {
-    struct catalog_exchange view;
-    int result = exchange_read(message, &view);
-    if (result != 0) {
-        return result;
+    struct catalog_exchange_view view;
+    if (catalog_exchange_view_read(message, &view) != 0 || view.namespace_.size == 0 ||
+        view.name.size == 0) {
+        return ERR_PROTOCOL;
     }
     struct exchange_entry *entry = exchange_entry_find(self, view.namespace_, view.name);
     if (entry != NULL) {
@@ -135,7 +108,7 @@ void catalog_exchanges_sweep(struct catalog_exchanges *self, uint64_t generation
 {
     size_t cursor = 0;
     struct exchange_entry *entry = NULL;
-    while ((entry = (struct exchange_entry *) hash_next(self->by_key, &cursor)) != NULL) {
+    while ((entry = hash_next(self->by_key, &cursor)) != NULL) {
         if (entry->generation != generation) {
             exchange_entry_remove(self, entry);
         }
@@ -163,12 +136,17 @@ const struct catalog_exchange *catalog_exchanges_walk(const struct catalog_excha
 
 /* --- in order of name --- */
 
+static int exchange_compare(const struct exchange_entry *entry, struct span namespace_,
+                            struct span name)
+{
+    int order = span_compare(entry->view.namespace_, namespace_);
+    return order != 0 ? order : span_compare(entry->view.name, name);
+}
+
 static int exchange_order(const void *a, const void *b)
 {
-    const struct catalog_exchange *one = &(*(struct exchange_entry *const *) a)->view;
     const struct catalog_exchange *other = &(*(struct exchange_entry *const *) b)->view;
-    int order = span_compare(one->namespace_, other->namespace_);
-    return order != 0 ? order : span_compare(one->name, other->name);
+    return exchange_compare(*(struct exchange_entry *const *) a, other->namespace_, other->name);
 }
 
 static void exchanges_sort(struct catalog_exchanges *self)
@@ -180,7 +158,7 @@ static void exchanges_sort(struct catalog_exchanges *self)
         return;
     }
     self->sorted = MEM_NEW_ARRAY(hash_count(self->by_key), struct exchange_entry *);
-    while ((entry = (struct exchange_entry *) hash_next(self->by_key, &cursor)) != NULL) {
+    while ((entry = hash_next(self->by_key, &cursor)) != NULL) {
         self->sorted[count++] = entry;
     }
     qsort(self->sorted, count, sizeof(struct exchange_entry *), exchange_order);
@@ -190,27 +168,15 @@ const struct catalog_exchange *catalog_exchanges_next(struct catalog_exchanges *
                                                       struct span namespace_, struct span after,
                                                       struct span prefix)
 {
-    size_t low = 0;
-    size_t high = hash_count(self->by_key);
-    if (high == 0) {
-        return NULL;
-    }
+    size_t at = 0;
     exchanges_sort(self);
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        const struct catalog_exchange *view = &self->sorted[middle]->view;
-        int order = span_compare(view->namespace_, namespace_);
-        if (order < 0 || (order == 0 && (span_compare(view->name, after) <= 0 ||
-                                         span_compare(view->name, prefix) < 0))) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    if (low == hash_count(self->by_key)) {
+    SEARCH_SORTED(at, hash_count(self->by_key),
+                  exchange_compare(self->sorted[at], namespace_, after) <= 0 ||
+                      exchange_compare(self->sorted[at], namespace_, prefix) < 0);
+    if (at == hash_count(self->by_key)) {
         return NULL;
     }
-    const struct catalog_exchange *found = &self->sorted[low]->view;
+    const struct catalog_exchange *found = &self->sorted[at]->view;
     return span_equal(found->namespace_, namespace_) && span_begins_with(found->name, prefix)
                ? found
                : NULL;

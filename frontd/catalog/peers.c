@@ -5,14 +5,21 @@
 
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/client_address.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+struct cluster_table *peers_load_nodes(struct span changes)
+{
+    struct span last = view_last_bytes(catalog_changes_view(changes).cluster);
+    return last.size != 0 ? cluster_table_load(last) : NULL;
+}
+
 bool peers_learn(struct peers *self, struct span changes, uint64_t node)
 {
-    struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
-    struct cluster_table *table = last.size != 0 ? cluster_table_load(last) : NULL;
+    struct cluster_table *table = peers_load_nodes(changes);
     if (table == NULL) {
         return false;
     }
@@ -42,7 +49,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
             is_changed = is_changed || strcmp(self->nats[self->count], other->nats) != 0;
             memcpy(self->nats[self->count], other->nats, sizeof(other->nats));
             memcpy(address, other->client, sizeof(other->client));
-            self->pointers[self->count++] = address;
+            self->count++;
         }
     }
     if (own != NULL && client_address_is_loopback(own->client) && self->are_others_open &&
@@ -73,7 +80,5 @@ void peers_describe(const struct peers *self, struct buf *out)
     for (size_t i = 0; i < self->closed_count; i++) {
         pb_append_varint(out, ACCESS_OK__CLOSED_NODES, self->closed[i]);
     }
-    if (self->are_others_open) {
-        pb_append_varint(out, ACCESS_OK__OTHERS_OPEN, 1);
-    }
+    VIEW_WRITE(out, access_ok, .others_open = self->are_others_open);
 }

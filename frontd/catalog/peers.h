@@ -12,7 +12,6 @@ enum { PEERS_MAX = 8 };
 
 struct peers {
     char address[PEERS_MAX][CLUSTER_CLIENT_SIZE];
-    char *pointers[PEERS_MAX]; /* pointers to the addresses, as messages need them */
     size_t count;
     char nats[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* the NATS addresses of these nodes, or empty */
     uint32_t closed[PEERS_MAX];                /* the first nodes that listen only on loopback */
@@ -30,5 +29,8 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node);
 bool peers_is_removed(const struct peers *self, uint64_t node);
 /* Append to an AccessOk where the nodes listen. */
 void peers_describe(const struct peers *self, struct buf *out);
+
+/* The nodes in a CatalogChanges; NULL if it has none. Free the table with mem_free. */
+struct cluster_table *peers_load_nodes(struct span changes);
 
 #endif

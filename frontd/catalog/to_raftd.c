@@ -296,7 +296,7 @@ int to_raftd_raise_level(struct to_raftd *self)
     if (self->is_level_asked || !to_raftd_has_room(self)) {
         return ERR_AGAIN;
     }
-    struct request *request = request_take(self->frontd->requests);
+    struct request *request = frontd_request_new(self->frontd, level_answered);
     LOCAL_BUF(meta); /* an Ensure that changes nothing */
     VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, span_of("default")),
                WITH_MESSAGE(ensure, ensure, WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
@@ -304,8 +304,6 @@ int to_raftd_raise_level(struct to_raftd *self)
                             WITH(mode, RAILGUN__ENSURE__MODE__MODE_CHECK)),
                .for_transactions = true);
     self->is_level_asked = true;
-    request->frontd = self->frontd;
-    request->done = level_answered;
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
     return ERR_AGAIN;
 }
@@ -317,27 +315,13 @@ static void watch_again_later(struct to_raftd *self)
     loop_timer_start(self->frontd->loop, &self->watch_timer, WATCH_AGAIN_MS);
 }
 
-static int watch_ok_read(struct span message, struct uuid *ret_cluster, uint64_t *ret_node,
-                         uint64_t *ret_revision)
-{
-    struct span cluster = {0};
-    int result = PB_READ(message, PB_TO(CATALOG_WATCH_OK__CLUSTER, &cluster),
-                         PB_TO(CATALOG_WATCH_OK__NODE, ret_node),
-                         PB_TO(CATALOG_WATCH_OK__REVISION, ret_revision));
-    if (result == 0 && cluster.data != NULL && uuid_from_bytes(cluster, ret_cluster) != 0) {
-        result = ERR_PROTOCOL;
-    }
-    return result;
-}
-
 static void watch_done(struct request *request, enum bus_outcome outcome,
                        const struct bus_message *reply)
 {
     struct frontd *frontd = request->frontd;
     struct to_raftd *self = frontd->raftd;
     struct uuid cluster = {{0}};
-    uint64_t node = 0;
-    uint64_t revision = 0;
+    struct catalog_watch_ok_view ok = {0};
     if (self == NULL || request->ud != self->upstream) {
         return; /* shutting down, or another raftd is used */
     }
@@ -346,9 +330,9 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
         watch_again_later(self);
         return;
     }
-    int result = reply->status;
-    if (result == 0) {
-        result = watch_ok_read(reply->meta, &cluster, &node, &revision);
+    int result = reply->status != 0 ? reply->status : catalog_watch_ok_view_read(reply->meta, &ok);
+    if (result == 0 && ok.has_cluster && uuid_from_bytes(ok.cluster, &cluster) != 0) {
+        result = ERR_PROTOCOL;
     }
     if (result == ERR_AGAIN) { /* raftd has just started, and its catalogue is older than ours */
         loop_timer_start(frontd->loop, &self->watch_timer, WATCH_SOON_MS);
@@ -360,13 +344,13 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
         watch_again_later(self);
         return;
     }
-    frontd->node = self->upstream == self->own ? node : frontd->node;
+    frontd->node = self->upstream == self->own ? ok.node : frontd->node;
     self->has_switched = false;
     if (uuid_is_nil(&frontd->cluster) && !uuid_is_nil(&cluster)) {
         frontd->cluster = cluster;
         bus_set_cluster(frontd->bus, &cluster);
     }
-    catalog_watched(frontd->catalog, revision);
+    catalog_watched(frontd->catalog, ok.revision);
     self->events.on_change(frontd);
 }
 
@@ -432,17 +416,16 @@ void to_raftd_on_credit(struct to_raftd *self)
 }
 
 /* Keep the list of nodes, to send it to the routerds, which do not watch the catalogue. */
-static void nodes_keep(struct frontd *frontd, struct span changes)
+static void nodes_keep(struct frontd *frontd, const struct catalog_changes_view *changes)
 {
-    struct span item;
     /* The routerds get the mode with the nodes. */
-    frontd->has_new_nodes |=
-        frontd->nodes.size != 0 && pb_find_bytes(changes, CATALOG_CHANGES__MODE).size != 0;
-    while (pb_next_bytes(&changes, CATALOG_CHANGES__CLUSTER, &item)) {
+    frontd->has_new_nodes |= frontd->nodes.size != 0 && view_last_bytes(changes->mode).size != 0;
+    if (changes->cluster.count != 0) {
         frontd->raftd->nodes_ms = loop_now_ms(frontd->loop);
         frontd->has_new_nodes = true;
         buf_reset(&frontd->nodes);
-        pb_append_bytes(&frontd->nodes, CATALOG_CHANGES__CLUSTER, item);
+        pb_append_bytes(&frontd->nodes, CATALOG_CHANGES__CLUSTER,
+                        view_last_bytes(changes->cluster));
     }
 }
 
@@ -460,9 +443,10 @@ void to_raftd_on_changes(struct to_raftd *self, struct span changes)
         return;
     }
     nodes_learn(self->frontd->bus, changes);
-    self->has_others |= pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER).size != 0;
+    struct catalog_changes_view view = catalog_changes_view(changes);
+    self->has_others |= view_last_bytes(view.cluster).size != 0;
     self->events.on_nodes(self->frontd, changes);
-    nodes_keep(self->frontd, changes);
+    nodes_keep(self->frontd, &view);
     self->events.on_change(self->frontd);
     freshness_apply(self->frontd->freshness, changes);
     waiting_resume(self, false);

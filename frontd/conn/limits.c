@@ -85,7 +85,7 @@ void limits_destroy(struct limits **self)
     }
     size_t cursor = 0;
     struct entry *entry = NULL;
-    while ((entry = (struct entry *) hash_next(limits->by_address, &cursor)) != NULL) {
+    while ((entry = hash_next(limits->by_address, &cursor)) != NULL) {
         (void) hash_remove(limits->by_address, address_key(&entry->address));
         mem_free(entry);
     }

@@ -13,13 +13,13 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/repair.view.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/describe_connections.h"
 #include "frontd/rgp/effect.h"
@@ -63,60 +63,54 @@ static const uint8_t operations[] = {
     [OP(RESUME)] = AWAITS_EFFECT,
 };
 
+static bool op_is(uint32_t op, unsigned trait)
+{
+    return op < sizeof(operations) && (operations[op] & trait) != 0;
+}
+
 /* Append how many streams each node leads, as fields of a ClusterOk. */
 static void put_leads(struct frontd *frontd, struct buf *out)
 {
-    struct {
-        uint64_t node;
-        uint64_t streams;
-    } counts[CLUSTER_NODES_MAX];
+    struct cluster_leads_view counts[CLUSTER_NODES_MAX];
     size_t count = 0;
     const struct catalog_stream *stream = NULL;
     size_t cursor = 0;
     while ((stream = catalog_walk_streams(frontd->catalog, &cursor)) != NULL) {
         const struct upstream *logd =
             stream->is_replicated ? leaders_find(frontd->leaders, stream->log_group) : NULL;
-        uint64_t node = logd == NULL               ? 0
-                        : upstream_node(logd) != 0 ? upstream_node(logd)
-                                                   : frontd->node;
+        uint32_t node = logd != NULL ? to_logd_node(frontd, logd) : 0;
         size_t at = 0;
         while (at < count && counts[at].node != node) {
             at++;
         }
         if (node != 0 && at == count && count < CLUSTER_NODES_MAX) {
-            counts[count].node = node;
-            counts[count++].streams = 0;
+            counts[count++] = (struct cluster_leads_view){.node = node};
         }
         if (node != 0 && at < count) {
             counts[at].streams++;
         }
     }
     for (size_t i = 0; i < count; i++) {
-        VIEW_WRITE(out, cluster_ok,
-                   WITH_MESSAGE(leads, cluster_leads, WITH(node, (uint32_t) counts[i].node),
-                                WITH(streams, (uint32_t) counts[i].streams)));
+        VIEW_WRITE(out, cluster_ok, .leads_view = &counts[i]);
     }
 }
 
 /* Append the nodes as this frontd last heard of them. */
 static void put_known_nodes(const struct frontd *frontd, struct buf *out)
 {
-    struct span message = {0};
-    struct view_list tables = catalog_changes_view(buf_span(&frontd->nodes)).cluster;
-    (void) view_next_bytes(&tables, &message); /* there is at most one */
-    struct cluster_table *table = message.size != 0 ? cluster_table_load(message) : NULL;
+    struct cluster_table *table = peers_load_nodes(buf_span(&frontd->nodes));
     if (table == NULL) {
         table = cluster_table_new();
         table->nodes[0] = (struct cluster_node){.node = (uint32_t) frontd->node};
         table->node_count = frontd->node != 0;
     }
     for (size_t i = 0; i < table->node_count; i++) {
-        size_t info = pb_begin(out, CLUSTER_OK__NODES);
-        VIEW_WRITE(out, cluster_node_info, WITH(node, table->nodes[i].node),
-                   WITH(name, span_of(table->nodes[i].name)), WITH(state, span_of("unknown")),
-                   WITH(zone, span_of(table->nodes[i].zone)));
-        pb_append_varint(out, CLUSTER_NODE_INFO__DRAINED, table->nodes[i].drained != 0);
-        pb_end(out, info);
+        const struct cluster_node *node = &table->nodes[i];
+        VIEW_WRITE(out, cluster_ok,
+                   WITH_MESSAGE(nodes, cluster_node_info, WITH(node, node->node),
+                                WITH(name, span_of(node->name)), .state = span_of("unknown"),
+                                WITH(drained, node->drained != 0),
+                                WITH(zone, span_of(node->zone))));
     }
     mem_free(table);
 }
@@ -124,29 +118,24 @@ static void put_known_nodes(const struct frontd *frontd, struct buf *out)
 /* Append a ClusterOk which says that raftd does not answer. */
 static void put_without_raftd(const struct frontd *frontd, struct buf *out)
 {
-    static const char state[] = "no quorum";
+    LOCAL_BUF(text);
     LOCAL_BUF(why);
     bool waits = waiting_read(frontd->settings->daemon.run_dir, "raftd-0", &why) &&
                  pb_is_text(buf_span(&why));
-    put_known_nodes(frontd, out);
-    pb_append_varint(out, CLUSTER_OK__NO_QUORUM, 1);
-    size_t health = pb_begin(out, CLUSTER_OK__HEALTH);
-    pb_append_bytes(out, HEALTH__STATE, span_of(state));
-    size_t reason = pb_begin(out, HEALTH__REASONS);
-    VIEW_WRITE(out, health_reason, WITH(kind, span_of(waits ? "daemon_not_ready" : "daemon_down")),
-               WITH(state, span_of(state)), WITH(node, (uint32_t) frontd->node));
-    size_t text = pb_begin(out, HEALTH_REASON__TEXT);
-    buf_printf(out, "raftd-0 of this node %s%s, so the catalogue cannot be changed from here",
+    buf_printf(&text, "raftd-0 of this node %s%s, so the catalogue cannot be changed from here",
                waits ? "waits: " : "is down or does not answer", waits ? buf_text(&why) : "");
-    pb_end(out, text);
-    VIEW_WRITE(
-        out, health_reason,
-        WITH(remedy, span_of("read its log, and start it; if it hangs, end its process: adminctl "
-                             "status shows the pid. Ask another "
-                             "node for the state of the others")),
-        .may_pass = true);
-    pb_end(out, reason);
-    pb_end(out, health);
+    struct health_reason_view reason = {
+        .kind = span_of(waits ? "daemon_not_ready" : "daemon_down"),
+        .state = span_of("no quorum"),
+        WITH(node, (uint32_t) frontd->node),
+        .text = buf_span(&text),
+        .remedy = span_of("read its log, and start it; if it hangs, end its process: adminctl "
+                          "status shows the pid. Ask another node for the state of the others"),
+        .may_pass = true,
+    };
+    put_known_nodes(frontd, out);
+    VIEW_WRITE(out, cluster_ok, .no_quorum = true,
+               WITH_MESSAGE(health, health, .state = reason.state, .reasons_view = &reason));
 }
 
 static void status_done(struct request *request, enum bus_outcome outcome,
@@ -239,14 +228,19 @@ static void put_options(const struct cluster_view *cluster, struct buf *text)
                cluster->force ? " force" : "", cluster->automatic ? " automatic" : "");
 }
 
-/* Some operations change something only with certain fields. A client that waits for a removal
- * repeats its request, which cannot begin another one. */
-static bool changes_nothing(const struct cluster_view *cluster)
+/* A client that waits for a removal repeats its request, which cannot begin another one. */
+bool cluster_is_logged(const struct cluster_view *cluster)
 {
-    return (cluster->op == OP(SET) && cluster->settings.size == 0) ||
-           (cluster->op == OP(REMOVE_NODE) && cluster->again && !cluster->accept_loss) ||
-           (cluster->op == OP(REPAIR_STREAM) &&
-            repair_view(cluster->repair).step != RAILGUN__REPAIR__STEP__CHOOSE);
+    switch (cluster->op) {
+    case OP(REMOVE_NODE):
+        return !cluster->again || cluster->accept_loss;
+    case OP(REPAIR_STREAM):
+        return repair_view(cluster->repair).step == RAILGUN__REPAIR__STEP__CHOOSE;
+    case OP(SET):
+        return cluster->settings.size != 0;
+    default:
+        return !op_is(cluster->op, ONLY_ASKS);
+    }
 }
 
 static void log_change(const struct session *self, struct request *request,
@@ -269,12 +263,11 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     struct request *request = NULL;
     struct cluster_view cluster = cluster_view(view->body);
     uint32_t op = cluster.op;
-    unsigned traits = op < sizeof(operations) ? operations[op] : 0;
     (void) owner;
     if (op == OP(CLOSE_CONNECTION)) {
         return describe_connections_close(self, view);
     }
-    if ((traits & FOR_OPERATORS) == 0 && !auth_allows(self, view, ACCESS_ROOT)) {
+    if (!op_is(op, FOR_OPERATORS) && !auth_allows(self, view, ACCESS_ROOT)) {
         return 0;
     }
     if (op == OP(RECOVER) && !self->is_owner &&
@@ -293,7 +286,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
     if (op != OP(STATUS) && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    request_done_fn *done = (traits & AWAITS_EFFECT) != 0 ? effect_answer : session_pass_change;
+    request_done_fn *done = op_is(op, AWAITS_EFFECT) ? effect_answer : session_pass_change;
     int result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
     if (result != 0) {
         return result;
@@ -303,7 +296,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, struct p
         return 0;
     }
     request->answer = RAILGUN__FRAME__BODY_CLUSTER_OK;
-    if ((traits & ONLY_ASKS) == 0 && !changes_nothing(&cluster)) {
+    if (cluster_is_logged(&cluster)) {
         log_change(self, request, &cluster);
     }
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, view->body);

@@ -155,7 +155,8 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     }
     const struct catalog_group *group =
         catalog_find_group(frontd->catalog, stream, span_of_field(consume->group));
-    if (group == NULL && !pushes_allow_member(self, stream, NULL, consume->consumer)) {
+    if (group == NULL &&
+        !pushes_allow_member(self, stream, NULL, span_of_field(consume->consumer))) {
         return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
     }
     if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {

@@ -85,20 +85,15 @@ static void refuse_with_nodes(struct request *request, enum bus_outcome outcome,
     session_fail_request(request, ERR_NO_QUORUM, buf_text(&detail));
 }
 
-/* The leader is the logd that has answered. When the request began, the stream may have had another
- * leader, or none yet. */
-static void leader_append(struct request *request)
-{
-    uint32_t node = upstream_node(request->upstream);
-    pb_append_varint(&request->keep, STREAM_INFO__LEADER, node != 0 ? node : request->frontd->node);
-}
-
 static void describe_done(struct request *request, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
     if (request->session != NULL && outcome == BUS_OK && reply->status == 0) {
         if (request->number == DESCRIBE_OK__STREAM) {
-            leader_append(request);
+            /* The leader is the logd that has answered. When the request began, the stream may have
+ * had another leader, or none yet. */
+            pb_append_varint(&request->keep, STREAM_INFO__LEADER,
+                             to_logd_node(request->frontd, request->upstream));
         }
         describe_send(request, (uint32_t) request->number, reply->meta);
     } else if (request->session != NULL && request->number == DESCRIBE_OK__STREAM &&

@@ -22,9 +22,7 @@
 enum { ASK_TIMEOUT_MS = 1000, LISTED_MAX = 500, ALL_LISTED_MAX = 2000, ID_SIZE = 96 };
 
 struct search {
-    struct span wanted;
-    bool closes; /* `wanted` is the ID of the connection to close */
-    uint64_t limit;
+    struct connections_ask_view ask; /* with `close`, `text` is the ID of the connection */
     uint64_t count;
     struct buf *out;
 };
@@ -39,52 +37,42 @@ static void search_visit(void *ud, struct conn *conn)
     char id[ID_SIZE];
     (void) snprintf(id, sizeof(id), "%" PRIu64 "-%s-%" PRIx64 "-%" PRIu64, session->frontd->node,
                     session->frontd->name, bus_epoch(session->frontd->bus), session->publisher);
-    if (self->closes) {
-        if (span_is(self->wanted, id)) {
+    if (self->ask.close) {
+        if (span_is(self->ask.text, id)) {
             self->count++;
             audit_refusal(session, "connection ended", NULL, "an operator has closed it");
             conn_fail(conn, ERR_GOING_AWAY, "an operator has closed the connection");
         }
         return;
     }
-    const char *protocol = session->outlet->protocol;
-    const struct span texts[] = {
-        [CONNECTION_INFO__USER] = span_of_field(session->who.user),
-        [CONNECTION_INFO__NAMESPACE] = session->namespace_,
-        [CONNECTION_INFO__ADDRESS] = span_of(session->address_text),
-        [CONNECTION_INFO__PROTOCOL] = span_of_field(protocol),
-        [CONNECTION_INFO__CLIENT] = span_of(session->client),
+    struct connection_info_view info = {
+        .user = span_of_field(session->who.user),
+        .namespace_ = session->namespace_,
+        .address = span_of(session->address_text),
+        .protocol = span_of_field(session->outlet->protocol),
+        .client = span_of(session->client),
+        WITH(encrypted, conn_is_encrypted(conn)),
+        WITH(age_ms, loop_now_ms(session->frontd->loop) - session->greeted_ms),
+        WITH(consumers, session->channel_count),
+        WITH(subscriptions, session->subscription_count),
+        WITH(outbound_bytes, conn_outbound_bytes(conn)),
+        .id = span_of(id),
     };
-    bool matches = self->wanted.size == 0;
-    for (uint32_t i = CONNECTION_INFO__USER; !matches && i <= CONNECTION_INFO__CLIENT; i++) {
+    const struct span texts[] = {info.user, info.namespace_, info.address, info.protocol,
+                                 info.client};
+    bool matches = self->ask.text.size == 0;
+    for (size_t i = 0; !matches && i < sizeof(texts) / sizeof(texts[0]); i++) {
         matches =
-            memmem(texts[i].data, texts[i].size, self->wanted.data, self->wanted.size) != NULL;
+            memmem(texts[i].data, texts[i].size, self->ask.text.data, self->ask.text.size) != NULL;
     }
-    if (!matches || self->count++ >= self->limit) {
-        return;
+    if (matches && self->count++ < self->ask.limit) {
+        VIEW_WRITE(self->out, frontd_connections, .connections_view = &info);
     }
-    struct buf *out = self->out;
-    size_t info = pb_begin(out, FRONTD_CONNECTIONS__CONNECTIONS);
-    for (uint32_t i = CONNECTION_INFO__USER; i <= CONNECTION_INFO__CLIENT; i++) {
-        if (texts[i].size != 0) {
-            pb_append_bytes(out, i, texts[i]);
-        }
-    }
-    pb_append_bytes(out, CONNECTION_INFO__ID, span_of(id));
-    VIEW_WRITE(out, connection_info, WITH(encrypted, conn_is_encrypted(conn)),
-               WITH(age_ms, loop_now_ms(session->frontd->loop) - session->greeted_ms),
-               WITH(consumers, session->channel_count),
-               WITH(subscriptions, session->subscription_count),
-               WITH(outbound_bytes, conn_outbound_bytes(conn)));
-    pb_end(out, info);
 }
 
 static void append_own(struct buf *out, struct frontd *frontd, struct span ask)
 {
-    struct search search = {.wanted = connections_ask_view(ask).text,
-                            .closes = connections_ask_view(ask).close,
-                            .limit = connections_ask_view(ask).limit,
-                            .out = out};
+    struct search search = {.ask = connections_ask_view(ask), .out = out};
     conn_set_each(frontd->conns, search_visit, &search);
     pb_append_varint(out, FRONTD_CONNECTIONS__COUNT, search.count);
 }
@@ -157,22 +145,19 @@ int describe_connections(struct session *self, const struct frame_view *view)
 
 static void close_answer(struct request *asker, struct span parts)
 {
-    struct span part;
-    asker->error = ERR_NOT_FOUND;
-    while (asker->error != 0 && pb_next_bytes(&parts, DESCRIBE_OK__FRONTDS, &part)) {
-        uint64_t count = UINT64_MAX; /* that frontd has not answered */
-        (void) PB_READ(part, PB_TO(FRONTD_CONNECTIONS__COUNT, &count)); /* else it stays */
-        asker->error = count == UINT64_MAX ? ERR_TIMEOUT : count != 0 ? 0 : asker->error;
+    int error = ERR_NOT_FOUND;
+    VIEW_EACH (frontd_connections, part, describe_ok_view(parts).frontds) {
+        if (part.count != 0) {
+            session_send(asker->session, asker->channel, asker->corr,
+                         RAILGUN__FRAME__BODY_CLUSTER_OK, (struct span){0});
+            return;
+        }
+        error = part.has_count ? error : ERR_TIMEOUT; /* that frontd has not answered */
     }
-    if (asker->error == 0) {
-        session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_CLUSTER_OK,
-                     (struct span){0});
-    } else {
-        session_send_error(asker->session, asker->channel, asker->corr, asker->error,
-                           asker->error == ERR_TIMEOUT
-                               ? "a frontd has not answered"
-                               : "the connection has ended, or its node cannot be reached");
-    }
+    session_fail_request(asker, error,
+                         error == ERR_TIMEOUT
+                             ? "a frontd has not answered"
+                             : "the connection has ended, or its node cannot be reached");
 }
 
 int describe_connections_close(struct session *self, const struct frame_view *view)

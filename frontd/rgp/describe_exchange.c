@@ -18,14 +18,7 @@
 #include "frontd/routers/routers.h"
 #include "frontd/routes/routes.h"
 
-enum {
-    INFO_TIMEOUT_MS = 500,
-    ALL_MAX = 32,
-    /* the parts of the answer */
-    PART_FRONTD = 1,  /* ExchangeInfo of a frontd */
-    PART_ROUTERD = 2, /* ExchangeInfo of a routerd */
-    INFO_FIELDS = EXCHANGE_INFO__REFUSED + 1,
-};
+enum { INFO_TIMEOUT_MS = 500, ALL_MAX = 32 };
 
 /* --- one frontd's part --- */
 
@@ -70,17 +63,15 @@ void describe_exchange_append_all(struct buf *out, const struct frontd *frontd)
 
 void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *message)
 {
-    struct span namespace_ = {0};
-    struct span name = {0};
+    struct route_exchange_view ask;
     LOCAL_BUF(info);
-    int result = PB_READ(message->meta, PB_TO(ROUTE_EXCHANGE__NAMESPACE, &namespace_),
-                         PB_TO(ROUTE_EXCHANGE__NAME, &name));
+    int result = route_exchange_view_read(message->meta, &ask);
     if (message->meta.size == 0) {
         describe_exchange_append_all(&info, frontd);
-    } else if (result == 0 && name_check(namespace_) != NULL) {
+    } else if (result == 0 && name_check(ask.namespace_) != NULL) {
         result = ERR_BAD_REQUEST;
     } else if (result == 0) {
-        result = info_of(frontd, namespace_, name, &info);
+        result = info_of(frontd, ask.namespace_, ask.name, &info);
     }
     /* The asking frontd may be gone; then it needs no answer. */
     if (result != 0) {
@@ -97,60 +88,35 @@ void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *
 
 /* --- the answer --- */
 
-static bool is_summed(uint32_t field)
+/* Add a frontd's ExchangeInfo to the one in `total`. */
+static void sum_add(struct buf *total, struct span info)
 {
-    return (field >= EXCHANGE_INFO__LIVE_TOPICS && field <= EXCHANGE_INFO__REQUESTS) ||
-           field == EXCHANGE_INFO__REFUSED;
+    struct exchange_info_view before = exchange_info_view(buf_span(total));
+    struct exchange_info_view part = exchange_info_view(info);
+    struct exchange_info_view sum = {
+        WITH(live_topics, before.live_topics + part.live_topics),
+        WITH(published, before.published + part.published),
+        WITH(unmatched, before.unmatched + part.unmatched),
+        WITH(matched, before.matched + part.matched),
+        WITH(delivered, before.delivered + part.delivered),
+        WITH(dropped, before.dropped + part.dropped),
+        WITH(queued, before.queued + part.queued),
+        WITH(requests, before.requests + part.requests),
+        WITH(refused, before.refused + part.refused),
+        .frontds = before.frontds + 1,
+    };
+    buf_reset(total);
+    exchange_info_view_write(total, &sum);
 }
 
-static void sum_add(uint64_t sums[INFO_FIELDS], struct span info)
-{
-    struct pb_field field;
-    while (pb_next(&info, &field) == 1) {
-        if (field.type == PB_VARINT && is_summed(field.number)) {
-            sums[field.number] += field.value;
-        }
-    }
-}
-
-/* Append the routerd's numbers unchanged. */
-static void tables_append(struct buf *out, struct span info)
-{
-    struct span before = info;
-    struct pb_field field;
-    while (pb_next(&info, &field) == 1) {
-        if (field.number == EXCHANGE_INFO__SUBSCRIPTIONS ||
-            field.number == EXCHANGE_INFO__MATCHERS || field.number == EXCHANGE_INFO__GROUPS) {
-            buf_append(out, span_make(before.data, before.size - info.size));
-        }
-        before = info;
-    }
-}
-
-/* Answer the client. The catalogue's part was kept in the client's request. */
+/* Answer the client. Its request has kept the parts of the catalogue and of the routerd. */
 static void exchange_answer(struct request *asker, struct span parts)
 {
-    uint64_t sums[INFO_FIELDS] = {0};
-    uint64_t frontds = 0;
-    struct pb_field part;
     LOCAL_BUF(body);
     size_t info = pb_begin(&body, DESCRIBE_OK__EXCHANGE);
     buf_append(&body, buf_span(&asker->keep));
-    while (pb_next(&parts, &part) == 1) {
-        if (part.number == PART_FRONTD) {
-            sum_add(sums, part.bytes);
-            frontds++;
-        } else {
-            tables_append(&body, part.bytes);
-        }
-    }
-    for (uint32_t field = 0; field < INFO_FIELDS; field++) {
-        if (is_summed(field)) {
-            pb_append_varint(&body, field, sums[field]);
-        }
-    }
-    VIEW_WRITE(&body, exchange_info, WITH(frontds, (uint32_t) frontds),
-               WITH(routerds, routers_ready_count(asker->frontd->routers)));
+    buf_append(&body, parts);
+    VIEW_WRITE(&body, exchange_info, WITH(routerds, routers_ready_count(asker->frontd->routers)));
     pb_end(&body, info);
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
                  buf_span(&body));
@@ -158,31 +124,40 @@ static void exchange_answer(struct request *asker, struct span parts)
 
 /* --- the question --- */
 
-static void part_done(struct request *request, enum bus_outcome outcome,
-                      const struct bus_message *reply)
+static void frontd_done(struct request *part, enum bus_outcome outcome,
+                        const struct bus_message *reply)
 {
-    struct gathering *gathering = request->gathering;
     if (outcome == BUS_OK && reply->status == 0) {
-        pb_append_bytes(&gathering->parts, (uint32_t) request->number, reply->meta);
+        sum_add(&part->gathering->parts, reply->meta);
     }
-    gathering_part_over(gathering);
+    gathering_part_over(part->gathering);
+}
+
+static void routerd_done(struct request *part, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    if (outcome == BUS_OK && reply->status == 0) {
+        struct exchange_info_view info = exchange_info_view(reply->meta);
+        VIEW_WRITE(&part->gathering->asker->keep, exchange_info,
+                   .has_subscriptions = info.has_subscriptions, .subscriptions = info.subscriptions,
+                   .has_matchers = info.has_matchers, .matchers = info.matchers,
+                   .groups = info.groups);
+    }
+    gathering_part_over(part->gathering);
 }
 
 static void ask_all(struct gathering *gathering, struct span meta)
 {
     struct frontd *frontd = gathering->asker->frontd;
-    struct request *part = NULL;
     unsigned cursor = 0;
     int instance = 0;
     while ((instance = neighbours_next(frontd->neighbours, &cursor)) >= 0) {
-        part = gathering_part(gathering, part_done);
-        part->number = PART_FRONTD;
-        neighbours_ask(frontd->neighbours, (unsigned) instance, part,
-                       RAILGUN__BUS_TYPE__BUS_ES_INFO, meta, NULL, INFO_TIMEOUT_MS);
+        neighbours_ask(frontd->neighbours, (unsigned) instance,
+                       gathering_part(gathering, frontd_done), RAILGUN__BUS_TYPE__BUS_ES_INFO, meta,
+                       NULL, INFO_TIMEOUT_MS);
     }
-    part = gathering_part(gathering, part_done);
-    part->number = PART_ROUTERD;
-    routers_ask(frontd->routers, part, RAILGUN__BUS_TYPE__BUS_ROUTE_INFO, meta, INFO_TIMEOUT_MS);
+    routers_ask(frontd->routers, gathering_part(gathering, routerd_done),
+                RAILGUN__BUS_TYPE__BUS_ROUTE_INFO, meta, INFO_TIMEOUT_MS);
 }
 
 static int describe_refuse(struct session *self, const struct frame_view *view, struct span name,
@@ -225,7 +200,7 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
         VIEW_WRITE(known, exchange_info, WITH(version, stored->version), WITH(spec, stored->spec),
                    WITH(created_us, stored->created_us));
     }
-    pb_append_bytes(&gathering->parts, PART_FRONTD, buf_span(&info));
+    sum_add(&gathering->parts, buf_span(&info));
     VIEW_WRITE(&meta, route_exchange, WITH(namespace_, self->namespace_), WITH(name, name));
     ask_all(gathering, buf_span(&meta));
     gathering_part_over(gathering);

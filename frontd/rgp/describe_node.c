@@ -49,11 +49,10 @@ void describe_node_own_status(struct buf *out, struct frontd *frontd)
     pb_end(out, info);
 }
 
-static void append_nodes(struct buf *out, uint32_t to, struct span stream, uint32_t from)
+static void append_nodes(struct buf *out, uint32_t field, struct view_list replicas)
 {
-    struct span replica;
-    while (pb_next_bytes(&stream, from, &replica)) {
-        pb_append_varint(out, to, catalog_replica_view(replica).node);
+    VIEW_EACH (catalog_replica, replica, replicas) {
+        pb_append_varint(out, field, replica.node);
     }
 }
 
@@ -62,18 +61,16 @@ static void append_moves(struct buf *out, const struct catalog *catalog)
     const struct catalog_stream *stream = NULL;
     uint64_t count = 0;
     for (size_t cursor = 0; (stream = catalog_walk_streams(catalog, &cursor)) != NULL;) {
-        struct span message = stream->message;
-        if (pb_find_bytes(message, CATALOG_STREAM__PLACEMENT).size == 0 ||
-            catalog_stream_view(message).settled || count++ >= MOVES_MAX) {
+        struct catalog_stream_view entry = catalog_stream_view(stream->message);
+        if (entry.placement.count == 0 || entry.settled || count++ >= MOVES_MAX) {
             continue;
         }
-        bool has_members = pb_find_bytes(message, CATALOG_STREAM__MEMBERS).size != 0;
         size_t move = pb_begin(out, NODE_INFO__MOVES);
         VIEW_WRITE(out, stream_move, WITH(namespace_, stream->namespace_),
                    WITH(stream, stream->name));
-        append_nodes(out, STREAM_MOVE__MEMBERS, message,
-                     has_members ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS);
-        append_nodes(out, STREAM_MOVE__NODES, message, CATALOG_STREAM__PLACEMENT);
+        append_nodes(out, STREAM_MOVE__MEMBERS,
+                     entry.members.count != 0 ? entry.members : entry.founders);
+        append_nodes(out, STREAM_MOVE__NODES, entry.placement);
         pb_end(out, move);
     }
     pb_append_varint(out, NODE_INFO__MOVE_COUNT, count);
@@ -119,21 +116,17 @@ static uint32_t pid_of(const char *run_dir, const char *name)
 static void add_down(struct gathering *gathering, const char *name)
 {
     const char *run_dir = gathering->asker->frontd->settings->daemon.run_dir;
-    struct buf *parts = &gathering->parts;
     LOCAL_BUF(reason);
     bool waits = waiting_read(run_dir, name, &reason);
     uint32_t pid = pid_of(run_dir, name);
-    size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
-    VIEW_WRITE(parts, daemon_info, WITH(daemon, span_of(name)),
-               WITH(state, span_of(waits ? "waiting" : "down")));
-    if (pid != 0) {
-        pb_append_varint(parts, DAEMON_INFO__PID, pid);
-    }
-    if (waits || pid != 0) {
-        pb_append_bytes(parts, DAEMON_INFO__DETAIL,
-                        waits ? buf_span(&reason) : span_of("runs, but does not answer"));
-    }
-    pb_end(parts, info);
+    struct daemon_info_view info = {
+        .daemon = span_of(name),
+        .pid = pid,
+        .state = span_of(waits ? "waiting" : "down"),
+        .has_detail = waits,
+        .detail = waits ? buf_span(&reason) : span_of(pid != 0 ? "runs, but does not answer" : ""),
+    };
+    VIEW_WRITE(&gathering->parts, node_info, .daemons_view = &info);
 }
 
 static void status_done(struct request *part, enum bus_outcome outcome,

@@ -37,12 +37,7 @@ static struct span frame_topic(const struct frame_view *view)
     if (view->field != BODY(ES_SUBSCRIBE)) {
         return es_message_view(request_view(view->body).message).topic; /* of the last message */
     }
-    struct view_list matchers = es_subscribe_view(view->body).matchers;
-    struct span last = {0};
-    for (struct span each; view_next_bytes(&matchers, &each);) {
-        last = each;
-    }
-    return last;
+    return view_last_bytes(es_subscribe_view(view->body).matchers);
 }
 
 static_assert(ES_PUBLISH__MESSAGES == REQUEST__MESSAGE, "frame_topic reads both");

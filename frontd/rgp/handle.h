@@ -61,4 +61,8 @@ void ensure_group(struct session *self, struct request *request, struct span str
 int ensure_group_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply);
 
+/* Does this Cluster request go to the audit log? */
+struct cluster_view;
+bool cluster_is_logged(const struct cluster_view *cluster);
+
 #endif

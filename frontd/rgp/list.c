@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -38,23 +39,18 @@ static void count_append(struct buf *counts, uint64_t log_group, uint64_t group_
         WITH_MESSAGE(items, log_count, WITH(log_group, log_group), WITH(group_id, group_id)));
 }
 
-static void item_append_description(struct buf *item, struct span spec, uint32_t number)
+static void stream_append(struct buf *out, const struct catalog_stream *stream)
 {
-    struct span description = pb_find_bytes(spec, number);
-    if (description.size != 0) {
-        pb_append_bytes(item, LIST_ITEM__DESCRIPTION, description);
-    }
-}
-
-static void item_fill_stream(struct buf *item, const struct catalog_stream *stream)
-{
-    VIEW_WRITE(item, list_item, WITH(name, stream->name), WITH(version, stream->version),
-               WITH(stream_id, uuid_span(&stream->id)), WITH(created_us, stream->created_us));
-    item_append_description(item, stream->spec, STREAM_SPEC__DESCRIPTION);
-    if (stream->deleted_us != 0) {
-        VIEW_WRITE(item, list_item, WITH(deleted_us, stream->deleted_us),
-                   WITH(undelete_until_us, catalog_undelete_until_us(stream)));
-    }
+    struct list_item_view item = {
+        .name = stream->name,
+        WITH(version, stream->version),
+        .stream_id = uuid_span(&stream->id),
+        WITH(created_us, stream->created_us),
+        .description = stream_spec_view(stream->spec).description,
+        .deleted_us = stream->deleted_us,
+        .undelete_until_us = stream->deleted_us != 0 ? catalog_undelete_until_us(stream) : 0,
+    };
+    VIEW_WRITE(out, list_ok, .items_view = &item);
 }
 
 /* Is there no room for another item? Then the answer says that more follow. */
@@ -77,17 +73,13 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
     const struct catalog_stream *stream = NULL;
     for (size_t cursor = 0; (stream = catalog_next_deleted(catalog, &cursor)) != NULL;) {
         if (!span_equal(stream->namespace_, namespace_of(self, list)) ||
-            stream->name.size < prefix.size ||
-            !span_equal(span_make(stream->name.data, prefix.size), prefix) ||
-            !auth_sees(self, stream->name)) {
+            !span_begins_with(stream->name, prefix) || !auth_sees(self, stream->name)) {
             continue;
         }
         if (page_is_full(out, &limit)) {
             break;
         }
-        size_t item = pb_begin(out, LIST_OK__ITEMS);
-        item_fill_stream(out, stream);
-        pb_end(out, item);
+        stream_append(out, stream);
     }
 }
 
@@ -106,24 +98,8 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
         if (page_is_full(out, &limit)) {
             break;
         }
-        size_t item = pb_begin(out, LIST_OK__ITEMS);
-        item_fill_stream(out, stream);
-        pb_end(out, item);
+        stream_append(out, stream);
         count_append(counts, stream->log_group, 0);
-    }
-}
-
-/* Split "stream/group". */
-static void after_split(struct span after, struct span *ret_stream, struct span *ret_group)
-{
-    const uint8_t *slash =
-        after.size != 0 ? (const uint8_t *) memchr(after.data, '/', after.size) : NULL;
-    *ret_stream = after;
-    *ret_group = (struct span){0};
-    if (slash != NULL) {
-        size_t size = (size_t) (slash - after.data);
-        *ret_stream = span_make(after.data, size);
-        *ret_group = span_make(slash + 1, after.size - size - 1);
     }
 }
 
@@ -133,10 +109,9 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
     struct catalog *catalog = self->frontd->catalog;
     struct span prefix = span_of_field(list->prefix);
     struct span only = span_of_field(list->stream);
-    struct span after_stream;
-    struct span after_group;
+    struct span after_group = span_of_field(list->after); /* "stream/group" */
+    struct span after_stream = str_take(&after_group, '/');
     const struct catalog_group *group = NULL;
-    after_split(span_of_field(list->after), &after_stream, &after_group);
     while ((group = catalog_next_group(catalog, namespace_of(self, list), after_stream, after_group,
                                        only, prefix)) != NULL) {
         after_stream = group->stream;
@@ -149,22 +124,18 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
         }
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, group->stream), WITH(group, group->name),
-                   WITH(version, group->version), WITH(created_us, group->created_us));
-        item_append_description(out, group->spec, GROUP_SPEC__DESCRIPTION);
+                   WITH(version, group->version), WITH(created_us, group->created_us),
+                   .description = group_spec_view(group->spec).description);
         pushes_append_item(self->frontd, namespace_of(self, list), group, out);
-        uint64_t members = list->counts
-                               ? describe_kafka_members(self->frontd, namespace_of(self, list),
-                                                        group->stream, group->name, NULL)
-                               : 0;
-        if (members != 0) {
-            pb_append_varint(out, LIST_ITEM__MEMBERS, members);
+        if (list->counts) {
+            VIEW_WRITE(out, list_item,
+                       .members = describe_kafka_members(self->frontd, namespace_of(self, list),
+                                                         group->stream, group->name, NULL));
         }
         pb_end(out, item);
         count_append(counts, group->log_group, group->group_id);
     }
-    if (list->pushes) {
-        pb_append_varint(out, LIST_OK__PUSHES, 1);
-    }
+    VIEW_WRITE(out, list_ok, .pushes = list->pushes);
 }
 
 /* The namespace's default exchange comes first. It has no name, is not in the catalogue and does
@@ -182,8 +153,8 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
            !page_is_full(out, &limit)) {
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, exchange->name), WITH(version, exchange->version),
-                   WITH(created_us, exchange->created_us));
-        item_append_description(out, exchange->spec, EXCHANGE_SPEC__DESCRIPTION);
+                   WITH(created_us, exchange->created_us),
+                   .description = exchange_spec_view(exchange->spec).description);
         pb_end(out, item);
         after = exchange->name;
     }
@@ -224,38 +195,34 @@ static void list_namespaces(const struct session *self, const Railgun__List *lis
  * by appending their bytes: the result has the fields of all. */
 static void counts_answer(struct request *asker, struct span parts)
 {
-    struct span answers[CLUSTER_NODES_MAX + 1];
+    struct view_list answers[CLUSTER_NODES_MAX + 1];
     size_t count = 0;
-    struct span items = buf_span(&asker->keep);
+    struct list_ok_view page = list_ok_view(buf_span(&asker->keep));
     LOCAL_BUF(body);
-    struct pb_field field;
-    while (count < sizeof(answers) / sizeof(answers[0]) && pb_next(&parts, &field) == 1) {
-        answers[count++] = field.bytes;
-    }
-    while (pb_next(&items, &field) == 1) {
-        if (field.number != LIST_OK__ITEMS) {
-            pb_append_varint(&body, field.number, field.value);
-            continue;
+    VIEW_EACH (list_ok, answer, list_ok_view(parts).items) { /* each part is a whole ListOk */
+        if (count < sizeof(answers) / sizeof(answers[0])) {
+            answers[count++] = answer.items;
         }
+    }
+    VIEW_EACH (list_item, own, page.items) {
         size_t item = pb_begin(&body, LIST_OK__ITEMS);
         size_t start = body.size;
-        uint64_t kafka_members = list_item_view(field.bytes).members;
-        uint64_t members = kafka_members;
-        buf_append(&body, field.bytes);
+        uint64_t members = own.members;
+        buf_append(&body, own.encoded);
         for (size_t i = 0; i < count; i++) {
-            struct pb_field more;
-            if (pb_next(&answers[i], &more) == 1 && more.number == LIST_OK__ITEMS &&
-                more.type == PB_BYTES) {
-                buf_append(&body, more.bytes);
-                members += list_item_view(more.bytes).members;
+            struct span more;
+            if (view_next_bytes(&answers[i], &more)) {
+                buf_append(&body, more);
+                members += list_item_view(more).members;
             }
         }
-        pushes_finish_item(field.bytes, start, &body);
-        if (kafka_members != 0) { /* the last value of a field counts */
+        pushes_finish_item(own.encoded, start, &body);
+        if (own.members != 0) { /* the last value of a field counts */
             pb_append_varint(&body, LIST_ITEM__MEMBERS, members);
         }
         pb_end(&body, item);
     }
+    VIEW_WRITE(&body, list_ok, .more = page.more, .pushes = page.pushes);
     session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_LIST_OK,
                  buf_span(&body));
 }
@@ -264,7 +231,7 @@ static void counts_done(struct request *part, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
     if (outcome == BUS_OK && reply->status == 0) {
-        pb_append_bytes(&part->gathering->parts, 1, reply->meta);
+        pb_append_bytes(&part->gathering->parts, LIST_OK__ITEMS, reply->meta);
     }
     gathering_part_over(part->gathering);
 }
@@ -342,12 +309,9 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     } else {
         list_groups(self, list, limit, &body, &counts);
     }
-    int result = 0;
     if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
-        result = counts_ask(self, view, buf_span(&body), buf_span(&counts));
-    } else {
-        session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK,
-                     buf_span(&body));
+        return counts_ask(self, view, buf_span(&body), buf_span(&counts));
     }
-    return result;
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
+    return 0;
 }

@@ -75,8 +75,7 @@ static struct upstream *find_logd(const struct frontd *frontd, uint64_t node)
 {
     struct upstream *logd = NULL;
     for (size_t cursor = 0; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
-        uint64_t number = upstream_node(logd) != 0 ? upstream_node(logd) : frontd->node;
-        if (number == node && upstream_link(logd) != NULL) {
+        if (to_logd_node(frontd, logd) == node && upstream_link(logd) != NULL) {
             return logd;
         }
     }

@@ -10,8 +10,6 @@
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 enum { WINDOW_MS = 1000, NAME_TEXT_SIZE = 272, DETAIL_TEXT_SIZE = 640 };
 enum line_kind { LINE_REFUSAL, LINE_CHANGE, LINE_KINDS };
@@ -50,8 +48,9 @@ struct audit {
 /* --- limits --- */
 
 /* Say what was left out. Users without any line in this second are counted together. */
-static void window_end(struct audit_log *self)
+static void window_end(void *ud)
 {
+    struct audit_log *self = ud;
     struct writer *writer;
     uint64_t others[LINE_KINDS] = {0};
     for (size_t at = 0; (writer = hash_next(self->writers, &at)) != NULL;) {
@@ -140,11 +139,10 @@ void audit_refusal(const struct session *session, const char *event, const struc
                    const char *detail)
 {
     bool is_stranger = conn_state(session->conn) == CONN_CONNECTED;
-    struct buf text = {0};
+    LOCAL_BUF(text);
     if (has_room(session->frontd->audit, is_stranger ? STRANGER : user_of(session), LINE_REFUSAL)) {
         put_line(&text, session, about, detail);
         log_info(event, "%s", buf_text(&text));
-        buf_release(&text);
     }
 }
 
@@ -171,29 +169,28 @@ static void audit_drop(struct request *request)
 
 void audit_ensured(struct request *request, struct span answer)
 {
-    uint64_t result = ensure_ok_view(answer).result;
+    struct ensure_ok_view ok = ensure_ok_view(answer);
     LOCAL_BUF(changes);
-    struct pb_field field;
     if (request->audit == NULL) {
         return;
     }
-    if (result != RAILGUN__ENSURE_OK__RESULT__CREATED &&
-        result != RAILGUN__ENSURE_OK__RESULT__UPDATED) {
+    if (ok.result != RAILGUN__ENSURE_OK__RESULT__CREATED &&
+        ok.result != RAILGUN__ENSURE_OK__RESULT__UPDATED) {
         audit_drop(request);
         return;
     }
-    while (pb_next(&answer, &field) == 1) {
-        if (field.number == ENSURE_OK__DIFF && !span_is(diff_view(field.bytes).effect, "locked")) {
-            struct span wanted = diff_view(field.bytes).wanted;
+    VIEW_EACH (diff, diff, ok.diff) {
+        if (!span_is(diff.effect, "locked")) {
+            struct span wanted = diff.wanted;
             buf_append_text(&changes, changes.size != 0 ? ", " : "");
-            buf_append(&changes, diff_view(field.bytes).path);
+            buf_append(&changes, diff.path);
             buf_append_text(&changes, ": ");
             /* a long description must not push other changes out of the line */
             buf_append(&changes, span_make(wanted.data, wanted.size < 24 ? wanted.size : 24));
         }
     }
     buf_printf(&request->audit->text, " result=%s",
-               result == RAILGUN__ENSURE_OK__RESULT__CREATED ? "created" : "updated");
+               ok.result == RAILGUN__ENSURE_OK__RESULT__CREATED ? "created" : "updated");
     if (changes.size != 0) {
         put_text(&request->audit->text, "changes", buf_span(&changes), DETAIL_TEXT_SIZE);
     }
@@ -221,20 +218,10 @@ void audit_outcome(struct audit_log *self, struct request *request)
 
 struct audit_log *audit_log_new(struct frontd *frontd)
 {
-    struct audit_log *self = MEM_NEW(struct audit_log);
+    struct audit_log *self = OWNER_NEW(frontd->owner, struct audit_log);
     self->frontd = frontd;
-    self->writers = hash_new();
-    wheel_timer_init(&self->timer, window_fire, self);
+    self->writers = owner_hash(frontd->owner, NULL);
+    owner_timer(frontd->owner, &self->timer, window_fire, self);
+    owner_on_end(frontd->owner, window_end, self);
     return self;
-}
-
-void audit_log_destroy(struct audit_log **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    window_end(*self);
-    hash_destroy(&(*self)->writers);
-    MEM_FREE(*self);
 }

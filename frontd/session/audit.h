@@ -10,7 +10,6 @@
 
 struct audit_log;
 struct audit_log *audit_log_new(struct frontd *frontd);
-void audit_log_destroy(struct audit_log **self); /* accepts NULL */
 
 /* In all functions, `about` is the stream or topic; it may be NULL. Texts may come from clients. */
 void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,

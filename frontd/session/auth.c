@@ -430,25 +430,21 @@ void auth_freshness_changed(struct auth *self)
     frontd_retry(self->frontd); /* logins may wait */
 }
 
-struct auth *auth_new(struct frontd *frontd)
+static void auth_end(void *ud)
 {
-    struct auth *self = MEM_NEW(struct auth);
-    self->frontd = frontd;
-    self->next_us = UINT64_MAX;
-    wheel_timer_init(&self->timer, auth_fire, self);
-    wheel_timer_init(&self->keep_timer, keep_fire, self);
-    return self;
+    struct auth *self = ud;
+    if (wheel_timer_is_running(&self->keep_timer)) {
+        kept_users_write(self->frontd);
+    }
 }
 
-void auth_destroy(struct auth **self)
+struct auth *auth_new(struct frontd *frontd)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-        if (wheel_timer_is_running(&(*self)->keep_timer)) {
-            wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->keep_timer);
-            kept_users_write((*self)->frontd);
-        }
-    }
-    mem_free(*self);
-    *self = NULL;
+    struct auth *self = OWNER_NEW(frontd->owner, struct auth);
+    self->frontd = frontd;
+    self->next_us = UINT64_MAX;
+    owner_timer(frontd->owner, &self->timer, auth_fire, self);
+    owner_timer(frontd->owner, &self->keep_timer, keep_fire, self);
+    owner_on_end(frontd->owner, auth_end, self);
+    return self;
 }

@@ -12,7 +12,6 @@
 
 struct auth;
 struct auth *auth_new(struct frontd *frontd);
-void auth_destroy(struct auth **self);
 
 /* Returns 0 if the users are known, ERR_AGAIN if not yet, or ERR_NO_QUORUM if raftd is too late. */
 int auth_users_known(const struct frontd *frontd);

@@ -85,22 +85,19 @@ void away_set(struct away *self, enum away_cause cause, const char *reason)
     mem_free(old);
 }
 
-struct away *away_new(struct frontd *frontd)
+static void away_end(void *ud)
 {
-    struct away *self = MEM_NEW(struct away);
-    self->frontd = frontd;
-    wheel_timer_init(&self->timer, away_on_timer, self);
-    return self;
+    struct away *self = ud;
+    for (size_t i = 0; i < AWAY_CAUSE_COUNT; i++) {
+        MEM_FREE(self->reasons[i]);
+    }
 }
 
-void away_destroy(struct away **self)
+struct away *away_new(struct frontd *frontd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    for (size_t i = 0; i < AWAY_CAUSE_COUNT; i++) {
-        mem_free((*self)->reasons[i]);
-    }
-    MEM_FREE(*self);
+    struct away *self = OWNER_NEW(frontd->owner, struct away);
+    self->frontd = frontd;
+    owner_timer(frontd->owner, &self->timer, away_on_timer, self);
+    owner_on_end(frontd->owner, away_end, self);
+    return self;
 }

@@ -19,7 +19,6 @@ enum away_cause {
 
 struct away;
 struct away *away_new(struct frontd *frontd);
-void away_destroy(struct away **self);
 
 /* The cause holds from now on, for this reason (copied; a sentence for people); or it does not hold
  * any more, if `reason` is NULL. Logs changes; may be called again and again.

@@ -24,11 +24,6 @@
 
 enum { PAGE_ENTRIES_MAX = 250, PAGE_BYTES = 1 << 20 };
 
-static struct span text_of(const char *text)
-{
-    return span_of_field(text);
-}
-
 static struct span push_of(const struct catalog_group *group)
 {
     return group != NULL ? group_spec_view(group->spec).push : (struct span){0};
@@ -58,12 +53,12 @@ static bool may_read(const struct rules *rules, uint32_t verbs, struct span stre
 static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
                            const struct catalog_group *group)
 {
-    struct span name = push_spec_view(push_of(group)).maker;
-    if (name.size == 0) {
+    struct push_spec_view push = push_spec_view(push_of(group));
+    if (push.maker.size == 0) {
         return true; /* a program on a node's machine has no user that could change */
     }
-    const Railgun__User *user = users_find(catalog_users(frontd->catalog), name);
-    if (user == NULL || user->created_us != push_spec_view(push_of(group)).maker_created_us) {
+    const Railgun__User *user = users_find(catalog_users(frontd->catalog), push.maker);
+    if (user == NULL || user->created_us != push.maker_created_us) {
         return false; /* deleted; somebody else may have the name now */
     }
     uint32_t verbs = user_verbs(user);
@@ -88,11 +83,12 @@ static const char *obstacle(const struct frontd *frontd, struct span namespace_,
 static bool is_redirection(const struct catalog_group *group, const Railgun__Ensure *ensure)
 {
     const Railgun__PushSpec *push = ensure->group_spec->push;
+    struct push_spec_view current = push_spec_view(push_of(group));
     return group != NULL && ensure->version > group->version &&
            ensure->mode != RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY &&
            (push->secret != NULL || push->old_secret != NULL || push->headers != NULL ||
-            !span_equal(text_of(push->url), push_spec_view(push_of(group)).url) ||
-            (push->has_format && (uint64_t) push->format != push_spec_view(push_of(group)).format));
+            !span_equal(span_of_field(push->url), current.url) ||
+            (push->has_format && (uint64_t) push->format != current.format));
 }
 
 bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
@@ -100,8 +96,8 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
 {
     const struct frontd *frontd = session->frontd;
     const Railgun__PushSpec *push = ensure->group_spec->push;
-    struct rules_wish wish = {ACCESS_SUB, RULES_STREAM, text_of(ensure->name),
-                              text_of(ensure->group)};
+    struct rules_wish wish = {ACCESS_SUB, RULES_STREAM, span_of_field(ensure->name),
+                              span_of_field(ensure->group)};
     if (!catalog_is_known(frontd->catalog)) {
         return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
     }
@@ -112,7 +108,7 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
                               "a push needs level 3. When all nodes have this version, run "
                               "`adminctl cluster upgrade`") != 0;
     }
-    if (text_of(push->url).size == 0) {
+    if (span_of_field(push->url).size == 0) {
         return session_refuse(session, view, ERR_BAD_CONFIG,
                               "push.url: needed with each other field of a push") != 0;
     }
@@ -139,7 +135,7 @@ void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *en
     Railgun__GroupSpec spec = *ensure->group_spec;
     Railgun__PushSpec push = *spec.push;
     const Railgun__User *user =
-        users_find(catalog_users(session->frontd->catalog), text_of(session->who.user));
+        users_find(catalog_users(session->frontd->catalog), span_of_field(session->who.user));
     push.maker = session->who.user != NULL ? session->who.user : nobody;
     push.has_maker_created_us = true;
     push.maker_created_us = user != NULL ? user->created_us : 0;
@@ -149,18 +145,18 @@ void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *en
 }
 
 bool pushes_allow_member(const struct session *session, const struct catalog_stream *stream,
-                         const struct catalog_group *group, const char *consumer)
+                         const struct catalog_group *group, struct span consumer)
 {
     /* pushd names the group's ID. So it never joins, or creates, a later group of the same name. */
     char name[40];
-    if (!session->is_owner || !span_begins_with(text_of(consumer), span_of("pushd:"))) {
+    if (!session->is_owner || !span_begins_with(consumer, span_of("pushd:"))) {
         return push_of(group).size == 0;
     }
     if (push_of(group).size == 0) {
         return false;
     }
     (void) snprintf(name, sizeof(name), "pushd:group=%" PRIu64 "@", group->group_id);
-    return span_begins_with(text_of(consumer), span_of(name)) &&
+    return span_begins_with(consumer, span_of(name)) &&
            obstacle(session->frontd, stream->namespace_, group) == NULL;
 }
 
@@ -173,16 +169,14 @@ void pushes_append_info(const struct frontd *frontd, const struct catalog_stream
         return;
     }
     const char *state = obstacle(frontd, stream->namespace_, group);
-    if (state != NULL) {
-        pb_append_bytes(out, GROUP_INFO__PUSH_STATE, span_of(state));
-    }
-    uint64_t secrets = catalog_group_view(group->message).push_secret.size != 0;
-    secrets += catalog_group_view(group->message).push_old_secret.size != 0;
-    pb_append_varint(out, GROUP_INFO__PUSH_SECRETS, secrets);
-    struct span headers = catalog_group_view(group->message).push_headers;
+    struct catalog_group_view entry = catalog_group_view(group->message);
+    uint32_t secrets = entry.push_secret.size != 0;
+    secrets += entry.push_old_secret.size != 0;
+    VIEW_WRITE(out, group_info, .push_state = span_of_field(state), WITH(push_secrets, secrets));
     const char *comma = "";
     size_t names = pb_begin(out, GROUP_INFO__PUSH_HEADERS);
-    for (struct span name, value; push_headers_next(&headers, &name, &value); comma = ", ") {
+    for (struct span name, value; push_headers_next(&entry.push_headers, &name, &value);
+         comma = ", ") {
         buf_append_text(out, comma);
         buf_append(out, name);
     }
@@ -192,16 +186,15 @@ void pushes_append_info(const struct frontd *frontd, const struct catalog_stream
 void pushes_finish_info(const struct session *session, struct span numbers, size_t start,
                         struct buf *out)
 {
-    struct span whole = span_make(out->data + start, out->size - start);
-    struct span answer = group_info_view(numbers).push_answer;
-    bool is_unserved = pushes_is_in_spec(group_info_view(whole).spec) &&
-                       group_info_view(whole).push_state.size == 0;
-    if (answer.size != 0 && may_read(session->who.rules, session->who.verbs,
-                                     group_info_view(whole).stream, group_info_view(whole).name)) {
+    struct group_info_view whole = group_info_view(span_make(out->data + start, out->size - start));
+    struct group_info_view of_logd = group_info_view(numbers);
+    bool is_unserved = pushes_is_in_spec(whole.spec) && whole.push_state.size == 0;
+    if (of_logd.push_answer.size != 0 &&
+        may_read(session->who.rules, session->who.verbs, whole.stream, whole.name)) {
         size_t error = pb_begin(out, GROUP_INFO__PUSH_ERROR); /* the last value of a field counts */
-        buf_append(out, group_info_view(numbers).push_error);
+        buf_append(out, of_logd.push_error);
         buf_append_text(out, "; it said: ");
-        buf_append(out, answer);
+        buf_append(out, of_logd.push_answer);
         pb_end(out, error);
     }
     if (is_unserved) {
@@ -215,11 +208,8 @@ void pushes_append_item(const struct frontd *frontd, struct span namespace_,
     if (push_of(group).size == 0) {
         return;
     }
-    const char *state = obstacle(frontd, namespace_, group);
-    pb_append_bytes(out, LIST_ITEM__PUSH_URL, push_spec_view(push_of(group)).url);
-    if (state != NULL) {
-        pb_append_bytes(out, LIST_ITEM__PUSH_STATE, span_of(state));
-    }
+    VIEW_WRITE(out, list_item, WITH(push_url, push_spec_view(push_of(group)).url),
+               .push_state = span_of_field(obstacle(frontd, namespace_, group)));
 }
 
 void pushes_finish_item(struct span own, size_t start, struct buf *out)
@@ -251,20 +241,24 @@ static int found_compare(const void *a, const void *b)
 
 static void entry_append(struct buf *out, struct found push)
 {
-    struct span message = push.group->message;
-    struct span repair = catalog_stream_view(push.stream->message).repair;
-    VIEW_WRITE(out, push_page,
-               WITH_MESSAGE(entries, push_entry, WITH(group_id, push.group->group_id),
-                            WITH(namespace_, push.stream->namespace_),
-                            WITH(stream, push.stream->name),
-                            WITH(stream_id, uuid_span(&push.stream->id)),
-                            WITH(name, push.group->name), WITH(spec, push.group->spec),
-                            WITH(secret, catalog_group_view(message).push_secret),
-                            WITH(old_secret, catalog_group_view(message).push_old_secret),
-                            WITH(headers, catalog_group_view(message).push_headers),
-                            WITH(repairs, catalog_repair_view(repair).count),
-                            WITH(lost_from, catalog_repair_view(repair).lost_from),
-                            WITH(restored_end, stream_spec_view(push.stream->spec).restored_end)));
+    struct catalog_group_view group = catalog_group_view(push.group->message);
+    struct catalog_repair_view repair =
+        catalog_repair_view(catalog_stream_view(push.stream->message).repair);
+    struct push_entry_view entry = {
+        WITH(group_id, push.group->group_id),
+        WITH(namespace_, push.stream->namespace_),
+        WITH(stream, push.stream->name),
+        WITH(stream_id, uuid_span(&push.stream->id)),
+        WITH(name, push.group->name),
+        WITH(spec, push.group->spec),
+        WITH(secret, group.push_secret),
+        WITH(old_secret, group.push_old_secret),
+        WITH(headers, group.push_headers),
+        WITH(repairs, repair.count),
+        WITH(lost_from, repair.lost_from),
+        WITH(restored_end, stream_spec_view(push.stream->spec).restored_end),
+    };
+    VIEW_WRITE(out, push_page, .entries_view = &entry);
 }
 
 static void entries_append(const struct frontd *frontd, uint64_t after, struct buf *out)

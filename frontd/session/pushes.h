@@ -22,7 +22,7 @@ void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *en
 /* May this consumer be a member? Only pushd joins a push, and it joins nothing else. `group`
  * may be NULL. */
 bool pushes_allow_member(const struct session *session, const struct catalog_stream *stream,
-                         const struct catalog_group *group, const char *consumer);
+                         const struct catalog_group *group, struct span consumer);
 
 /* Append what the catalogue knows about a push to a GroupInfo or ListItem. `group` may be NULL, or
  * no push. */

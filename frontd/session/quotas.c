@@ -38,26 +38,11 @@ static void quotas_retry(struct wheel_timer *timer, void *ud)
 
 struct quotas *quotas_new(struct frontd *frontd)
 {
-    struct quotas *self = MEM_NEW(struct quotas);
+    struct quotas *self = OWNER_NEW(frontd->owner, struct quotas);
     self->frontd = frontd;
-    self->by_namespace = hash_new();
-    wheel_timer_init(&self->timer, quotas_retry, self);
+    self->by_namespace = owner_hash(frontd->owner, mem_free);
+    owner_timer(frontd->owner, &self->timer, quotas_retry, self);
     return self;
-}
-
-void quotas_destroy(struct quotas **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    struct quota *quota;
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    for (size_t at = 0; (quota = hash_next((*self)->by_namespace, &at)) != NULL;) {
-        mem_free(quota->namespace_);
-        mem_free(quota);
-    }
-    hash_destroy(&(*self)->by_namespace);
-    MEM_FREE(*self);
 }
 
 /* Returns NULL if there are none. */
@@ -80,7 +65,7 @@ int quotas_enter(struct quotas *self, struct session *session)
     if (quota == NULL) {
         quota = MEM_NEW(struct quota);
         quota->of = self;
-        quota->namespace_ = mem_strdup(session->namespace_text);
+        quota->namespace_ = owner_memory(self->frontd->owner, mem_strdup(session->namespace_text));
         /* the key was not in the table */
         (void) hash_put(self->by_namespace, span_of(quota->namespace_), quota);
     }
@@ -162,7 +147,7 @@ static void quotas_tell(void *ud, struct conn *conn)
     struct session *session = conn_ud(conn);
     uint64_t before = session->publish_limit;
     uint64_t window = session->publish_window;
-    struct buf credit = {0};
+    LOCAL_BUF(credit);
     (void) ud;
     if (session_limit(session) == before || conn_state(conn) == CONN_CONNECTED) {
         return;
@@ -176,7 +161,6 @@ static void quotas_tell(void *ud, struct conn *conn)
     VIEW_WRITE(&credit, credit, WITH(bytes, session->publish_window),
                WITH(publish_rate, quotas_publish_rate(session)));
     session_send(session, 0, 0, RAILGUN__FRAME__BODY_CREDIT, buf_span(&credit));
-    buf_release(&credit);
 }
 
 void quotas_catalog_changed(struct quotas *self)

@@ -11,7 +11,6 @@
 struct quotas;
 
 struct quotas *quotas_new(struct frontd *frontd);
-void quotas_destroy(struct quotas **self); /* Call it when all sessions are closed. */
 
 /* Call it when the client and its namespace are known. Returns 0, or ERR_QUOTA if the namespace has
  * too many connections, or no room for this viewer. */

@@ -15,10 +15,9 @@
 #include "common/run/log.h"
 #include "common/store/fs.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/base/frontd.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/session/away.h"
 
@@ -169,9 +168,8 @@ static void removal_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct removal *self = ud;
     const struct frontd *frontd = self->frontd;
-    struct span nodes = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
     struct cluster_table *table =
-        frontd->node != 0 && nodes.size != 0 ? cluster_table_load(nodes) : NULL;
+        frontd->node != 0 ? peers_load_nodes(buf_span(&frontd->nodes)) : NULL;
     if (table == NULL) {
         return;
     }
@@ -223,23 +221,9 @@ const char *removal_reason(const struct removal *self)
 
 struct removal *removal_new(struct frontd *frontd)
 {
-    struct removal *self = MEM_NEW(struct removal);
+    struct removal *self = OWNER_NEW(frontd->owner, struct removal);
     self->frontd = frontd;
-    self->refusals = hash64_new();
-    wheel_timer_init(&self->timer, removal_on_timer, self);
+    self->refusals = owner_hash64(frontd->owner, mem_free);
+    owner_timer(frontd->owner, &self->timer, removal_on_timer, self);
     return self;
-}
-
-void removal_destroy(struct removal **self)
-{
-    struct refusal *refusal;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t at = 0; (refusal = hash64_next((*self)->refusals, &at)) != NULL;) {
-        mem_free(refusal);
-    }
-    hash64_destroy(&(*self)->refusals);
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

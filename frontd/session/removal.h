@@ -14,7 +14,6 @@ struct frontd;
 
 struct removal;
 struct removal *removal_new(struct frontd *frontd);
-void removal_destroy(struct removal **self);
 
 /* The number of this node, or the list of nodes, may have changed. */
 void removal_look(struct removal *self);

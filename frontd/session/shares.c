@@ -49,10 +49,10 @@ static void share_set_stalled(struct share *share, bool is_stalled)
     *budget_of(share) += share->bytes;
 }
 
-static void share_free(struct share *share)
+static void share_free(void *ud)
 {
+    struct share *share = ud;
     INVARIANT(share->bytes == 0);
-    (void) hash64_remove(share->shares->by_key, share->key); /* it is in the table */
     mem_free(share->name);
     mem_free(share);
 }
@@ -73,7 +73,7 @@ static void shares_on_timer(struct wheel_timer *timer, void *ud)
     struct share *share;
     for (size_t at = 0; (share = hash64_next(self->by_key, &at)) != NULL;) {
         if (share->bytes == 0) {
-            share_free(share);
+            share_free(hash64_remove(self->by_key, share->key));
         } else if (now_ms >= share->waits_since_ms + STALLED_MS) {
             share_set_stalled(share, true);
         }
@@ -168,23 +168,9 @@ struct span share_stream(const struct share *share)
 
 struct shares *shares_new(struct frontd *frontd)
 {
-    struct shares *self = MEM_NEW(struct shares);
+    struct shares *self = OWNER_NEW(frontd->owner, struct shares);
     self->frontd = frontd;
-    self->by_key = hash64_new();
-    wheel_timer_init(&self->timer, shares_on_timer, self);
+    self->by_key = owner_hash64(frontd->owner, share_free);
+    owner_timer(frontd->owner, &self->timer, shares_on_timer, self);
     return self;
-}
-
-void shares_destroy(struct shares **self)
-{
-    struct share *share;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t at = 0; (share = hash64_next((*self)->by_key, &at)) != NULL;) {
-        share_free(share);
-    }
-    hash64_destroy(&(*self)->by_key);
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

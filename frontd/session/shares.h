@@ -20,7 +20,6 @@ enum share_kind { SHARE_PUBLISHES, SHARE_QUESTIONS };
 
 struct shares;
 struct shares *shares_new(struct frontd *frontd);
-void shares_destroy(struct shares **self); /* all requests must have ended */
 
 /* May the client open another request? Returns 0; ERR_AGAIN: not now, and frontd_retry is called
  * later; or ERR_NO_QUORUM: the stream is stalled. `is_reached`: there is a session with its leader. */

@@ -7,18 +7,11 @@
 #include "common/base/err.h"
 #include "common/base/topic.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/catalog/peers.h"
-
-static struct span text_of(const char *text)
-{
-    return span_of_field(text);
-}
 
 static bool may(const struct session *session, enum access_verb verb, struct span stream,
                 struct span group)
@@ -70,8 +63,8 @@ static bool is_queues_own(const struct session *session, struct span stream, str
                           const Railgun__DlqSpec *dlq)
 {
     return dlq != NULL && dlq->has_max_failed && dlq->max_failed == 0 &&
-           spec_names_dead_of(text_of(dlq->stream), stream) &&
-           spec_is_dead_of_queue(stream_named(session, text_of(dlq->stream))) &&
+           spec_names_dead_of(span_of_field(dlq->stream), stream) &&
+           spec_is_dead_of_queue(stream_named(session, span_of_field(dlq->stream))) &&
            may(session, ACCESS_CONSUME, stream, group);
 }
 
@@ -79,16 +72,18 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
                            const char *stream, const char *group, const Railgun__GroupSpec *spec)
 {
     const struct span none = {0};
-    struct span target = text_of(spec != NULL && spec->dlq != NULL ? spec->dlq->stream : NULL);
+    struct span target =
+        span_of_field(spec != NULL && spec->dlq != NULL ? spec->dlq->stream : NULL);
     struct rules_wish wish = {ACCESS_ENSURE, RULES_STREAM, target, none};
-    if (target.size == 0 || is_queues_own(session, text_of(stream), text_of(group), spec->dlq)) {
+    if (target.size == 0 ||
+        is_queues_own(session, span_of_field(stream), span_of_field(group), spec->dlq)) {
         return true;
     }
     if (!auth_allows_wish(session, view, &wish)) {
         return false;
     }
     if (session->who.rules == NULL ||
-        is_dlq_of(group_named(session, text_of(stream), text_of(group)), target)) {
+        is_dlq_of(group_named(session, span_of_field(stream), span_of_field(group)), target)) {
         return true;
     }
     wish.verb = ACCESS_PUB;
@@ -101,7 +96,8 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
                          "dead letters would push records out of their stream: this needs pub or "
                          "manage there");
     }
-    wish = (struct rules_wish){ACCESS_CONSUME, RULES_STREAM, text_of(stream), text_of(group)};
+    wish = (struct rules_wish){ACCESS_CONSUME, RULES_STREAM, span_of_field(stream),
+                               span_of_field(group)};
     uint32_t reading = ACCESS_SUB | ACCESS_CONSUME;
     if ((rules_verbs(session->who.rules, session->who.verbs, target) & reading) != 0 &&
         !auth_may(session, &wish) && !may(session, ACCESS_SUB, wish.name, none)) {
@@ -129,9 +125,8 @@ static const char *stream_problem(const struct catalog_stream *stream,
 }
 
 /* 0 is no limit. */
-static bool is_lowered(struct span spec, uint32_t field, uint64_t wanted)
+static bool is_lowered(uint64_t current, uint64_t wanted)
 {
-    uint64_t current = pb_find_varint(spec, field);
     return wanted != 0 && (current == 0 || wanted < current);
 }
 
@@ -141,23 +136,24 @@ static const char *group_problem(const struct session *session, const struct cat
     if (group == NULL || spec == NULL || version <= group->version) {
         return NULL;
     }
-    struct span dlq = group_spec_view(group->spec).dlq;
-    struct span target = text_of(spec->dlq != NULL ? spec->dlq->stream : NULL);
+    struct group_spec_view current = group_spec_view(group->spec);
+    struct dlq_spec_view dlq = dlq_spec_view(current.dlq);
+    struct span target = span_of_field(spec->dlq != NULL ? spec->dlq->stream : NULL);
     if (target.size != 0 && !is_dlq_of(group, target) &&
         !is_queues_own(session, group->stream, group->name, spec->dlq)) {
         return "a new dlq.stream takes messages from the group: this needs manage";
     }
-    if (spec->dlq != NULL && (is_lowered(dlq, DLQ_SPEC__MAX_FAILED, spec->dlq->max_failed) ||
-                              is_lowered(dlq, DLQ_SPEC__MAX_AGE_MS, spec->dlq->max_age_ms) ||
-                              is_lowered(dlq, DLQ_SPEC__MAX_DISTANCE, spec->dlq->max_distance))) {
+    if (spec->dlq != NULL && (is_lowered(dlq.max_failed, spec->dlq->max_failed) ||
+                              is_lowered(dlq.max_age_ms, spec->dlq->max_age_ms) ||
+                              is_lowered(dlq.max_distance, spec->dlq->max_distance))) {
         return "a lower dlq.max_failed, dlq.max_age_ms or dlq.max_distance takes messages from the "
                "group: this needs manage";
     }
-    struct span filter = text_of(spec->filter);
-    if (filter.size != 0 && !span_equal(filter, group_spec_view(group->spec).filter)) {
+    struct span filter = span_of_field(spec->filter);
+    if (filter.size != 0 && !span_equal(filter, current.filter)) {
         return "a new filter takes messages from the group: this needs manage";
     }
-    return is_lowered(group->spec, GROUP_SPEC__INACTIVE_TTL_MS, spec->inactive_ttl_ms)
+    return is_lowered(current.inactive_ttl_ms, spec->inactive_ttl_ms)
                ? "a shorter inactive_ttl_ms may delete the group: this needs manage"
                : NULL;
 }
@@ -204,11 +200,11 @@ static bool may_use_level(struct session *session, const struct frame_view *view
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
                             const Railgun__GroupSpec *spec)
 {
-    if (spec != NULL &&
-        (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED || text_of(spec->filter).size != 0)) {
+    if (spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
+                         span_of_field(spec->filter).size != 0)) {
         return may_use_level(session, view, "a keyed or filtered group");
     }
-    return spec == NULL || text_of(spec->labels).size == 0 ||
+    return spec == NULL || span_of_field(spec->labels).size == 0 ||
            may_use_level(session, view, "a group with labels");
 }
 
@@ -216,7 +212,7 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
                                 const Railgun__StreamSpec *spec)
 {
     const char *rest = spec != NULL && spec->subjects != NULL ? spec->subjects : "";
-    bool is_plain = spec == NULL || (rest[0] == '\0' && text_of(spec->labels).size == 0);
+    bool is_plain = spec == NULL || (rest[0] == '\0' && span_of_field(spec->labels).size == 0);
     while (rest[0] != '\0' && session->who.rules != NULL) {
         struct rules_wish wish = {
             ACCESS_SUB, RULES_TOPIC, span_make(rest, strcspn(rest, " ")), {0}};

@@ -66,8 +66,7 @@ static void consume_ok_send(struct channel *channel, const struct catalog_stream
                               UINT64_C(1) << CONSUME_OK__DIFFERS |
                               UINT64_C(1) << CONSUME_OK__STREAM_ID);
     VIEW_WRITE(&body, consume_ok, WITH(created, channel->created), WITH(spec, group->spec));
-    (void) attach_differs(&body, CONSUME_OK__DIFFERS,
-                          consume_view(buf_span(&channel->consume)).spec,
+    (void) attach_differs(&body, CONSUME_OK__DIFFERS, channel->consume.spec,
                           group->spec); /* differences are only reported */
     pb_append_bytes(&body, CONSUME_OK__STREAM_ID, uuid_span(&stream->id));
     session_send(session, channel->number, channel->corr, RAILGUN__FRAME__BODY_CONSUME_OK,
@@ -98,13 +97,12 @@ static bool memory_ok_send(struct channel *channel, const struct catalog_stream 
 
 /* Find the channel's stream and group in the catalogue. An in-memory group is not there. Returns 0
  * or an error. */
-static int channel_resolve(const struct channel *channel, const Railgun__Consume *consume,
-                           const struct catalog_stream **ret_stream,
+static int channel_resolve(const struct channel *channel, const struct catalog_stream **ret_stream,
                            const struct catalog_group **ret_group)
 {
     const struct catalog *catalog = channel->session->frontd->catalog;
     struct span namespace_ = channel->session->namespace_;
-    struct span name = span_of(consume->stream);
+    struct span name = channel->consume.stream;
     const struct catalog_stream *stream = catalog_find_stream(catalog, namespace_, name);
     if (stream == NULL) {
         bool is_deleted =
@@ -115,11 +113,11 @@ static int channel_resolve(const struct channel *channel, const Railgun__Consume
         return ERR_STREAM_CHANGED;
     }
     const struct catalog_group *group =
-        channel->is_ephemeral ? NULL : catalog_find_group(catalog, stream, span_of(consume->group));
+        channel->is_ephemeral ? NULL : catalog_find_group(catalog, stream, channel->consume.group);
     if (group == NULL && !channel->is_ephemeral) {
         return ERR_NOT_FOUND;
     }
-    if (!pushes_allow_member(channel->session, stream, group, consume->consumer)) {
+    if (!pushes_allow_member(channel->session, stream, group, channel->consume.consumer)) {
         return ERR_DENIED;
     }
     *ret_stream = stream;
@@ -129,14 +127,9 @@ static int channel_resolve(const struct channel *channel, const Railgun__Consume
 
 static void attach_opened(struct channel *channel, struct span meta)
 {
-    Railgun__Consume *consume = NULL;
     const struct catalog_stream *stream = NULL;
     const struct catalog_group *group = NULL;
-    int result = SCAN_UNPACK(buf_span(&channel->consume), railgun__consume, &consume);
-    if (result == 0) {
-        result = channel_resolve(channel, consume, &stream, &group);
-    }
-    SCAN_FREE(&consume);
+    int result = channel_resolve(channel, &stream, &group);
     if (result != 0) { /* the stream or group was deleted while logd was asked */
         channel_detach(channel->session->frontd, channel->logd, channel->consumer, false);
         attach_refuse(channel, result, NULL);
@@ -189,9 +182,7 @@ static void attach_error(struct channel *channel, const struct bus_message *repl
         return;
     }
     if (channel->corr != 0 && reply->meta.size != 0) {
-        ++*session->frontd->counters.errors;
-        session_send(session, channel->number, channel->corr, RAILGUN__FRAME__BODY_ERROR,
-                     reply->meta);
+        session_send_error_body(session, channel->number, channel->corr, reply->meta);
         channel_remove(channel);
         return;
     }
@@ -225,7 +216,7 @@ static void attach_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-static void attach_encode(struct buf *out, struct channel *channel, const Railgun__Consume *consume,
+static void attach_encode(struct buf *out, struct channel *channel,
                           const struct catalog_group *group)
 {
     const struct frontd *frontd = channel->session->frontd;
@@ -241,45 +232,41 @@ static void attach_encode(struct buf *out, struct channel *channel, const Railgu
             &messages, &bytes); /* if there is no credit, logd delivers nothing yet */
     }
     comeback_append(&channel->comeback, out);
-    pb_append_varint(out, LOG_ATTACH__CONSUMER, channel->consumer);
-    if (group != NULL) {
-        VIEW_WRITE(out, log_attach, WITH(group_id, group->group_id), WITH(group, group->name),
-                   WITH(spec, group->spec));
-    } else {
-        memory_group_attach(out, channel, consume);
-    }
-    if (consume->start != NULL) {
-        pb_append_bytes(out, LOG_ATTACH__START, consume_view(buf_span(&channel->consume)).start);
-    }
-    if (consume->has_on_gap) {
-        pb_append_varint(out, LOG_ATTACH__ON_GAP, (uint64_t) consume->on_gap);
-    }
-    if (consume->consumer != NULL) {
-        pb_append_bytes(out, LOG_ATTACH__NAME, span_of(consume->consumer));
-    }
-    VIEW_WRITE(out, log_attach, WITH(address, span_of(channel->session->address_text)),
-               WITH(credit_messages, messages), WITH(credit_bytes, bytes),
-               WITH(revision, catalog_revision(frontd->catalog)),
-               .transactional = consume->transactional);
-    if (consume->has_priority) {
-        pb_append_varint(out, LOG_ATTACH__PRIORITY, consume->priority);
-    }
-    VIEW_WRITE(out, log_attach, .takes_skips = consume->takes_skips,
-               .counts_remaining = consume->counts_remaining, .tells_busy = consume->tells_busy);
+    const struct consume_view *consume = &channel->consume;
+    struct log_attach_view attach = {
+        .consumer = channel->consumer,
+        .group_id = group != NULL ? group->group_id : 0,
+        .has_group = consume->has_group,
+        .group = consume->group,
+        WITH(spec, group != NULL ? group->spec : consume->spec),
+        .has_start = consume->has_start,
+        .start = consume->start,
+        .has_on_gap = consume->has_on_gap,
+        .on_gap = consume->on_gap,
+        .has_name = consume->has_consumer,
+        .name = consume->consumer,
+        WITH(address, span_of(channel->session->address_text)),
+        WITH(credit_messages, messages),
+        WITH(credit_bytes, bytes),
+        WITH(revision, catalog_revision(frontd->catalog)),
+        .has_priority = consume->has_priority,
+        .priority = consume->priority,
+        .ephemeral = group == NULL,
+        .transactional = consume->transactional,
+        .takes_skips = consume->takes_skips,
+        .counts_remaining = consume->counts_remaining,
+        .tells_busy = consume->tells_busy,
+    };
+    log_attach_view_write(out, &attach);
 }
 
 void channel_attach(struct channel *self)
 {
     struct frontd *frontd = self->session->frontd;
-    LOCAL_MESSAGE(Railgun__Consume, consume);
     const struct catalog_stream *stream = NULL;
     const struct catalog_group *group = NULL;
-    int result = SCAN_UNPACK(buf_span(&self->consume), railgun__consume, &consume);
-    if (result == 0) {
-        result = channel_resolve(self, consume, &stream, &group);
-    }
+    int result = channel_resolve(self, &stream, &group);
     if (result != 0) {
-        SCAN_FREE(&consume);
         attach_refuse(self, result, result == ERR_DENIED ? PUSH_REFUSAL : NULL);
         return;
     }
@@ -292,7 +279,7 @@ void channel_attach(struct channel *self)
     self->log_group = stream->log_group;
     self->is_replicated = stream->is_replicated;
     LOCAL_BUF(meta);
-    attach_encode(&meta, self, consume, group);
+    attach_encode(&meta, self, group);
     struct request *request = frontd_request_new(frontd, attach_done);
     request->consumer = self->consumer;
     request->number = ++self->attach_serial;
@@ -308,13 +295,11 @@ void attach_check_pushes(struct frontd *frontd)
         return;
     }
     for (size_t cursor = 0; (channel = channels_next(frontd->channels, &cursor)) != NULL;) {
-        LOCAL_MESSAGE(Railgun__Consume, consume);
         const struct catalog_stream *stream = NULL;
         const struct catalog_group *group = NULL;
         /* the others are checked when they are attached */
         if (channel->session->is_owner && channel->sm.state == CHANNEL_OPEN &&
-            SCAN_UNPACK(buf_span(&channel->consume), railgun__consume, &consume) == 0 &&
-            channel_resolve(channel, consume, &stream, &group) == ERR_DENIED) {
+            channel_resolve(channel, &stream, &group) == ERR_DENIED) {
             channel_detach(frontd, channel->logd, channel->consumer, false);
             attach_refuse(channel, ERR_DENIED, PUSH_REFUSAL);
         }

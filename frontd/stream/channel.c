@@ -4,13 +4,13 @@
 #include "frontd/stream/channel.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/hash.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/leaders.h"
@@ -49,27 +49,13 @@ static void channels_retry_fire(struct wheel_timer *timer, void *ud);
 
 struct channels *channels_new(struct frontd *frontd)
 {
-    struct channels *self = MEM_NEW(struct channels);
+    struct channels *self = OWNER_NEW(frontd->owner, struct channels);
     self->frontd = frontd;
-    self->by_consumer = hash64_new();
+    self->by_consumer = owner_hash64(frontd->owner, NULL);
     list_init(&self->dirty);
-    wheel_timer_init(&self->retry_timer, channels_retry_fire, self);
+    owner_timer(frontd->owner, &self->retry_timer, channels_retry_fire, self);
     loop_on_turn_end(frontd->loop, channels_turn_end, self);
     return self;
-}
-
-void channels_destroy(struct channels **self)
-{
-    struct channels *channels = *self;
-    *self = NULL;
-    if (channels == NULL) {
-        return;
-    }
-    /* all channels were removed with their sessions */
-    INVARIANT(hash64_count(channels->by_consumer) == 0);
-    wheel_cancel(loop_wheel(channels->frontd->loop), &channels->retry_timer);
-    hash64_destroy(&channels->by_consumer);
-    mem_free(channels);
 }
 
 uint64_t channels_count(const struct channels *self)
@@ -84,12 +70,12 @@ uint64_t channels_detaching_count(const struct channels *self)
 
 struct channel *channels_find(const struct channels *self, uint64_t consumer)
 {
-    return (struct channel *) hash64_get(self->by_consumer, consumer);
+    return hash64_get(self->by_consumer, consumer);
 }
 
 struct channel *channels_next(const struct channels *self, size_t *cursor)
 {
-    return (struct channel *) hash64_next(self->by_consumer, cursor);
+    return hash64_next(self->by_consumer, cursor);
 }
 
 bool channels_users_have_changed(struct channels *self)
@@ -116,7 +102,8 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
     self->corr = corr;
     self->since_ms = loop_now_ms(session->frontd->loop);
     sm_init(&self->sm, "channel", channel_states, CHANNEL_ENSURING);
-    buf_append(&self->consume, consume);
+    buf_append(&self->consume_bytes, consume);
+    self->consume = consume_view(buf_span(&self->consume_bytes));
     comeback_init(&self->comeback, consume);
     list_init(&self->of_dirty);
     list_init(&self->of_session);
@@ -144,7 +131,7 @@ void channel_remove(struct channel *self)
     list_remove(&self->of_session);
     list_remove(&self->of_dirty);
     session->channel_count--;
-    buf_release(&self->consume);
+    buf_release(&self->consume_bytes);
     mem_free(self);
 }
 
@@ -256,20 +243,15 @@ static int consumer_compare(const void *a, const void *b)
  * consumers first came, so that those of an exclusive group keep their place. */
 static void channels_attach_lost(struct channels *self)
 {
-    LOCAL_BUF(lost);
-    size_t cursor = 0;
+    uint64_t *consumers = MEM_NEW_ARRAY(channels_count(self) + 1, uint64_t);
+    size_t count = 0;
     struct channel *channel = NULL;
-    while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
+    for (size_t cursor = 0; (channel = channels_next(self, &cursor)) != NULL;) {
         if (channel->sm.state == CHANNEL_LOST) {
-            buf_append(&lost, span_make(&channel->consumer, sizeof channel->consumer));
+            consumers[count++] = channel->consumer;
         }
     }
-    size_t count = lost.size / sizeof channel->consumer;
-    uint64_t *consumers = mem_new((count + 1) * sizeof *consumers);
-    if (count > 0) {
-        memcpy(consumers, lost.data, lost.size);
-        qsort(consumers, count, sizeof *consumers, consumer_compare);
-    }
+    qsort(consumers, count, sizeof *consumers, consumer_compare);
     for (size_t i = 0; i < count; i++) {
         channel = channels_find(self, consumers[i]);
         if (channel != NULL && channel->sm.state == CHANNEL_LOST) {
@@ -284,7 +266,7 @@ void channels_logd_up(struct channels *self)
     size_t cursor = 0;
     struct channel *channel = NULL;
     channels_attach_lost(self);
-    while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
+    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
         channel_touch(channel);
     }
 }
@@ -324,7 +306,7 @@ void channels_logd_down(struct channels *self, const struct upstream *logd)
 {
     size_t cursor = 0;
     struct channel *channel = NULL;
-    while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
+    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
         if (channel->logd == logd) {
             channel_lose(channel); /* may remove this entry, which hash64_next allows */
         }
@@ -335,7 +317,7 @@ void channels_follow_leaders(struct channels *self)
 {
     size_t cursor = 0;
     struct channel *channel = NULL;
-    while ((channel = (struct channel *) hash64_next(self->by_consumer, &cursor)) != NULL) {
+    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
         bool has_leader =
             channel->is_replicated || leaders_know(self->frontd->leaders, channel->log_group);
         if (has_leader && channel->logd != NULL &&
@@ -359,10 +341,8 @@ void channel_ask(struct channel *self, struct request *request, uint16_t type, s
 
 void channel_send(struct channel *self, uint16_t type, struct span meta)
 {
-    struct frontd *frontd = self->session->frontd;
-    struct request *request = frontd_request_new(frontd, NULL);
     struct bus_outgoing out = {.type = type, .subject = self->consumer, .meta = meta};
-    upstream_tell(self->logd, request, &out);
+    upstream_tell(self->logd, frontd_request_new(self->session->frontd, NULL), &out);
 }
 
 static void detach_done(struct request *request, enum bus_outcome outcome,
@@ -385,17 +365,15 @@ void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consu
     if (link == NULL) {
         return; /* the member ended with the session */
     }
-    uint8_t meta[PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX];
-    uint8_t *end =
-        pb_put_varint(pb_put_tag(meta, LOG_DETACH__COUNT_FAILED, PB_VARINT), count_failed);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_detach, WITH(count_failed, count_failed));
     struct request *request = frontd_request_new(frontd, detach_done);
     request->consumer = consumer;
     request->number = bus_link_id(link);
     request->is_session_bound = true;
     frontd->channels->detaching++;
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
-                               .subject = consumer,
-                               .meta = span_make(meta, (size_t) (end - meta))};
+    struct bus_outgoing out = {
+        .type = RAILGUN__BUS_TYPE__BUS_LOG_DETACH, .subject = consumer, .meta = buf_span(&meta)};
     upstream_ask(logd, request, &out, frontd->settings->request_timeout_ms);
 }
 

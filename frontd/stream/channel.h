@@ -1,19 +1,49 @@
 /* channel: a consumer: one channel of a client's connection, and a member of a group at logd.
  *
- *   ENSURING ──► ATTACHING ──► OPEN ──► LOST ──► REATTACHING ──► OPEN
- *      │            │          │ │        │           │
- *      │            │          │ └──► DRAINING        │
- *      └────────────┴──────────┴────────┴─┴───────────┴──► CLOSING ──► GONE
+ * The channel lasts from Consume to Cancel. The member ends whenever logd restarts or the stream
+ * gets another leader. Then frontd makes a new member, and the client only notices a pause.
  *
- * ENSURING     the group does not exist yet: raftd creates it, then the catalogue shows it
- * ATTACHING    logd is making the consumer a member; the client waits for ConsumeOk
- * OPEN         deliveries arrive
- * LOST         logd is gone or leads no more; the member ended, and its messages come again
- * REATTACHING  logd is making the consumer a member again; the client only notices a pause
- * DRAINING     the client is leaving: no more deliveries, but it may still acknowledge what it
- *              holds; logd answers when nothing is left
- * CLOSING      the client cancelled; logd is told
- * GONE         removed; the memory is freed at once
+ *   Consume
+ *      │    the group is known           logd agrees      Cancel with drain or lease
+ *   ENSURING ───────────────► ATTACHING ───────────► OPEN ─────────────────────► DRAINING
+ *                                                    │  ▲
+ *                           the member has ended     │  │ logd agrees
+ *                        ┌───────────────────────────┘  │
+ *                        ▼   a logd is there, or timer  │
+ *                      LOST ─────────────────────► REATTACHING
+ *                        ▲                              │
+ *                        └──────────────────────────────┘
+ *                          no answer, or "try again"
+ *
+ *   OPEN, DRAINING ── plain Cancel ──► CLOSING        every state ──► GONE
+ *
+ * ENSURING     If the group does not exist, raftd creates it, and the channel waits until the
+ *              catalogue shows it (rgp/consume.c).
+ * ATTACHING    logd is making the consumer a member (attach.c). The client waits for ConsumeOk.
+ *              A request that gets lost is repeated until the request timeout.
+ * OPEN         Deliveries arrive (deliver.c), and new credit goes to logd (credit.h, pull.h).
+ * LOST         logd is gone or leads no more. The member's messages come again, so acknowledgements
+ *              are refused, and the client is told to drop its copies (comeback.h).
+ * REATTACHING  Like ATTACHING, from the kept Consume, but the client gets no answer. Each attempt
+ *              has a serial number, and only the answer to the last one counts.
+ * DRAINING     The client is leaving (rgp/cancel.c). It gets the deliveries that are on their way,
+ *              and may still acknowledge. logd answers when the member holds nothing, at the time
+ *              limit, or when it has made the lease.
+ * CLOSING      The client has cancelled, and logd is told. Deliveries are dropped.
+ * GONE         channel_remove has freed the channel. That happens:
+ *              - when logd has answered a Cancel; or at once, if the channel has no member;
+ *              - when the connection closes, or logd ends the member for good;
+ *              - when the stream or the group is gone, or raftd or logd refuses the consumer;
+ *              - when the member ends and no new one can take over safely: in an in-memory group
+ *                (memory_group.h), in a keyed group, and for some older clients (comeback.c);
+ *              - when this node is cut off from the stream's leader for too long (cut_off.h).
+ *
+ * Three rules hold in all states:
+ * - `corr` is set until Consume is answered. So long, the client hears of the end by an Error, and
+ *   later by a Cancel (attach_refuse).
+ * - A member must not outlive its channel, or it would keep its messages for ever. So a Detach is
+ *   repeated until logd answers, and a member that logd makes for a removed channel is detached.
+ * - A channel may go while a request is open. So requests keep the consumer number, no pointer.
  *
  * The consumer number is frontd's own and never re-used. Bus messages about a consumer have it as
  * their subject. */
@@ -26,6 +56,7 @@
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/sm.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/credit.h"
@@ -56,7 +87,8 @@ struct channel {
     uint64_t consumer; /* consumer ID chosen by frontd */
     uint64_t corr;     /* the `corr` of Consume, until it is answered */
     /* the Consume message, needed again after a restart of logd */
-    struct buf consume;
+    struct buf consume_bytes;
+    struct consume_view consume; /* points into these bytes */
     struct credit credit;
     struct comeback comeback;
     struct pull *pull;      /* the open Pull; NULL: none */
@@ -72,7 +104,6 @@ struct channel {
 
 struct channels;
 struct channels *channels_new(struct frontd *frontd);
-void channels_destroy(struct channels **self);
 uint64_t channels_count(const struct channels *self);
 /* Consumers whose detach logd has not confirmed yet. */
 uint64_t channels_detaching_count(const struct channels *self);

@@ -20,10 +20,9 @@ enum { PONG_MS = 2000 }; /* a client that answers no Ping must not wait for ever
 
 void comeback_init(struct comeback *self, struct span consume)
 {
-    struct span claim = consume_view(consume).comeback;
-    *self = (struct comeback){.is_back = claim.size != 0,
-                              .epoch = comeback_view(claim).epoch,
-                              .is_planned = comeback_view(claim).planned};
+    struct comeback_view claim = comeback_view(consume_view(consume).comeback);
+    *self = (struct comeback){
+        .is_back = claim.encoded.size != 0, .epoch = claim.epoch, .is_planned = claim.planned};
 }
 
 void comeback_on_event(struct comeback *self, struct span event)

@@ -1,7 +1,6 @@
 /* crowd: see the header. Receivers that read slowly, or not at all, must never stop the others. */
 #include "frontd/stream/crowd.h"
 
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 
 enum {
@@ -66,25 +65,22 @@ static void crowd_on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct crowd *crowd_new(struct frontd *frontd)
+static void crowd_end(void *ud)
 {
-    struct crowd *self = MEM_NEW(struct crowd);
-    self->frontd = frontd;
-    list_init(&self->queue);
-    wheel_timer_init(&self->timer, crowd_on_timer, self);
-    return self;
+    struct crowd *self = ud;
+    for (struct list *node; (node = list_pop_front(&self->queue)) != NULL;) {
+        frontd_request_end(self->frontd, LIST_ENTRY(node, struct request, of_queue));
+    }
 }
 
-void crowd_destroy(struct crowd **self)
+struct crowd *crowd_new(struct frontd *frontd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    for (struct list *node; (node = list_pop_front(&(*self)->queue)) != NULL;) {
-        frontd_request_end((*self)->frontd, LIST_ENTRY(node, struct request, of_queue));
-    }
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    MEM_FREE(*self);
+    struct crowd *self = OWNER_NEW(frontd->owner, struct crowd);
+    self->frontd = frontd;
+    list_init(&self->queue);
+    owner_timer(frontd->owner, &self->timer, crowd_on_timer, self);
+    owner_on_end(frontd->owner, crowd_end, self);
+    return self;
 }
 
 bool crowd_must_wait(struct session *session, uint64_t bytes)

@@ -9,7 +9,6 @@
 #include "frontd/session/session.h"
 
 struct crowd *crowd_new(struct frontd *frontd);
-void crowd_destroy(struct crowd **self); /* ends the requests that wait */
 
 /* Must a page of this size wait? Keeps the size as the session's `page_bytes`. */
 bool crowd_must_wait(struct session *session, uint64_t bytes);

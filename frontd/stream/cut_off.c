@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -73,7 +72,7 @@ static void look_at_consumers(struct missed *missed, struct session *session, ui
     LIST_FOREACH (&session->channels, node) {
         struct channel *channel = LIST_ENTRY(node, struct channel, of_session);
         if (channel->logd != NULL || now_ms < channel->since_ms + TELL_MS ||
-            !missed_add(missed, session, consume_view(buf_span(&channel->consume)).stream)) {
+            !missed_add(missed, session, channel->consume.stream)) {
             continue;
         }
         bool is_lost =
@@ -146,16 +145,8 @@ void cut_off_watch(struct cut_off *self)
 
 struct cut_off *cut_off_new(struct frontd *frontd)
 {
-    struct cut_off *self = MEM_NEW(struct cut_off);
+    struct cut_off *self = OWNER_NEW(frontd->owner, struct cut_off);
     self->frontd = frontd;
-    wheel_timer_init(&self->timer, cut_off_on_timer, self);
+    owner_timer(frontd->owner, &self->timer, cut_off_on_timer, self);
     return self;
-}
-
-void cut_off_destroy(struct cut_off **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-        MEM_FREE(*self);
-    }
 }

@@ -14,7 +14,6 @@
 
 struct cut_off;
 struct cut_off *cut_off_new(struct frontd *frontd);
-void cut_off_destroy(struct cut_off **self);
 
 /* A logd of the cluster may be out of reach: look at the clients until all are reached again. */
 void cut_off_watch(struct cut_off *self);

@@ -21,14 +21,13 @@
 /* The client could not read the frame, and would connect again and again. */
 static void cancel_too_large(struct frontd *frontd, struct channel *channel, const char *problem)
 {
-    struct buf cancel = {0};
+    LOCAL_BUF(cancel);
     VIEW_WRITE(&cancel, cancel, WITH(code, (uint32_t) -ERR_TOO_LARGE),
                WITH(detail, span_of(problem)));
     channel_detach(frontd, channel->logd, channel->consumer, false);
     session_send(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL,
                  buf_span(&cancel));
     channel_remove(channel);
-    buf_release(&cancel);
 }
 
 static void excess_release(struct request *request)

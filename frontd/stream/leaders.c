@@ -13,6 +13,7 @@
 #include "common/base/rand.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -56,7 +57,7 @@ struct leaders *leaders_new(struct frontd *frontd)
 
 static struct leader *leader_of(struct leaders *self, uint64_t log_group)
 {
-    struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
+    struct leader *leader = hash64_get(self->by_log_group, log_group);
     if (leader == NULL) {
         leader = MEM_NEW(struct leader);
         leader->log_group = log_group;
@@ -74,29 +75,27 @@ static struct request *request_of(struct list *node)
 
 struct upstream *leaders_find(const struct leaders *self, uint64_t log_group)
 {
-    const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
+    const struct leader *leader = hash64_get(self->by_log_group, log_group);
     return leader != NULL ? leader->logd : NULL;
 }
 
 bool leaders_know(const struct leaders *self, uint64_t log_group)
 {
-    const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
+    const struct leader *leader = hash64_get(self->by_log_group, log_group);
     return leader != NULL && leader->term != 0;
 }
 
 bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t node)
 {
-    const struct leader *leader = (struct leader *) hash64_get(self->by_log_group, log_group);
-    struct span rest = leader != NULL ? buf_span(&leader->lead) : span_of("");
-    struct pb_field field;
-    bool has_said = false;
-    while (pb_next(&rest, &field) == 1) {
-        if (field.number == LOG_LEAD__IN_SYNC && field.value == node) {
+    const struct leader *leader = hash64_get(self->by_log_group, log_group);
+    struct view_list in_sync =
+        log_lead_view(leader != NULL ? buf_span(&leader->lead) : span_of("")).in_sync;
+    for (uint64_t each = 0; view_next_number(&in_sync, &each);) {
+        if (each == node) {
             return false;
         }
-        has_said |= field.number == LOG_LEAD__IN_SYNC;
     }
-    return has_said;
+    return in_sync.count != 0;
 }
 
 uint64_t leaders_waiting_count(const struct leaders *self)
@@ -199,8 +198,6 @@ static void leader_send(struct leader *leader)
 static void leader_end(struct leader *leader)
 {
     struct upstream *logd = leader->logd;
-    struct list unknown;
-    list_init(&unknown);
     leader->logd = NULL;
     LIST_FOREACH (&leader->requests, node) {
         struct request *request = request_of(node);
@@ -332,24 +329,21 @@ static void leader_change(struct leader *leader, struct upstream *logd, uint64_t
 
 void leaders_learn(struct leaders *self, struct upstream *logd, struct span leads)
 {
-    struct span item;
-    while (pb_next_bytes(&leads, LOG_LEADS__STREAMS, &item)) {
-        uint64_t log_group = 0;
-        uint64_t term = 0;
-        bool ended = false;
-        int error = PB_READ(item, PB_TO(LOG_LEAD__LOG_GROUP, &log_group),
-                            PB_TO(LOG_LEAD__TERM, &term), PB_TO(LOG_LEAD__ENDED, &ended));
-        if (error != 0) {
+    struct view_list streams = log_leads_view(leads).streams;
+    for (struct span item; view_next_bytes(&streams, &item);) {
+        struct log_lead_view lead;
+        if (log_lead_view_read(item, &lead) != 0) {
             continue;
         }
-        struct leader *leader = leader_of(self, log_group);
-        if (ended) {
+        struct leader *leader = leader_of(self, lead.log_group);
+        uint64_t term = lead.term;
+        if (lead.ended) {
             if (leader->logd == logd && leader->term <= term) {
                 leader_change(leader, NULL, leader->term);
             }
         } else if (term > leader->term || (term == leader->term && leader->logd == NULL)) {
             leader_change(leader, logd, term);
-            ends_forget(self->frontd, log_group, true); /* the old leader may hang */
+            ends_forget(self->frontd, lead.log_group, true); /* the old leader may hang */
         }
         if (leader->logd == logd && leader->term == term) {
             buf_reset(&leader->lead);
@@ -362,8 +356,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
 void leaders_lose(struct leaders *self, const struct upstream *logd)
 {
     struct leader *leader;
-    for (size_t at = 0;
-         (leader = (struct leader *) hash64_next(self->by_log_group, &at)) != NULL;) {
+    for (size_t at = 0; (leader = hash64_next(self->by_log_group, &at)) != NULL;) {
         if (leader->logd == logd) {
             leader_change(leader, NULL, leader->term);
         }
@@ -378,8 +371,7 @@ void leaders_destroy(struct leaders **self)
     if (leaders == NULL) {
         return;
     }
-    for (size_t at = 0;
-         (leader = (struct leader *) hash64_next(leaders->by_log_group, &at)) != NULL;) {
+    for (size_t at = 0; (leader = hash64_next(leaders->by_log_group, &at)) != NULL;) {
         while (!list_is_empty(&leader->requests)) {
             struct request *request = request_of(leader->requests.next);
             if (request->upstream != NULL) {

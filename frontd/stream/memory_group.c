@@ -5,7 +5,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/base/answer.h"
 #include "frontd/stream/attach.h"
@@ -15,35 +14,21 @@ bool memory_group_is_wanted(const Railgun__Consume *consume)
     return consume->ephemeral || consume->group == NULL || consume->group[0] == '\0';
 }
 
-void memory_group_attach(struct buf *out, const struct channel *channel,
-                         const Railgun__Consume *consume)
-{
-    if (consume->group != NULL) {
-        pb_append_bytes(out, LOG_ATTACH__GROUP, span_of(consume->group));
-    }
-    VIEW_WRITE(out, log_attach, WITH(spec, consume_view(buf_span(&channel->consume)).spec),
-               .ephemeral = true);
-}
-
 bool memory_group_opened(struct buf *out, struct channel *channel, struct span meta)
 {
-    struct span consume = buf_span(&channel->consume);
-    struct span wanted = consume_view(consume).spec;
+    struct consume_ok_view ok = consume_ok_view(meta);
+    struct span wanted = channel->consume.spec;
     LOCAL_BUF(diffs);
-    LOCAL_BUF(error);
-    answer_error_body(&error, ERR_DIFFERS, NULL);
-    (void) attach_differs(&error, ERROR__DIFF, wanted, consume_ok_view(meta).spec);
-    unsigned count =
-        attach_differs(&diffs, CONSUME_OK__DIFFERS, wanted, consume_ok_view(meta).spec);
-    bool is_refused = count != 0 && consume_view(consume).strict;
-    if (is_refused) {
-        buf_append(out, buf_span(&error));
-    } else {
-        buf_append(out, meta);
-        buf_append(out, buf_span(&diffs));
-        channel->floor = consume_ok_view(meta).floor;
+    if (attach_differs(&diffs, CONSUME_OK__DIFFERS, wanted, ok.spec) != 0 &&
+        channel->consume.strict) {
+        answer_error_body(out, ERR_DIFFERS, NULL);
+        (void) attach_differs(out, ERROR__DIFF, wanted, ok.spec);
+        return false;
     }
-    return !is_refused;
+    buf_append(out, meta);
+    buf_append(out, buf_span(&diffs));
+    channel->floor = ok.floor;
+    return true;
 }
 
 void memory_group_floor(struct channel *channel, struct span meta)

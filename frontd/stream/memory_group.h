@@ -16,9 +16,6 @@
  * durable group is used instead. */
 bool memory_group_is_wanted(const Railgun__Consume *consume);
 
-/* Append the fields of LogAttach that describe the group. */
-void memory_group_attach(struct buf *out, const struct channel *channel,
-                         const Railgun__Consume *consume);
 /* Append ConsumeOk, made from logd's answer. If the group differs and the client insists on its
  * settings, appends an Error instead and returns false. */
 bool memory_group_opened(struct buf *out, struct channel *channel, struct span meta);

@@ -6,9 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/near.h"
-#include "common/wire/pb.h"
 
 #include "frontd/stream/channel.h"
 #include "frontd/stream/cut_off.h"
@@ -86,14 +84,13 @@ static bool keep(struct reach *self, uint64_t node, uint64_t until_ms)
 
 static void keep_stream(struct reach *self, const struct catalog_stream *stream, uint64_t until_ms)
 {
-    bool has_moved = pb_find_bytes(stream->message, CATALOG_STREAM__MEMBERS).size != 0;
-    struct pb_field field;
-    for (struct span rest = stream->message; pb_next(&rest, &field) == 1;) {
-        if (field.number == CATALOG_STREAM__PLACEMENT ||
-            field.number == (has_moved ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS)) {
-            /* requests wait for the leader by themselves */
-            (void) keep(self, catalog_replica_view(field.bytes).node, until_ms);
-        }
+    struct catalog_stream_view entry = catalog_stream_view(stream->message);
+    VIEW_EACH (catalog_replica, replica,
+               entry.members.count != 0 ? entry.members : entry.founders) {
+        (void) keep(self, replica.node, until_ms); /* requests wait for the leader by themselves */
+    }
+    VIEW_EACH (catalog_replica, replica, entry.placement) {
+        (void) keep(self, replica.node, until_ms); /* as above */
     }
     if (!stream->is_replicated) {
         (void) keep(self, stream->home, until_ms); /* as above */
@@ -260,22 +257,19 @@ bool reach_is_partial(const struct reach *self)
     return self->is_partial;
 }
 
-struct reach *reach_new(struct frontd *frontd)
+static void reach_end(void *ud)
 {
-    struct reach *self = MEM_NEW(struct reach);
-    *self = (struct reach){.frontd = frontd, .nodes = hash64_new(), .streams = hash64_new()};
-    wheel_timer_init(&self->look, on_look, self);
-    wheel_timer_init(&self->retry, on_retry, self);
-    return self;
+    struct reach *self = ud;
+    uses_destroy(&self->nodes);
+    uses_destroy(&self->streams);
 }
 
-void reach_destroy(struct reach **self)
+struct reach *reach_new(struct frontd *frontd)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->look);
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->retry);
-        uses_destroy(&(*self)->nodes);
-        uses_destroy(&(*self)->streams);
-        MEM_FREE(*self);
-    }
+    struct reach *self = OWNER_NEW(frontd->owner, struct reach);
+    *self = (struct reach){.frontd = frontd, .nodes = hash64_new(), .streams = hash64_new()};
+    owner_timer(frontd->owner, &self->look, on_look, self);
+    owner_timer(frontd->owner, &self->retry, on_retry, self);
+    owner_on_end(frontd->owner, reach_end, self);
+    return self;
 }

@@ -11,7 +11,6 @@
 struct reach;
 
 struct reach *reach_new(struct frontd *frontd);
-void reach_destroy(struct reach **self); /* accepts NULL */
 
 /* The catalogue has changed. `table` NULL: its nodes have not. */
 void reach_learn(struct reach *self, const struct cluster_table *table);

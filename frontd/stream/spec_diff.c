@@ -88,13 +88,12 @@ static void diff_append(struct buf *out, uint32_t number, const char *prefix, co
                         struct span current, struct span wanted)
 {
     bool immutable = strcmp(name, "mode") == 0 || strcmp(name, "order") == 0;
-    struct buf path = {0};
+    LOCAL_BUF(path);
     buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", name);
     size_t diff = pb_begin(out, number);
     VIEW_WRITE(out, diff, WITH(path, buf_span(&path)), WITH(current, current), WITH(wanted, wanted),
                WITH(effect, span_of(immutable ? "immutable" : "dynamic")));
     pb_end(out, diff);
-    buf_release(&path);
 }
 
 /* Compare one field that is not a message. */

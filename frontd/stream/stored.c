@@ -9,7 +9,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/stream/to_logd.h"
@@ -108,15 +107,19 @@ static struct size *size_of(struct stored *self, const struct catalog_stream *st
     return size;
 }
 
+static void total_free(void *total)
+{
+    mem_free(((struct total *) total)->namespace_);
+    mem_free(total);
+}
+
 static void size_remove(struct stored *self, struct size *size)
 {
     struct total *total = size->total;
     total->bytes -= size->bytes;
     total->unknown -= size->told_ms == 0;
     if (--total->streams == 0) {
-        (void) hash_remove(self->totals, span_of(total->namespace_)); /* returns the total */
-        mem_free(total->namespace_);
-        mem_free(total);
+        total_free(hash_remove(self->totals, span_of(total->namespace_)));
     }
     (void) hash64_remove(self->sizes, size->log_group); /* returns the size */
     mem_free(size);
@@ -124,11 +127,12 @@ static void size_remove(struct stored *self, struct size *size)
 
 /* Take a logd's ListItem. A follower may be behind: it counts only while the leader is silent, and
  * only if it has more. */
-static void size_learn(const struct stored *self, struct size *size, struct span item)
+static void size_learn(const struct stored *self, struct size *size, struct span answer)
 {
+    struct list_item_view item = list_item_view(answer);
     struct total *total = size->total;
-    uint64_t bytes = list_item_view(item).bytes;
-    bool is_leader = list_item_view(item).next_offset != 0;
+    uint64_t bytes = item.bytes;
+    bool is_leader = item.next_offset != 0;
     bool is_silent = size->told_ms == 0 || now_ms(self) > size->told_ms + LOOK_MS + TIMEOUT_MS;
     if (is_leader || (is_silent && bytes > size->bytes)) {
         total->bytes += bytes - size->bytes;
@@ -149,15 +153,14 @@ static void on_answer(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
     struct stored *self = request->frontd->stored;
-    struct span questions = buf_span(&request->keep);
-    struct span answers = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct pb_field question;
-    struct pb_field answer;
+    struct span meta = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct view_list answers = list_ok_view(meta).items;
+    struct span answer;
     (void) hash64_remove(self->asked, request->consumer); /* only the key matters */
-    while (pb_next(&questions, &question) == 1 && pb_next(&answers, &answer) == 1) {
-        struct size *size = hash64_get(self->sizes, log_count_view(question.bytes).log_group);
-        if (size != NULL && answer.type == PB_BYTES) {
-            size_learn(self, size, answer.bytes);
+    VIEW_EACH (log_count, question, log_counts_view(buf_span(&request->keep)).items) {
+        struct size *size = hash64_get(self->sizes, question.log_group);
+        if (view_next_bytes(&answers, &answer) && size != NULL) {
+            size_learn(self, size, answer);
         }
     }
     if (self->has_waiting) {
@@ -297,7 +300,7 @@ int stored_admit(struct session *session, const struct frame_view *view,
         return result;
     }
     return session_refuse_step(
-        session, view, may_be_done ? ERR_TIMEOUT : result, /* returns 0 */
+        session, view, may_be_done ? ERR_TIMEOUT : result,
         result == ERR_QUOTA ? "the namespace stores as many bytes as its quota allows"
                             : "no node leads the stream, so its size is not known for the quota");
 }
@@ -315,27 +318,11 @@ void stored_used(const struct stored *self, struct span namespace_, Railgun__Quo
 
 struct stored *stored_new(struct frontd *frontd)
 {
-    struct stored *self = MEM_NEW(struct stored);
+    struct stored *self = OWNER_NEW(frontd->owner, struct stored);
     self->frontd = frontd;
-    self->totals = hash_new();
-    self->sizes = hash64_new();
-    self->asked = hash64_new();
-    wheel_timer_init(&self->timer, on_timer, self);
+    self->totals = owner_hash(frontd->owner, total_free);
+    self->sizes = owner_hash64(frontd->owner, mem_free);
+    self->asked = owner_hash64(frontd->owner, NULL);
+    owner_timer(frontd->owner, &self->timer, on_timer, self);
     return self;
-}
-
-void stored_destroy(struct stored **self)
-{
-    struct size *size;
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    for (size_t at = 0; (size = hash64_next((*self)->sizes, &at)) != NULL;) {
-        size_remove(*self, size);
-    }
-    hash_destroy(&(*self)->totals);
-    hash64_destroy(&(*self)->sizes);
-    hash64_destroy(&(*self)->asked);
-    MEM_FREE(*self);
 }

@@ -14,7 +14,6 @@
 struct stored;
 
 struct stored *stored_new(struct frontd *frontd);
-void stored_destroy(struct stored **self);
 
 /* The catalogue has changed. */
 void stored_catalog_changed(struct stored *self);

@@ -8,6 +8,7 @@
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -73,7 +74,6 @@ void to_logd_destroy(struct to_logd **self)
     for (size_t i = 0; i < logd->count; i++) {
         upstream_destroy(&logd->all[i]);
     }
-    reach_destroy(&logd->reach);
     mem_free(logd->all);
     mem_free(logd);
 }
@@ -118,11 +118,14 @@ struct upstream *to_logd_at(struct to_logd *self, uint32_t node)
 
 void to_logd_learn(struct to_logd *self, struct span changes)
 {
-    struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
-    struct cluster_table *table =
-        last.size != 0 && self->frontd->node != 0 ? cluster_table_load(last) : NULL;
+    struct cluster_table *table = self->frontd->node != 0 ? peers_load_nodes(changes) : NULL;
     reach_learn(self->reach, table);
     mem_free(table);
+}
+
+uint32_t to_logd_node(const struct frontd *frontd, const struct upstream *logd)
+{
+    return upstream_node(logd) != 0 ? upstream_node(logd) : (uint32_t) frontd->node;
 }
 
 struct reach *to_logd_reach(const struct to_logd *self)
@@ -201,8 +204,7 @@ bool to_logd_is_cut_off(const struct to_logd *self)
     int balance = 0;
     for (size_t i = 0; i < self->count; i++) {
         const struct upstream *logd = self->all[i];
-        uint64_t node = upstream_node(logd) != 0 ? upstream_node(logd) : frontd->node;
-        int weight = node == frontd->peers->nodes[0] ? 3 : 2;
+        int weight = to_logd_node(frontd, logd) == frontd->peers->nodes[0] ? 3 : 2;
         if (upstream_link(logd) != NULL) {
             balance += weight;
         } else if (!upstream_rests(logd) && is_member(self, logd)) {
@@ -326,13 +328,6 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 
 /* --- links --- */
 
-/* The number of the logd's node, for the log. */
-static uint64_t node_of(const struct to_logd *self, const struct upstream *logd)
-{
-    uint32_t node = upstream_node(logd);
-    return node != 0 ? node : self->frontd->node;
-}
-
 bool to_logd_on_up(struct to_logd *self, struct bus_link *link)
 {
     struct upstream *logd = NULL;
@@ -342,7 +337,7 @@ bool to_logd_on_up(struct to_logd *self, struct bus_link *link)
     if (logd == NULL) {
         return false;
     }
-    log_info("logd is there", "node=%" PRIu64 " parked=%" PRIu64, node_of(self, logd),
+    log_info("logd is there", "node=%" PRIu32 " parked=%" PRIu64, to_logd_node(self->frontd, logd),
              upstream_parked_count(logd));
     upstream_ready(logd);
     channels_logd_up(self->frontd->channels);
@@ -354,9 +349,9 @@ void to_logd_on_down(struct to_logd *self, struct upstream *logd)
 {
     log_line(self->frontd->is_draining || upstream_rests(logd) ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
              "connection to logd lost",
-             "node=%" PRIu64 " consumers=%" PRIu64
+             "node=%" PRIu32 " consumers=%" PRIu64
              " action=\"requests wait, consumers are attached again later\"",
-             node_of(self, logd), channels_count(self->frontd->channels));
+             to_logd_node(self->frontd, logd), channels_count(self->frontd->channels));
     leaders_lose(self->frontd->leaders, logd);
     ends_forget_all(self->frontd); /* the other logds may have lost their majority, too */
     channels_logd_down(self->frontd->channels, logd);

@@ -29,6 +29,8 @@ void to_logd_learn(struct to_logd *self, struct span changes);
 struct reach *to_logd_reach(const struct to_logd *self);
 /* The logd of this node. A new one rests. */
 struct upstream *to_logd_at(struct to_logd *self, uint32_t node);
+/* The number of a logd's node, also if that is our own. */
+uint32_t to_logd_node(const struct frontd *frontd, const struct upstream *logd);
 /* Walk the logds, also those that rest: start with *cursor = 0; NULL at the end. */
 struct upstream *to_logd_next(const struct to_logd *self, size_t *cursor);
 /* The logd at the other end of this link; NULL: it is another daemon. */

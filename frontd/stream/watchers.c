@@ -83,11 +83,9 @@ static void watcher_remove(struct watchers *self, struct watcher *watcher)
 {
     struct upstream *logd;
     for (size_t cursor = 0; (logd = to_logd_next(self->frontd->logd, &cursor)) != NULL;) {
-        struct request *request = request_take(self->frontd->requests);
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH,
                                    .subject = watcher->number};
-        request->frontd = self->frontd;
-        upstream_tell(logd, request, &out);
+        upstream_tell(logd, frontd_request_new(self->frontd, NULL), &out);
     }
     list_remove(&watcher->node);
     buf_release(&watcher->watch);
@@ -194,23 +192,12 @@ void watchers_session_closed(struct watchers *self, struct session *session)
 
 static void watcher_tell_lost(struct watcher *self, const char *detail)
 {
-    struct buf events = {0};
+    LOCAL_BUF(events);
     VIEW_WRITE(&events, events,
                WITH_MESSAGE(events, event, WITH(type, RAILGUN__EVENT__TYPE__LOST),
                             .count = self->lost, WITH(detail, span_of(detail))));
     session_send(self->session, self->channel, 0, RAILGUN__FRAME__BODY_EVENTS, buf_span(&events));
     self->lost = 0;
-    buf_release(&events);
-}
-
-static uint64_t events_count(struct span events)
-{
-    uint64_t count = 0;
-    struct pb_field field;
-    while (pb_next(&events, &field) == 1) {
-        count += field.number == EVENTS__EVENTS;
-    }
-    return count;
 }
 
 void watchers_on_events(struct watchers *self, const struct bus_message *message)
@@ -222,7 +209,7 @@ void watchers_on_events(struct watchers *self, const struct bus_message *message
     struct session *session = watcher->session;
     uint64_t room = self->frontd->settings->outbound_bytes_max / 2;
     if (conn_outbound_bytes(session->conn) + message->meta.size > room) {
-        watcher->lost += events_count(message->meta);
+        watcher->lost += events_view(message->meta).events.count;
         return;
     }
     if (watcher->lost != 0) {

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "common/store/fs.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
@@ -131,6 +132,7 @@ TEST(the_choice_of_a_repair_is_logged_however_it_is_written)
         size_t repair = pb_begin(&body, CLUSTER__REPAIR);
         pb_append_varint(&body, REPAIR__STEP, high % 2 << 32 | RAILGUN__REPAIR__STEP__CHOOSE);
         pb_end(&body, repair);
-        ck_assert(!repair_only_asks(buf_span(&body)));
+        struct cluster_view cluster = cluster_view(buf_span(&body));
+        ck_assert(cluster_is_logged(&cluster));
     }
 }
