@@ -1,6 +1,5 @@
 /* client: creates, connects and closes a client. */
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -43,13 +42,13 @@ static void client_free(struct rg_client *self)
     addresses_release(&self->addresses);
     names_release(&self->scout.missed);
     names_release(&self->scout.asked);
-    login_release(self);
+    login_release(&self->login);
     (void) pthread_cond_destroy(&self->first_over);            /* no thread waits for it any more */
     (void) pthread_cond_destroy(&self->second_sender.changed); /* no thread waits for it any more */
     (void) pthread_mutex_destroy(&self->lock);
     client_close_descriptors(self);
     mem_free(self->name);
-    mem_free(self->namespace_);
+    mem_free(self->login_file);
     mem_free(self);
 }
 
@@ -110,8 +109,6 @@ static struct rg_client *client_new(const struct rg_options *options)
     const char *name = self->options.name != NULL ? self->options.name : "librailgun/" RG_VERSION;
     self->name = mem_strdup(name);
     self->options.name = self->name;
-    self->namespace_ = mem_strdup(self->options.namespace_ != NULL ? self->options.namespace_ : "");
-    self->options.namespace_ = self->namespace_;
     conn_init(&self->conn);
     prng_init(&self->prng, entropy_u64());
     self->backoff_ms = self->options.reconnect_min_ms;
@@ -149,15 +146,9 @@ static int client_start(struct rg_client *self)
         return error_note(err_from_errno(errno), "cannot create file descriptors: %s",
                           strerror(errno));
     }
-    /* Block all signals in the new thread: they are for the program's own threads. */
-    sigset_t all;
-    sigset_t before;
-    (void) sigfillset(&all);
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
     client_lock(self); /* the new thread reads self->thread, which must be set */
-    int result = pthread_create(&self->thread, NULL, io_main, self);
+    int result = thread_start_masked(&self->thread, io_main, self);
     client_unlock(self);
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (result != 0) {
         return error_note(err_from_errno(result), "cannot start a thread: %s", strerror(result));
     }
@@ -221,6 +212,9 @@ static int client_connect(const char *addresses, const struct rg_options *option
         }
     }
     struct rg_client *self = client_new(options);
+    self->login.namespace_ =
+        mem_strdup(self->options.namespace_ != NULL ? self->options.namespace_ : "");
+    self->options.namespace_ = NULL; /* the text belongs to the caller */
     int result = login_take(self, addresses);
     if (result == 0) {
         result = client_start(self);
@@ -243,9 +237,8 @@ static int client_connect(const char *addresses, const struct rg_options *option
 static struct reach client_ask_reach(const struct login *login, const struct address *address,
                                      const struct names *streams, uint32_t timeout_ms)
 {
-    struct rg_client *self = client_new(
-        &(struct rg_options){.namespace_ = login->namespace_, .connect_timeout_ms = timeout_ms});
-    login_use(self, login);
+    struct rg_client *self = client_new(&(struct rg_options){.connect_timeout_ms = timeout_ms});
+    self->login = login_copy(login);
     self->addresses.items[self->addresses.count++] =
         (struct address){.host = mem_strdup(address->host), .port = address->port};
     names_add_all(&self->scout.asked, streams);

@@ -211,7 +211,6 @@ static int ask_report(struct member *self, Railgun__PushReport *report, Railgun_
 {
     Railgun__GroupControl control = RAILGUN__GROUP_CONTROL__INIT;
     LOCAL_BUF(request);
-    uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
     control.stream = self->stream;
@@ -220,12 +219,13 @@ static int ask_report(struct member *self, Railgun__PushReport *report, Railgun_
     control.op = RAILGUN__GROUP_CONTROL__OP__REPORT;
     control.report = report;
     scan_pack(&request, &control.base);
-    int error = rg_raw_request(self->client, FRAME__GROUP_CONTROL, request.data, request.size,
-                               &field, &answer, &size);
-    struct span fields = group_control_ok_view(span_make(answer, size)).report;
-    stored->failing = push_report_view(fields).failing;
-    stored->agreed = push_report_view(fields).agreed;
-    stored->foreign = push_report_view(fields).foreign;
+    int error = rg_raw_request(self->client, FRAME__GROUP_CONTROL, request.data, request.size, NULL,
+                               &answer, &size);
+    struct push_report_view fields =
+        push_report_view(group_control_ok_view(span_make(answer, size)).report);
+    stored->failing = fields.failing;
+    stored->agreed = fields.agreed;
+    stored->foreign = fields.foreign;
     rg_free(answer);
     return noted(self, error);
 }

@@ -1,13 +1,11 @@
 /* roster: see the header. While frontd does not answer, the pushes stay as they are. */
 #include "pushd/roster.h"
 
-#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 enum { ASK_MS = 500 };
 
@@ -32,24 +30,20 @@ struct roster {
 static int ask_page(struct roster *self, uint64_t *after)
 {
     LOCAL_BUF(request);
-    uint32_t field = 0;
     void *answer = NULL;
     size_t size = 0;
-    pb_append_varint(&request, LIST__KIND, RAILGUN__KIND__KIND_GROUP);
-    pb_append_varint(&request, LIST__LIMIT, 1); /* an older frontd lists groups instead */
-    VIEW_WRITE(
-        &request, list,
-        WITH_MESSAGE(to_serve, push_query, WITH(revision, self->revision), WITH(after, *after)));
-    int error = rg_raw_request(self->client, FRAME__LIST, request.data, request.size, &field,
-                               &answer, &size);
-    struct span page = list_ok_view(span_make(answer, size)).to_serve;
+    struct push_query_view query = {WITH(revision, self->revision), WITH(after, *after)};
+    /* with a limit, because an older frontd lists groups instead */
+    VIEW_WRITE(&request, list, .kind = RAILGUN__KIND__KIND_GROUP, .limit = 1,
+               .to_serve_view = &query);
+    int error =
+        rg_raw_request(self->client, FRAME__LIST, request.data, request.size, NULL, &answer, &size);
+    struct push_page_view page = push_page_view(list_ok_view(span_make(answer, size)).to_serve);
     if (*after == 0) { /* what changes between two pages is asked for again */
-        self->pages_revision = push_page_view(page).revision;
+        self->pages_revision = page.revision;
     }
-    *after = push_page_view(page).more
-                 ? push_entry_view(pb_find_bytes(page, PUSH_PAGE__ENTRIES)).group_id
-                 : 0;
-    buf_append(&self->pages, page);
+    *after = page.more ? push_entry_view(view_last_bytes(page.entries)).group_id : 0;
+    buf_append(&self->pages, page.encoded);
     rg_free(answer);
     return error;
 }
@@ -86,13 +80,12 @@ static void find_predecessor(struct memory *memory, struct target *target)
     memory_put(memory, mark, target->has_predecessor);
 }
 
-static void take_pages(struct roster *self)
+static void take_pages(struct roster *self, struct view_list entries)
 {
     struct hash64 *before = self->pushes;
-    struct span rest = buf_span(&self->pages);
     struct push *push = NULL;
     self->pushes = hash64_new();
-    for (struct span entry; pb_next_bytes(&rest, PUSH_PAGE__ENTRIES, &entry);) {
+    for (struct span entry; view_next_bytes(&entries, &entry);) {
         struct target target;
         if (target_read(entry, &target) != 0) {
             continue; /* it is shown as unserved */
@@ -117,12 +110,12 @@ static void take_pages(struct roster *self)
 static void on_asked(void *ud)
 {
     struct roster *self = ud;
+    struct push_page_view pages = push_page_view(buf_span(&self->pages));
     if (self->error == 0) {
-        posts_allow_loopback(self->context->posts,
-                             push_page_view(buf_span(&self->pages)).only_loopback);
+        posts_allow_loopback(self->context->posts, pages.only_loopback);
     }
     if (self->error == 0 && self->pages_revision != self->revision) {
-        take_pages(self);
+        take_pages(self, pages.entries);
     }
     self->revision = self->error == 0 ? self->pages_revision : 0;
     buf_erase(&self->pages);

@@ -3,13 +3,10 @@
 
 #include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 
 enum { ASK_MS_MAX = 5000, AGAIN_MS = 1000 };
 
@@ -24,56 +21,24 @@ struct follow {
     bool is_known;
 };
 
-int follow_read_address(struct span message, struct span *ret_address,
-                        struct credentials *ret_credentials, struct cache_settings *ret_cache)
+static void use(struct follow *self, struct span message)
 {
-    struct span cache = {0};
-    struct span password = {0};
-    struct span access_key = {0};
-    struct span secret_key = {0};
-    struct span session_token = {0};
-    struct credentials *found = ret_credentials;
-    *ret_address = (struct span){0};
-    *found = (struct credentials){0};
-    *ret_cache = (struct cache_settings){0};
-    int error = PB_READ(message, PB_TO(STORE_ADDRESS__ADDRESS, ret_address),
-                        PB_TO(STORE_ADDRESS__ACCESS_KEY, &access_key),
-                        PB_TO(STORE_ADDRESS__SECRET_KEY, &secret_key),
-                        PB_TO(STORE_ADDRESS__SESSION_TOKEN, &session_token),
-                        PB_TO(STORE_ADDRESS__CACHE, &cache),
-                        PB_TO(STORE_ADDRESS__CACHE_PASSWORD, &password));
-    if (error != 0 || str_copy(found->access_key, sizeof(found->access_key), access_key) != 0 ||
-        str_copy(found->secret_key, sizeof(found->secret_key), secret_key) != 0 ||
-        str_copy(found->session_token, sizeof(found->session_token), session_token) != 0 ||
-        str_copy(ret_cache->address, sizeof(ret_cache->address), cache) != 0 ||
-        str_copy(ret_cache->password, sizeof(ret_cache->password), password) != 0) {
-        return ERR_BAD_REQUEST;
-    }
-    return 0;
-}
-
-static void use(struct follow *self, struct span settings)
-{
-    struct span address = {0};
+    struct store_settings_view settings;
+    struct store_address_view store;
     struct credentials credentials;
     struct cache_settings cache;
-    uint64_t changed_us = 0;
-    struct span store = {0};
-    struct span key = {0};
-    int error =
-        PB_READ(settings, PB_TO(STORE_SETTINGS__CHANGED_US, &changed_us),
-                PB_TO(STORE_SETTINGS__STORE, &store), PB_TO(STORE_SETTINGS__CACHE_KEY, &key));
-    if (error == 0 && self->is_known && changed_us == self->changed_us) {
+    int error = store_settings_view_read(message, &settings);
+    if (error == 0 && self->is_known && settings.changed_us == self->changed_us) {
         return;
     }
-    if (error != 0 || follow_read_address(store, &address, &credentials, &cache) != 0) {
+    if (error != 0 || serve_read_address(settings.store, &store, &credentials, &cache) != 0) {
         log_error("the address of the object store cannot be read", "%s",
                   "remedy=\"run the same version of all daemons\"");
         return;
     }
-    char *text = mem_text(address.data, address.size);
-    if (key.size == sizeof(cache.key)) {
-        memcpy(cache.key, key.data, sizeof(cache.key));
+    char *text = mem_text(store.address.data, store.address.size);
+    if (settings.cache_key.size == sizeof(cache.key)) {
+        memcpy(cache.key, settings.cache_key.data, sizeof(cache.key));
     } else { /* an older raftd sends no key: do not use a cache that anybody could forge */
         cache.address[0] = '\0';
     }
@@ -82,7 +47,7 @@ static void use(struct follow *self, struct span settings)
     explicit_bzero(&cache, sizeof(cache));
     mem_free(text);
     self->is_known = true;
-    self->changed_us = changed_us;
+    self->changed_us = settings.changed_us;
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -96,7 +61,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
 }
 
-static void ask(struct follow *self)
+void follow_ask(struct follow *self)
 {
     const struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_STORE};
     struct bus_link *link = bus_peer_link(self->raftd);
@@ -111,19 +76,14 @@ static void ask(struct follow *self)
 static void on_again(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
-    ask(ud);
+    follow_ask(ud);
 }
 
 void follow_on_up(struct follow *self, struct bus_link *link)
 {
     if (link == bus_peer_link(self->raftd)) {
-        ask(self);
+        follow_ask(self);
     }
-}
-
-void follow_on_change(struct follow *self)
-{
-    ask(self);
 }
 
 struct follow *follow_new(struct owner *owner, struct loop *loop, struct bus *bus,

@@ -15,11 +15,7 @@ struct follow *follow_new(struct owner *owner, struct loop *loop, struct bus *bu
 
 /* A session begins. */
 void follow_on_up(struct follow *self, struct bus_link *link);
-/* Handle the event BUS_CATALOG_STORE. */
-void follow_on_change(struct follow *self);
-
-/* Read a StoreAddress. Returns 0 or ERR_BAD_REQUEST. `ret_address` is borrowed from the message. */
-int follow_read_address(struct span message, struct span *ret_address,
-                        struct credentials *ret_credentials, struct cache_settings *ret_cache);
+/* Ask raftd again, for example after the event BUS_CATALOG_STORE. */
+void follow_ask(struct follow *self);
 
 #endif

@@ -14,7 +14,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
-#include "tierd/follow.h"
 #include "tierd/transfers.h"
 
 enum {
@@ -23,6 +22,15 @@ enum {
 };
 
 static const char LOGD[] = "logd-"; /* the beginning of the names of all logds */
+
+/* The request for each kind of job. */
+static const uint16_t types[] = {
+    [JOB_PUT] = RAILGUN__BUS_TYPE__BUS_TIER_PUT,
+    [JOB_GET] = RAILGUN__BUS_TYPE__BUS_TIER_GET,
+    [JOB_LIST] = RAILGUN__BUS_TYPE__BUS_TIER_LIST,
+    [JOB_DELETE] = RAILGUN__BUS_TYPE__BUS_TIER_DELETE,
+    [JOB_CHECK] = RAILGUN__BUS_TYPE__BUS_TIER_CHECK,
+};
 
 struct serve {
     struct loop *loop;
@@ -147,11 +155,6 @@ void serve_on_up(struct serve *self, struct bus_link *link)
 
 /* --- answers --- */
 
-static void free_bytes(void *bytes)
-{
-    mem_free(bytes);
-}
-
 /* Move the bytes of the object into a slice, without copying them. */
 static int take_body(struct job *job, struct slice *ret_body)
 {
@@ -160,7 +163,7 @@ static int take_body(struct job *job, struct slice *ret_body)
         return 0;
     }
     uint8_t *bytes = buf_detach(&job->out, &size);
-    struct payload *payload = payload_wrap(bytes, size, free_bytes, bytes);
+    struct payload *payload = payload_wrap(bytes, size, mem_free, bytes);
     if (payload == NULL) {
         mem_free(bytes);
         return ERR_TIER_UNAVAILABLE;
@@ -172,13 +175,6 @@ static int take_body(struct job *job, struct slice *ret_body)
 
 static void answer(struct serve *self, struct job *job)
 {
-    static const uint16_t types[] = {
-        [JOB_PUT] = RAILGUN__BUS_TYPE__BUS_TIER_PUT,
-        [JOB_GET] = RAILGUN__BUS_TYPE__BUS_TIER_GET,
-        [JOB_LIST] = RAILGUN__BUS_TYPE__BUS_TIER_LIST,
-        [JOB_DELETE] = RAILGUN__BUS_TYPE__BUS_TIER_DELETE,
-        [JOB_CHECK] = RAILGUN__BUS_TYPE__BUS_TIER_CHECK,
-    };
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = types[job->kind]};
     int error = job->error;
@@ -281,33 +277,56 @@ void serve_on_down(struct serve *self)
 
 /* --- requests --- */
 
+int serve_read_address(struct span message, struct store_address_view *ret_address,
+                       struct credentials *ret_credentials, struct cache_settings *ret_cache)
+{
+    const struct store_address_view *given = ret_address;
+    struct credentials *found = ret_credentials;
+    *found = (struct credentials){0};
+    *ret_cache = (struct cache_settings){0};
+    if (store_address_view_read(message, ret_address) != 0 ||
+        str_copy(found->access_key, sizeof(found->access_key), given->access_key) != 0 ||
+        str_copy(found->secret_key, sizeof(found->secret_key), given->secret_key) != 0 ||
+        str_copy(found->session_token, sizeof(found->session_token), given->session_token) != 0 ||
+        str_copy(ret_cache->address, sizeof(ret_cache->address), given->cache) != 0 ||
+        str_copy(ret_cache->password, sizeof(ret_cache->password), given->cache_password) != 0) {
+        return ERR_BAD_REQUEST;
+    }
+    return 0;
+}
+
 /* Read the fields that the requests have in common. Returns 0 or ERR_BAD_REQUEST. */
 static int read_request(const struct bus_message *message, struct job *job)
 {
     struct span name = {0};
-    struct span after = {0};
-    uint64_t limit = STORE_LIST_MAX;
+    struct tier_list_view list = {0};
     int error;
     if (job->kind == JOB_CHECK) {
-        error = follow_read_address(message->meta, &name, &job->credentials, &job->cache);
+        struct store_address_view store;
+        error = serve_read_address(message->meta, &store, &job->credentials, &job->cache);
+        name = store.address;
         job->address = name.size != 0 ? mem_text(name.data, name.size) : NULL;
-        job->only_reads = store_address_view(message->meta).only_read;
+        job->only_reads = store.only_read;
         return error;
     }
     if (job->kind == JOB_LIST) {
-        error =
-            PB_READ(message->meta, PB_TO(TIER_LIST__PREFIX, &name), PB_TO(TIER_LIST__AFTER, &after),
-                    PB_TO(TIER_LIST__LIMIT, &limit), PB_TO(TIER_LIST__CLEAN, &job->cleans));
+        error = tier_list_view_read(message->meta, &list);
+        name = list.prefix;
+        job->cleans = list.clean;
     } else if (job->kind == JOB_GET) {
-        error =
-            PB_READ(message->meta, PB_TO(TIER_GET__NAME, &name),
-                    PB_TO(TIER_GET__POSITION, &job->position), PB_TO(TIER_GET__SIZE, &job->size));
+        struct tier_get_view get;
+        error = tier_get_view_read(message->meta, &get);
+        name = get.name;
+        job->position = get.position;
+        job->size = get.size;
     } else {
-        error = PB_READ(message->meta, PB_TO(TIER_OBJECT__NAME, &name));
+        struct tier_object_view object;
+        error = tier_object_view_read(message->meta, &object);
+        name = object.name;
     }
-    job->limit = limit != 0 && limit < STORE_LIST_MAX ? limit : STORE_LIST_MAX;
+    job->limit = list.limit != 0 && list.limit < STORE_LIST_MAX ? list.limit : STORE_LIST_MAX;
     if (error != 0 || str_copy(job->name, sizeof(job->name), name) != 0 ||
-        str_copy(job->after, sizeof(job->after), after) != 0) {
+        str_copy(job->after, sizeof(job->after), list.after) != 0) {
         return ERR_BAD_REQUEST;
     }
     return 0;
@@ -315,25 +334,13 @@ static int read_request(const struct bus_message *message, struct job *job)
 
 static int kind_of(uint16_t type, enum job_kind *ret_kind)
 {
-    switch ((int) type) {
-    case RAILGUN__BUS_TYPE__BUS_TIER_PUT:
-        *ret_kind = JOB_PUT;
-        return 0;
-    case RAILGUN__BUS_TYPE__BUS_TIER_GET:
-        *ret_kind = JOB_GET;
-        return 0;
-    case RAILGUN__BUS_TYPE__BUS_TIER_LIST:
-        *ret_kind = JOB_LIST;
-        return 0;
-    case RAILGUN__BUS_TYPE__BUS_TIER_DELETE:
-        *ret_kind = JOB_DELETE;
-        return 0;
-    case RAILGUN__BUS_TYPE__BUS_TIER_CHECK:
-        *ret_kind = JOB_CHECK;
-        return 0;
-    default:
-        return ERR_UNKNOWN_FRAME;
+    for (size_t kind = 0; kind < sizeof(types) / sizeof(types[0]); kind++) {
+        if (types[kind] == type) {
+            *ret_kind = (enum job_kind) kind;
+            return 0;
+        }
     }
+    return ERR_UNKNOWN_FRAME;
 }
 
 void serve_on_message(struct serve *self, struct bus_message *message)

@@ -9,6 +9,7 @@
 #include "common/run/credentials.h"
 #include "common/run/loop.h"
 #include "common/run/owner.h"
+#include "common/wire/client.view.h"
 #include "tierd/cache/cache.h"
 
 struct serve;
@@ -30,6 +31,9 @@ typedef void serve_state_fn(void *ud, const char *problem);
 struct serve *serve_new(struct owner *owner, struct loop *loop, struct bus *bus,
                         serve_state_fn *on_state, void *ud);
 
+/* Read a StoreAddress. Returns 0 or ERR_BAD_REQUEST. `ret_address` points into the message. */
+int serve_read_address(struct span message, struct store_address_view *ret_address,
+                       struct credentials *ret_credentials, struct cache_settings *ret_cache);
 /* Use this store from now on; "": none. `cache` may be NULL. */
 void serve_set_store(struct serve *self, const char *address, const struct credentials *credentials,
                      const struct cache_settings *cache);

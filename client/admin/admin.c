@@ -21,32 +21,23 @@ int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *
               bool may_repeat, uint32_t ok_field, ProtobufCMessage **ret_ok)
 {
     struct call call = {.field = field, .may_repeat = may_repeat};
-    const ProtobufCFieldDescriptor *ok =
-        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, ok_field);
     scan_pack(&call.body, request);
     int result = call_ask(client, &call, ok_field);
     if (result == 0) {
-        result = scan_unpack(call.ret_body.bytes, ok->descriptor, NULL, ret_ok);
+        result = scan_unpack(call.ret_body.bytes, body_type_of(ok_field), NULL, ret_ok);
         result = result < 0 ? error_note(result, "the answer cannot be read") : 0;
     }
     call_release(&call);
     return result;
 }
 
-static ProtobufCBinaryData id_of(const uint8_t *stream_id)
-{
-    ProtobufCBinaryData id = {0, NULL};
-    if (stream_id != NULL) {
-        id.len = sizeof(struct uuid);
-        memcpy(&id.data, &stream_id, sizeof(id.data)); /* casts away const */
-    }
-    return id;
-}
-
-static int ensure(struct rg_client *client, const Railgun__Ensure *request,
-                  enum rg_ensure_result *ret_result)
+static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name,
+                  Railgun__Ensure *request, enum rg_ensure_result *ret_result)
 {
     LOCAL_MESSAGE(Railgun__EnsureOk, ok);
+    request->has_kind = true;
+    request->kind = kind;
+    request->name = text_of(name);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
@@ -72,9 +63,6 @@ int rg_stream_ensure_with(struct rg_client *client, const char *stream,
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__StreamSpec stream_spec = RAILGUN__STREAM_SPEC__INIT;
     Railgun__DedupSpec dedup = RAILGUN__DEDUP_SPEC__INIT;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = text_of(stream);
     if (spec != NULL) {
         specs_fill_ensure(&request, spec->version, spec->mode, spec->allow_data_loss);
         specs_fill_stream(&stream_spec, &dedup, spec);
@@ -85,7 +73,7 @@ int rg_stream_ensure_with(struct rg_client *client, const char *stream,
         stream_spec.labels = text_of(texts->labels);
         request.stream = &stream_spec;
     }
-    return ensure(client, &request, ret_result);
+    return ensure(client, RAILGUN__KIND__KIND_STREAM, stream, &request, ret_result);
 }
 
 int rg_group_ensure(struct rg_client *client, const char *stream, const char *group,
@@ -109,15 +97,12 @@ int rg_group_ensure_with(struct rg_client *client, const char *stream, const cha
     Railgun__GroupSpec group_spec = RAILGUN__GROUP_SPEC__INIT;
     Railgun__Start start = RAILGUN__START__INIT;
     Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.name = text_of(stream);
     request.group = text_of(group);
     if (spec != NULL) {
         specs_fill_ensure(&request, spec->version, spec->mode, false);
         specs_fill_group(&group_spec, &dlq, spec);
         if (spec->start.at != RG_START_DEFAULT) {
-            start_fill(&start, spec->start);
+            start = start_of(spec->start);
             group_spec.start = &start;
         }
         request.group_spec = &group_spec;
@@ -126,7 +111,16 @@ int rg_group_ensure_with(struct rg_client *client, const char *stream, const cha
         specs_fill_keys(&group_spec, keys);
         request.group_spec = &group_spec;
     }
-    return ensure(client, &request, ret_result);
+    return ensure(client, RAILGUN__KIND__KIND_GROUP, stream, &request, ret_result);
+}
+
+int admin_describe(struct rg_client *client, const char *stream, const char *group,
+                   Railgun__DescribeOk **ret_ok)
+{
+    Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
+    Railgun__Describe request = {OF_TYPE(describe), WITH(kind, kind), .name = text_of(stream),
+                                 .group = text_of(group)};
+    return ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
 }
 
 int rg_stream_describe(struct rg_client *client, const char *stream,
@@ -136,12 +130,8 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
     if (result < 0) {
         return result;
     }
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.name = text_of(stream);
-    result = ADMIN_ASK(client, DESCRIBE, &request, true, &ok);
+    result = admin_describe(client, stream, NULL, &ok);
     const Railgun__StreamInfo *info = result == 0 ? ok->stream : NULL;
     if (info != NULL &&
         (info->stream_id.len == 0 || info->stream_id.len == sizeof(ret_info->stream_id))) {
@@ -164,14 +154,9 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
 int rg_texts_get(struct rg_client *client, const char *stream, const char *group,
                  struct rg_texts *ret_texts)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
-    request.has_kind = true;
-    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.name = text_of(stream);
-    request.group = text_of(group);
     int result = admin_check(client, "rg_texts_get", stream != NULL && ret_texts != NULL);
-    result = result == 0 ? ADMIN_ASK(client, DESCRIBE, &request, true, &ok) : result;
+    result = result == 0 ? admin_describe(client, stream, group, &ok) : result;
     if (result != 0) {
         return result;
     }
@@ -196,65 +181,51 @@ void rg_texts_free(struct rg_texts *texts)
     }
 }
 
-static int admin_delete(struct rg_client *client, Railgun__Kind kind, const char *name,
+static int admin_delete(struct rg_client *client, const char *function, const char *name,
                         Railgun__Delete *request)
 {
     LOCAL_MESSAGE(Railgun__DeleteOk, ok);
-    request->has_kind = true;
-    request->kind = kind;
+    bool lacks_group = request->kind == RAILGUN__KIND__KIND_GROUP && request->group == NULL;
+    int result = admin_check(client, function, name != NULL && !lacks_group);
     request->name = text_of(name);
-    return ADMIN_ASK(client, DELETE, request, false, &ok);
+    return result < 0 ? result : ADMIN_ASK(client, DELETE, request, false, &ok);
 }
 
 int rg_stream_delete(struct rg_client *client, const char *stream)
 {
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    int result = admin_check(client, "rg_stream_delete", stream != NULL);
-    return result == 0 ? admin_delete(client, RAILGUN__KIND__KIND_STREAM, stream, &request)
-                       : result;
+    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
+    return admin_delete(client, "rg_stream_delete", stream, &request);
 }
 
 int rg_group_delete(struct rg_client *client, const char *stream, const char *group)
 {
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    request.group = text_of(group);
-    int result = admin_check(client, "rg_group_delete", stream != NULL && group != NULL);
-    return result == 0 ? admin_delete(client, RAILGUN__KIND__KIND_GROUP, stream, &request) : result;
+    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                               .group = text_of(group)};
+    return admin_delete(client, "rg_group_delete", stream, &request);
 }
 
 int rg_stream_delete_now(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    request.has_now = true;
-    request.now = true;
-    request.has_stream_id = stream_id != NULL;
-    request.stream_id = id_of(stream_id);
-    int result = admin_check(client, "rg_stream_delete_now", stream != NULL);
-    return result == 0 ? admin_delete(client, RAILGUN__KIND__KIND_STREAM, stream, &request)
-                       : result;
+    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               WITH(now, true), .has_stream_id = stream_id != NULL,
+                               .stream_id = binary_of(stream_id, sizeof(struct uuid))};
+    return admin_delete(client, "rg_stream_delete_now", stream, &request);
 }
 
 int rg_exchange_delete(struct rg_client *client, const char *exchange)
 {
-    Railgun__Delete request = RAILGUN__DELETE__INIT;
-    int result = admin_check(client, "rg_exchange_delete", exchange != NULL);
-    return result == 0 ? admin_delete(client, RAILGUN__KIND__KIND_EXCHANGE, exchange, &request)
-                       : result;
+    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
+    return admin_delete(client, "rg_exchange_delete", exchange, &request);
 }
 
 int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
-    int result = admin_check(client, "rg_stream_undelete", stream != NULL);
-    if (result < 0) {
-        return result;
-    }
-    Railgun__Undelete request = RAILGUN__UNDELETE__INIT;
+    Railgun__Undelete request = {OF_TYPE(undelete), .name = text_of(stream),
+                                 .has_stream_id = stream_id != NULL,
+                                 .stream_id = binary_of(stream_id, sizeof(struct uuid))};
     LOCAL_MESSAGE(Railgun__UndeleteOk, ok);
-    request.name = text_of(stream);
-    request.has_stream_id = stream_id != NULL;
-    request.stream_id = id_of(stream_id);
-    result = ADMIN_ASK(client, UNDELETE, &request, true, &ok);
-    return result;
+    int result = admin_check(client, "rg_stream_undelete", stream != NULL);
+    return result < 0 ? result : ADMIN_ASK(client, UNDELETE, &request, true, &ok);
 }
 
 int rg_exchange_ensure(struct rg_client *client, const char *exchange,
@@ -266,22 +237,16 @@ int rg_exchange_ensure(struct rg_client *client, const char *exchange,
     }
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
     Railgun__ExchangeSpec exchange_spec = RAILGUN__EXCHANGE_SPEC__INIT;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    request.name = text_of(exchange);
     if (spec != NULL) {
         request.has_version = spec->version != 0;
         request.version = spec->version;
-        exchange_spec.description = text_of(spec->description);
-        exchange_spec.has_max_subscriptions = spec->max_subscriptions != 0;
-        exchange_spec.max_subscriptions = spec->max_subscriptions;
-        exchange_spec.has_max_topics = spec->max_topics != 0;
-        exchange_spec.max_topics = spec->max_topics;
-        exchange_spec.has_max_fanout = spec->max_fanout != 0;
-        exchange_spec.max_fanout = spec->max_fanout;
+        exchange_spec = (Railgun__ExchangeSpec){
+            OF_TYPE(exchange_spec), .description = text_of(spec->description),
+            UNLESS_0(max_subscriptions, spec->max_subscriptions),
+            UNLESS_0(max_topics, spec->max_topics), UNLESS_0(max_fanout, spec->max_fanout)};
         request.exchange = &exchange_spec;
     }
-    return ensure(client, &request, ret_result);
+    return ensure(client, RAILGUN__KIND__KIND_EXCHANGE, exchange, &request, ret_result);
 }
 
 /* Requests that change nothing, or can be repeated safely. */

@@ -33,7 +33,11 @@ static inline int admin_check(struct rg_client *client, const char *function, bo
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
               bool may_repeat, uint32_t ok_field, ProtobufCMessage **ret_ok);
 
-/* Returns a copy of the text; NULL for NULL. */
+/* `group` is NULL for the stream itself. */
+int admin_describe(struct rg_client *client, const char *stream, const char *group,
+                   Railgun__DescribeOk **ret_ok);
+
+/* Returns a copy of the text; an empty text for NULL. */
 char *text_copy(const char *text);
 
 #endif

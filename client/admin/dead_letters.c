@@ -1,12 +1,11 @@
 /* dead_letters: lists, replays and drops the dead letters of a group. All requests are safe to
  * repeat after a lost connection. */
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
+#include "common/base/minmax.h"
 
 /* Send a request about dead letters. Free *ret_ok with SCAN_FREE. */
 static int dead_ask(struct rg_client *client, const char *stream, const char *group,
@@ -27,15 +26,12 @@ static int dead_ask(struct rg_client *client, const char *stream, const char *gr
 int rg_dead_letters_list(struct rg_client *client, const char *stream, const char *group,
                          uint64_t after, uint32_t limit, struct rg_dead_letters *ret_letters)
 {
-    Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
+    Railgun__DeadLetters request = {OF_TYPE(dead_letters), WITH(after, after),
+                                    UNLESS_0(limit, limit)};
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     if (ret_letters == NULL) {
         return error_note(ERR_USAGE, "rg_dead_letters_list: ret_letters is NULL");
     }
-    request.has_after = true;
-    request.after = after;
-    request.has_limit = limit != 0;
-    request.limit = limit;
     int result = dead_ask(client, stream, group, &request, RAILGUN__DEAD_LETTERS__OP__LIST, &ok);
     if (result < 0) {
         return result;
@@ -81,20 +77,12 @@ static int dead_change(struct rg_client *client, const char *stream, const char 
                        Railgun__DeadLetters__Op op, uint64_t first, uint64_t last,
                        uint64_t *ret_changed)
 {
-    Railgun__DeadLetters request = RAILGUN__DEAD_LETTERS__INIT;
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
-    Railgun__OffsetRange range = RAILGUN__OFFSET_RANGE__INIT;
+    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, max_u64(first, 1)),
+                                  WITH(last, last)};
     Railgun__OffsetRange *ranges[] = {&range};
-    if (last != 0) {
-        range.has_first = range.has_last = true;
-        range.first = first != 0 ? first : 1;
-        range.last = last;
-        request.ranges = ranges;
-        request.n_ranges = 1;
-    } else {
-        request.has_all = true;
-        request.all = true;
-    }
+    Railgun__DeadLetters request = {OF_TYPE(dead_letters), .ranges = ranges, .n_ranges = last != 0,
+                                    UNLESS_0(all, last == 0)};
     int result = dead_ask(client, stream, group, &request, op, &ok);
     if (result == 0 && ret_changed != NULL) {
         *ret_changed = ok->changed;

@@ -1,6 +1,4 @@
 /* dedup: shows the message IDs that a stream remembers, and forgets them. */
-#include <string.h>
-
 #include "common/base/err.h"
 
 #include "client/admin/admin.h"
@@ -33,13 +31,6 @@ static int dedup_ask(struct rg_client *client, const char *stream, Railgun__Dedu
     return result;
 }
 
-static void dedup_set_id(Railgun__Dedup *request, const struct rg_bytes *id)
-{
-    request->has_id = true;
-    request->id.len = id->size;
-    memcpy(&request->id.data, &id->data, sizeof(request->id.data)); /* casts away const */
-}
-
 int rg_dedup_describe(struct rg_client *client, const char *stream, struct rg_dedup_info *ret_info)
 {
     Railgun__Dedup request = RAILGUN__DEDUP__INIT;
@@ -49,28 +40,20 @@ int rg_dedup_describe(struct rg_client *client, const char *stream, struct rg_de
 int rg_dedup_find(struct rg_client *client, const char *stream, struct rg_bytes id,
                   struct rg_dedup_info *ret_info)
 {
-    Railgun__Dedup request = RAILGUN__DEDUP__INIT;
+    Railgun__Dedup request = {OF_TYPE(dedup), WITH(id, binary_of(id.data, id.size))};
     if (id.data == NULL || id.size == 0) {
         return error_note(ERR_USAGE, "rg_dedup_find: the ID is missing");
     }
-    dedup_set_id(&request, &id);
     return dedup_ask(client, stream, &request, ret_info, "rg_dedup_find");
 }
 
 int rg_dedup_forget(struct rg_client *client, const char *stream, struct rg_bytes id,
                     struct rg_dedup_info *ret_info)
 {
-    Railgun__Dedup request = RAILGUN__DEDUP__INIT;
+    Railgun__Dedup request = {OF_TYPE(dedup), WITH(forget, true), UNLESS_0(all, id.data == NULL),
+                              .has_id = id.data != NULL, .id = binary_of(id.data, id.size)};
     if (id.data == NULL && id.size != 0) {
         return error_note(ERR_USAGE, "rg_dedup_forget: data is NULL, but its size is not 0");
-    }
-    request.has_forget = true;
-    request.forget = true;
-    if (id.data != NULL) {
-        dedup_set_id(&request, &id);
-    } else {
-        request.has_all = true;
-        request.all = true;
     }
     return dedup_ask(client, stream, &request, ret_info, "rg_dedup_forget");
 }

@@ -1,11 +1,10 @@
 /* group: pauses, resumes, seeks and releases. The change is durable on return. Seek and release are
  * not repeated, so after a lost connection their outcome is unknown. */
-#include <string.h>
-
 #include "common/base/err.h"
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
+#include "common/base/minmax.h"
 
 /* Send a control request. Free *ret_ok with SCAN_FREE. */
 static int control(struct rg_client *client, const char *stream, const char *group,
@@ -52,16 +51,14 @@ int rg_group_resume(struct rg_client *client, const char *stream, const char *gr
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor)
 {
-    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
-    Railgun__Start start = RAILGUN__START__INIT;
+    Railgun__Start start = start_of(to);
+    /* both enums have the same numbers */
+    Railgun__GroupControl request = {OF_TYPE(group_control), .to = &start,
+                                     WITH(on_gap, (Railgun__Consume__OnGap) on_gap)};
     if (to.at == RG_START_DEFAULT) {
         return error_note(ERR_USAGE, "rg_group_seek: `to` is not set");
     }
-    start_fill(&start, to);
-    request.to = &start;
-    request.has_on_gap = true;
-    request.on_gap = (Railgun__Consume__OnGap) on_gap; /* both enums have the same numbers */
     int result = control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SEEK, &ok);
     if (result == 0 && ret_floor != NULL) {
         *ret_floor = ok->floor;
@@ -72,30 +69,21 @@ int rg_group_seek(struct rg_client *client, const char *stream, const char *grou
 int rg_group_set_floor(struct rg_client *client, const char *stream, const char *group,
                        uint64_t floor, const char *note)
 {
-    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
-    request.has_floor = true;
-    request.floor = floor;
-    request.has_note = note != NULL;
-    request.note =
-        (ProtobufCBinaryData){note != NULL ? strlen(note) : 0, (uint8_t *) text_of(note)};
+    Railgun__GroupControl request = {OF_TYPE(group_control), WITH(floor, floor),
+                                     .has_note = note != NULL,
+                                     .note = binary_of(note, span_of_text(note).size)};
     return control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, &ok);
 }
 
 int rg_group_release(struct rg_client *client, const char *stream, const char *group,
                      uint64_t first, uint64_t last, uint64_t member, uint64_t *ret_released)
 {
-    Railgun__GroupControl request = RAILGUN__GROUP_CONTROL__INIT;
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
-    Railgun__OffsetRange range = RAILGUN__OFFSET_RANGE__INIT;
-    if (last != 0) {
-        range.has_first = range.has_last = true;
-        range.first = first != 0 ? first : 1;
-        range.last = last;
-        request.range = &range;
-    }
-    request.has_member = member != 0;
-    request.member = member;
+    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, max_u64(first, 1)),
+                                  WITH(last, last)};
+    Railgun__GroupControl request = {OF_TYPE(group_control), UNLESS_0(member, member),
+                                     .range = last != 0 ? &range : NULL};
     int result = control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__RELEASE, &ok);
     if (result == 0 && ret_released != NULL) {
         *ret_released = ok->released;

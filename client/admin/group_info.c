@@ -70,12 +70,7 @@ static struct rg_group_info info_taken(const Railgun__GroupInfo *from)
 static int info_ask(struct rg_client *client, const char *stream, const char *group,
                     Railgun__DescribeOk **ret_ok)
 {
-    Railgun__Describe request = RAILGUN__DESCRIBE__INIT;
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.name = text_of(stream);
-    request.group = text_of(group);
-    int result = ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
+    int result = admin_describe(client, stream, group, ret_ok);
     if (result == 0 && (*ret_ok)->group == NULL) {
         SCAN_FREE(ret_ok);
         result = error_note(ERR_PROTOCOL, "the answer cannot be read");
@@ -173,20 +168,13 @@ static struct rg_pending_range range_taken(const Railgun__PendingRange *range)
 int rg_group_pending(struct rg_client *client, const char *stream, const char *group,
                      uint64_t after, uint32_t limit, struct rg_pending *ret_pending)
 {
-    Railgun__Pending request = RAILGUN__PENDING__INIT;
+    Railgun__Pending request = {OF_TYPE(pending), .stream = text_of(stream),
+                                .group = text_of(group), WITH(after, after),
+                                UNLESS_0(limit, (uint32_t) min_u64(limit, LOOK_LIMIT_MAX))};
     LOCAL_MESSAGE(Railgun__PendingOk, ok);
     int result = admin_check(client, "rg_group_pending",
                              stream != NULL && group != NULL && ret_pending != NULL);
-    if (result < 0) {
-        return result;
-    }
-    request.stream = text_of(stream);
-    request.group = text_of(group);
-    request.has_after = true;
-    request.after = after;
-    request.has_limit = limit != 0;
-    request.limit = limit < LOOK_LIMIT_MAX ? limit : LOOK_LIMIT_MAX;
-    result = ADMIN_ASK(client, PENDING, &request, true, &ok);
+    result = result < 0 ? result : ADMIN_ASK(client, PENDING, &request, true, &ok);
     if (result < 0) {
         return result;
     }
@@ -219,19 +207,12 @@ void rg_pending_free(struct rg_pending *pending)
 int rg_group_list(struct rg_client *client, const char *stream, const char *after, uint32_t limit,
                   struct rg_groups *ret_groups)
 {
-    Railgun__List request = RAILGUN__LIST__INIT;
+    Railgun__List request = {OF_TYPE(list), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                             .stream = text_of(stream), .after = text_of(after),
+                             UNLESS_0(limit, (uint32_t) min_u64(limit, LOOK_LIMIT_MAX))};
     LOCAL_MESSAGE(Railgun__ListOk, ok);
     int result = admin_check(client, "rg_group_list", ret_groups != NULL);
-    if (result < 0) {
-        return result;
-    }
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_GROUP;
-    request.stream = text_of(stream);
-    request.after = text_of(after);
-    request.has_limit = limit != 0;
-    request.limit = limit < LOOK_LIMIT_MAX ? limit : LOOK_LIMIT_MAX;
-    result = ADMIN_ASK(client, LIST, &request, true, &ok);
+    result = result < 0 ? result : ADMIN_ASK(client, LIST, &request, true, &ok);
     if (result < 0) {
         return result;
     }

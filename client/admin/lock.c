@@ -2,7 +2,6 @@
  * lost connection. */
 #include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 
 #include "client/admin/admin.h"
@@ -29,16 +28,11 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
     if (result < 0) {
         return result;
     }
-    Railgun__Lock request = RAILGUN__LOCK__INIT;
+    Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
+    Railgun__Lock request = {OF_TYPE(lock),           WITH(kind, kind), .name = text_of(stream),
+                             .group = text_of(group), .n_paths = count, UNLESS_0(unlock, unlock)};
     LOCAL_MESSAGE(Railgun__LockOk, ok);
-    request.has_kind = true;
-    request.kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.name = text_of(stream);
-    request.group = text_of(group);
     memcpy(&request.paths, &paths, sizeof(request.paths));
-    request.n_paths = count;
-    request.has_unlock = unlock;
-    request.unlock = unlock;
     result = ADMIN_ASK(client, LOCK, &request, true, &ok);
     if (result == 0 && ret_locked != NULL) {
         locked_fill(ok, ret_locked);

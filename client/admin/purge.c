@@ -1,7 +1,4 @@
 /* purge: removes records. Not repeated, so after a lost connection the outcome is unknown. */
-#include <string.h>
-
-#include "common/base/err.h"
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
@@ -13,15 +10,10 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
     if (result < 0) {
         return result;
     }
-    Railgun__Purge request = RAILGUN__PURGE__INIT;
+    Railgun__Purge request = {
+        OF_TYPE(purge), .stream = text_of(stream), UNLESS_0(before, what->before),
+        UNLESS_0(keep, what->before == 0 ? what->keep : 0), UNLESS_0(forget_ids, what->forget_ids)};
     LOCAL_MESSAGE(Railgun__PurgeOk, ok);
-    request.stream = text_of(stream);
-    request.has_before = what->before != 0;
-    request.before = what->before;
-    request.has_keep = what->before == 0 && what->keep != 0;
-    request.keep = what->keep;
-    request.has_forget_ids = what->forget_ids;
-    request.forget_ids = what->forget_ids;
     result = ADMIN_ASK(client, PURGE, &request, false, &ok);
     if (result == 0 && ret_purged != NULL) {
         *ret_purged = (struct rg_purged){

@@ -5,12 +5,12 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "client/base/to_wire.h"
 #include "client/conn/channel.h"
 #include "client/conn/conn.h"
+#include "common/wire/client.view.h"
 
 enum {
     WATCH_QUEUE_BYTES_MAX = 1 << 20,
@@ -29,7 +29,7 @@ struct rg_watch {
     size_t queued_bytes;
     uint64_t lost;      /* events that did not fit and are not reported yet */
     struct news *taken; /* used by the thread that pulls */
-    struct span rest;
+    struct view_list rest;
     Railgun__Event *event; /* the last event that was returned */
 };
 
@@ -68,16 +68,6 @@ static const struct channel_kind watch_kind = {
 
 /* --- events --- */
 
-static uint64_t events_count(struct span events)
-{
-    uint64_t count = 0;
-    struct pb_field field;
-    while (pb_next(&events, &field) == 1) {
-        count += field.number == EVENTS__EVENTS;
-    }
-    return count;
-}
-
 int watches_events(struct rg_client *client, uint32_t channel, struct span body)
 {
     struct channel *found = channel_find(client, channel);
@@ -89,7 +79,7 @@ int watches_events(struct rg_client *client, uint32_t channel, struct span body)
         return ERR_PROTOCOL;
     }
     if (self->queued_bytes + body.size > WATCH_QUEUE_BYTES_MAX) {
-        self->lost += events_count(body);
+        self->lost += events_view(body).events.count;
         return 0;
     }
     if (body.size != 0) {
@@ -139,12 +129,8 @@ int rg_watch_open(struct rg_client *client, const char *stream, const char *grou
     channel_init(&self->channel, client, &watch_kind);
     self->client = client;
     list_init(&self->queue);
-    if (stream != NULL) {
-        pb_append_bytes(&self->request, WATCH__STREAM, span_of(stream));
-    }
-    if (group != NULL) {
-        pb_append_bytes(&self->request, WATCH__GROUP, span_of(group));
-    }
+    Railgun__Watch request = {OF_TYPE(watch), .stream = text_of(stream), .group = text_of(group)};
+    scan_pack(&self->request, &request.base);
     result = channel_open(&self->channel);
     if (result < 0) {
         watch_free(self);
@@ -169,8 +155,8 @@ static int watch_take(struct rg_watch *self, uint32_t timeout_ms, uint64_t *ret_
     *ret_lost = 0;
     if (node != NULL) {
         self->taken = LIST_ENTRY(node, struct news, node);
-        self->rest = self->taken->body.bytes;
-        self->queued_bytes -= self->rest.size;
+        self->rest = events_view(self->taken->body.bytes).events;
+        self->queued_bytes -= self->taken->body.bytes.size;
     } else if (result == 0) {
         *ret_lost = self->lost;
         self->lost = 0;
@@ -215,20 +201,17 @@ int rg_watch_next(struct rg_watch *watch, uint32_t timeout_ms, struct rg_watch_e
         return checked;
     }
     for (;;) {
-        struct pb_field field;
-        if (pb_next(&watch->rest, &field) == 1) {
+        for (struct span event; view_next_bytes(&watch->rest, &event);) {
             SCAN_FREE(&watch->event);
-            if (field.number == EVENTS__EVENTS && field.type == PB_BYTES &&
-                SCAN_UNPACK(field.bytes, railgun__event, &watch->event) == 0) {
+            if (SCAN_UNPACK(event, railgun__event, &watch->event) == 0) {
                 *ret_event = event_of(watch->event);
                 return 0;
             }
-            continue;
         }
         if (watch->taken != NULL) {
             news_free(watch->taken);
             watch->taken = NULL;
-            watch->rest = (struct span){0};
+            watch->rest = (struct view_list){0};
         }
         uint64_t lost = 0;
         int result = watch_take(watch, timeout_ms, &lost);
@@ -239,7 +222,7 @@ int rg_watch_next(struct rg_watch *watch, uint32_t timeout_ms, struct rg_watch_e
             *ret_event = event_lost(lost, "they were not read in time");
             return 0;
         }
-        if (watch->rest.size == 0) {
+        if (watch->taken == NULL || watch->taken->body.bytes.size == 0) {
             *ret_event = event_lost(0, "the connection was lost: events may be missing");
             return 0;
         }

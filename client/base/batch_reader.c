@@ -5,25 +5,23 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 static void walk_next_mark(struct walk *self)
 {
     struct span bytes;
-    self->has_mark = pb_next_bytes(&self->marks, self->marks_field, &bytes) &&
-                     time_mark_view_check(bytes, &self->mark) == 0;
+    self->has_mark =
+        view_next_bytes(&self->marks, &bytes) && time_mark_view_check(bytes, &self->mark) == 0;
 }
 
 static void walk_next_redelivered(struct walk *self)
 {
     struct span bytes;
-    self->has_redelivered = pb_next_bytes(&self->redeliveries, DELIVER__REDELIVERED, &bytes) &&
+    self->has_redelivered = view_next_bytes(&self->redeliveries, &bytes) &&
                             redelivered_view_check(bytes, &self->redelivered) == 0;
 }
 
-static void walk_open(struct walk *self, struct slice *body, const struct hot_delivery *delivery,
-                      uint32_t marks_field)
+void walk_open(struct walk *self, struct slice *body, const struct hot_delivery *delivery,
+               enum walk_source source)
 {
     INVARIANT(self->owner.owner == NULL);
 
@@ -33,28 +31,14 @@ static void walk_open(struct walk *self, struct slice *body, const struct hot_de
         .offset = delivery->base_offset,
         .left = delivery->count,
         .skips = hot_runs_of(delivery).skips,
-        .marks = body->bytes,
-        .marks_field = marks_field,
-        .redeliveries = body->bytes,
+        .source = source,
+        .epoch = delivery->epoch,
+        .marks = delivery->times,
+        .redeliveries = delivery->redelivered,
     };
     *body = (struct slice){0};
-    if (delivery->times.count != 0) {
-        walk_next_mark(self);
-    }
-}
-
-void walk_open_deliver(struct walk *self, struct slice *body, const struct hot_delivery *delivery)
-{
-    walk_open(self, body, delivery, DELIVER__TIMES);
-    self->epoch = delivery->epoch;
-    if (delivery->redelivered.count != 0) {
-        walk_next_redelivered(self);
-    }
-}
-
-void walk_open_read_ok(struct walk *self, struct slice *body, const struct hot_delivery *delivery)
-{
-    walk_open(self, body, delivery, READ_OK__TIMES);
+    walk_next_mark(self);
+    walk_next_redelivered(self);
 }
 
 void walk_close(struct walk *self)
@@ -100,7 +84,7 @@ int walk_next(struct walk *self, struct rg_record *ret_record)
         .key = {record.key.data, record.key.size},
         .raw = {record.raw.data, record.raw.size},
     };
-    if (self->marks_field == DELIVER__TIMES) {
+    if (self->source == WALK_DELIVER) {
         ret_record->attempt = 1;
         ret_record->epoch = self->epoch;
         walk_attempt(self, ret_record);

@@ -8,6 +8,9 @@
 #include "common/wire/hot.h"
 
 #include "client/railgun.h"
+#include "common/wire/client.view.h"
+
+enum walk_source { WALK_READ_OK, WALK_DELIVER };
 
 /* A zeroed walk is at its end. */
 struct walk {
@@ -17,14 +20,14 @@ struct walk {
     uint32_t left;      /* number of records left */
     uint32_t done;
     struct span skips; /* of the records after the next one */
+    enum walk_source source;
     uint64_t epoch;
     /* encoded time marks and redeliveries, in order of offset */
-    struct span marks;
-    uint32_t marks_field;
+    struct view_list marks;
     bool has_mark;
     struct time_mark_view mark; /* the next time mark */
     uint64_t ts_us;             /* time of the current record */
-    struct span redeliveries;
+    struct view_list redeliveries;
     bool has_redelivered;
     /* the range of redelivered records that contains the current record, or the next range */
     struct redelivered_view redelivered;
@@ -32,8 +35,8 @@ struct walk {
 
 /* Begin to walk over a message. The walk must be empty, and takes ownership of `body`. `delivery`:
  * what hot_deliver_read or hot_read_ok_read has read from `body`. */
-void walk_open_deliver(struct walk *self, struct slice *body, const struct hot_delivery *delivery);
-void walk_open_read_ok(struct walk *self, struct slice *body, const struct hot_delivery *delivery);
+void walk_open(struct walk *self, struct slice *body, const struct hot_delivery *delivery,
+               enum walk_source source);
 void walk_close(struct walk *self);
 
 /* The offsets of the records that are left. */

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
@@ -35,22 +36,10 @@ void cancel_restore(int state)
     (void) pthread_setcancelstate(state, NULL); /* cannot fail */
 }
 
-void client_return(struct rg_client *self)
-{
-    int result = pthread_mutex_lock(&self->lock);
-    INVARIANT(result == 0);
-}
-
-void client_leave(struct rg_client *self)
-{
-    int result = pthread_mutex_unlock(&self->lock);
-    INVARIANT(result == 0);
-}
-
 void client_lock(struct rg_client *self)
 {
     int before = cancel_disable();
-    client_return(self);
+    lock_take(&self->lock);
     cancel_state = before;
     if (self->is_forked) {
         /* a callback has forked, and this is the child process: end the thread */
@@ -62,7 +51,7 @@ void client_lock(struct rg_client *self)
 void client_unlock(struct rg_client *self)
 {
     int before = cancel_state;
-    client_leave(self);
+    lock_give(&self->lock);
     cancel_restore(before);
 }
 
@@ -104,7 +93,7 @@ static void wait_cancelled(void *ud)
     if (wait->on_cancel.undo != NULL) {
         wait->on_cancel.undo(wait->on_cancel.ud);
     }
-    client_leave(wait->client); /* pthread_cond_wait has locked the mutex again */
+    lock_give(&wait->client->lock); /* pthread_cond_wait has locked the mutex again */
 }
 
 bool client_wait(struct rg_client *self, pthread_cond_t *cond, uint64_t until_us,
@@ -130,6 +119,17 @@ void waiter_init(struct waiter *self)
 void waiter_release(struct waiter *self)
 {
     (void) pthread_cond_destroy(&self->cond); /* no thread waits for it any more */
+}
+
+int thread_start_masked(pthread_t *ret_thread, void *(*run)(void *ud), void *ud)
+{
+    sigset_t all;
+    sigset_t before;
+    (void) sigfillset(&all); /* cannot fail, and neither can the masks */
+    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
+    int result = pthread_create(ret_thread, NULL, run, ud);
+    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return result;
 }
 
 bool client_is_io_thread(const struct rg_client *self)

@@ -29,6 +29,7 @@
 
 #include "client/base/addresses.h"
 #include "client/railgun.h"
+#include "common/base/invariant.h"
 
 enum {
     CLIENT_DETAIL_SIZE = 512,
@@ -228,7 +229,6 @@ struct outbox {
     size_t exchange_size;
     char exchange[NAME_SIZE_MAX];
     /* the last valid topic: */
-    bool has_topic;
     size_t topic_size;
     char topic[TOPIC_SIZE_MAX];
     struct buf scratch;
@@ -298,12 +298,12 @@ struct silence {
     size_t other;       /* index of that node's address */
 };
 
-/* A copy of what a client needs to log in. All texts are owned, and may be NULL. */
+/* What a client needs to log in. All texts are owned. */
 struct login {
-    char *token;
-    char *ca;
     char *namespace_;
-    struct names hosts;
+    char *token;        /* NULL: none */
+    char *ca;           /* the pin of the cluster; NULL: none, so nothing is encrypted */
+    struct names hosts; /* those that the program gave */
 };
 
 struct state_report {
@@ -330,11 +330,8 @@ struct rg_client {
     const struct client_whole *whole;
     struct rg_options options;
     char *name;
-    char *namespace_;
-    char *login_file;   /* path of a file with a connection string; NULL: none */
-    char *token;        /* NULL: none */
-    char *ca;           /* the pin of the cluster; NULL: none, so nothing is encrypted */
-    struct names hosts; /* those that the program gave */
+    struct login login;
+    char *login_file; /* path of a file with a connection string; NULL: none */
 
     pthread_t thread;
     struct second_sender second_sender;
@@ -350,7 +347,6 @@ struct rg_client {
     bool never_waits_for_room; /* event_loop.h */
     bool is_closing;
     uint64_t close_deadline_us;
-    bool is_stopped; /* the I/O thread has ended */
 
     enum client_state state;
     struct conn conn;
@@ -404,15 +400,26 @@ struct rg_client {
     size_t report_count;
 };
 
+/* These two do not change whether the thread can be cancelled. So they may release the client's
+ * lock for a moment. */
+static inline void lock_take(pthread_mutex_t *lock)
+{
+    int result = pthread_mutex_lock(lock);
+    INVARIANT(result == 0);
+}
+
+static inline void lock_give(pthread_mutex_t *lock)
+{
+    int result = pthread_mutex_unlock(lock);
+    INVARIANT(result == 0);
+}
+
 /* --- client.c --- */
 
 uint64_t client_now_us(void);
 /* A thread that holds the lock cannot be cancelled, except in client_wait. */
 void client_lock(struct rg_client *self);
 void client_unlock(struct rg_client *self);
-/* Release the lock for a moment. The thread still cannot be cancelled. */
-void client_leave(struct rg_client *self);
-void client_return(struct rg_client *self);
 /* Wait until `cond` is signalled, at most until `until_us`. Returns false if that time has passed.
  * Releases the lock while waiting. If the thread is cancelled during the wait, `on_cancel` is
  * called and the lock is released. */
@@ -425,6 +432,8 @@ int cancel_disable(void);
 void cancel_restore(int state);
 void client_ref(struct rg_client *self);   /* lock held */
 void client_unref(struct rg_client *self); /* lock not held; may free the client */
+/* pthread_create, with all signals blocked: they are for the program's own threads. */
+int thread_start_masked(pthread_t *ret_thread, void *(*run)(void *ud), void *ud);
 bool client_is_io_thread(const struct rg_client *self);
 /* Make the I/O thread run another turn. Lock held. */
 void client_wake(struct rg_client *self);
@@ -465,11 +474,8 @@ void names_release(struct names *self);
 int login_take(struct rg_client *client, const char *server);
 /* If the credential comes from a file, read the file again. Lock held. */
 void login_read_again(struct rg_client *client);
-void login_release(struct rg_client *client);
-void login_copy(const struct rg_client *client, struct login *ret_login);
-void login_copy_release(struct login *login);
-/* Give a new client a copy. */
-void login_use(struct rg_client *client, const struct login *login);
+struct login login_copy(const struct login *login);
+void login_release(struct login *login);
 
 /* --- lookup.c; on the I/O thread, lock held --- */
 
@@ -486,22 +492,9 @@ bool error_is_for_now(int code);
 /* Returns the error for a code of the protocol, or 0. */
 int error_of_wire(uint64_t code);
 
-/* The fields of an Error message that we use. The spans point into it. */
-struct error_answer {
-    int code; /* negative */
-    struct span detail;
-    uint64_t next_offset;
-    bool has_range;
-    uint64_t range_first;
-    uint64_t range_last;
-    uint32_t retry_after_ms;
-    struct span last_id;
-    struct span stream_id; /* ID of the current stream */
-    uint64_t offset;       /* offset of a duplicate's original */
-    uint64_t ts_us;
-    uint32_t record;
-};
-int error_read(struct span body, struct error_answer *ret_answer);
+struct error_view;
+/* Check and read an Error message. Returns its code, or 0 if it is malformed. */
+int error_read(struct span body, struct error_view *ret_answer);
 /* Set the text of rg_last_error for this thread. Returns `code`. */
 __attribute__((format(printf, 2, 3))) int error_note(int code, const char *format, ...);
 /* Like error_note, with the text from the server's Error (detail and differences), or the text of

@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/name.h"
@@ -116,27 +115,10 @@ int error_of_wire(uint64_t code)
     return code < 1000 ? -(int) code : ERR_INTERNAL;
 }
 
-int error_read(struct span body, struct error_answer *ret_answer)
+int error_read(struct span body, struct error_view *ret_answer)
 {
-    LOCAL_MESSAGE(Railgun__Error, error);
-    int result = SCAN_UNPACK(body, railgun__error, &error);
-    if (result < 0) {
-        return result;
+    if (error_view_check(body, ret_answer) < 0) {
+        return 0;
     }
-    const Railgun__OffsetRange *range = error->range;
-    *ret_answer = (struct error_answer){
-        .code = error->code != 0 ? error_of_wire(error->code) : ERR_INTERNAL,
-        .detail = error_view(body).detail,
-        .next_offset = error->next_offset,
-        .has_range = range != NULL && range->first <= range->last,
-        .range_first = range != NULL ? range->first : 0,
-        .range_last = range != NULL ? range->last : 0,
-        .retry_after_ms = error->retry_after_ms,
-        .last_id = error_view(body).last_id,
-        .stream_id = error_view(body).stream_id,
-        .offset = error->offset,
-        .ts_us = error->ts_us,
-        .record = error->record,
-    };
-    return 0;
+    return ret_answer->code != 0 ? error_of_wire(ret_answer->code) : ERR_INTERNAL;
 }

@@ -25,42 +25,23 @@ static void secret_free(char **secret)
     *secret = NULL;
 }
 
-void login_release(struct rg_client *client)
-{
-    secret_free(&client->token);
-    mem_free(client->ca);
-    mem_free(client->login_file);
-    names_release(&client->hosts);
-}
-
 static char *text_or_null(struct span text)
 {
     return text.size != 0 ? mem_text(text.data, text.size) : NULL;
 }
 
-static void hosts_copy(struct names *self, const struct names *others)
+struct login login_copy(const struct login *login)
 {
-    for (self->count = 0; self->count < others->count; self->count++) {
-        self->items[self->count] = mem_strdup(others->items[self->count]);
+    struct login copy = {.token = login->token != NULL ? mem_strdup(login->token) : NULL,
+                         .ca = login->ca != NULL ? mem_strdup(login->ca) : NULL,
+                         .namespace_ = mem_strdup(login->namespace_)};
+    for (size_t i = 0; i < login->hosts.count; i++) {
+        copy.hosts.items[copy.hosts.count++] = mem_strdup(login->hosts.items[i]);
     }
+    return copy;
 }
 
-void login_copy(const struct rg_client *client, struct login *ret_login)
-{
-    *ret_login = (struct login){.token = client->token != NULL ? mem_strdup(client->token) : NULL,
-                                .ca = client->ca != NULL ? mem_strdup(client->ca) : NULL,
-                                .namespace_ = mem_strdup(client->namespace_)};
-    hosts_copy(&ret_login->hosts, &client->hosts);
-}
-
-void login_use(struct rg_client *client, const struct login *login)
-{
-    client->token = login->token != NULL ? mem_strdup(login->token) : NULL;
-    client->ca = login->ca != NULL ? mem_strdup(login->ca) : NULL;
-    hosts_copy(&client->hosts, &login->hosts);
-}
-
-void login_copy_release(struct login *login)
+void login_release(struct login *login)
 {
     secret_free(&login->token);
     MEM_FREE(login->ca);
@@ -83,14 +64,13 @@ static int take_string(struct rg_client *client, struct span text, const char *p
                           "the connection string is not valid: ca= must be 52 letters and digits, "
                           "or system");
     }
-    secret_free(&client->token);
-    client->token = text_or_null(url.token);
-    mem_free(client->ca);
-    client->ca = text_or_null(url.ca);
-    if (url.namespace_.size != 0 && client->namespace_[0] == '\0') {
-        mem_free(client->namespace_);
-        client->namespace_ = text_or_null(url.namespace_);
-        client->options.namespace_ = client->namespace_;
+    secret_free(&client->login.token);
+    client->login.token = text_or_null(url.token);
+    mem_free(client->login.ca);
+    client->login.ca = text_or_null(url.ca);
+    if (url.namespace_.size != 0 && client->login.namespace_[0] == '\0') {
+        mem_free(client->login.namespace_);
+        client->login.namespace_ = text_or_null(url.namespace_);
     }
     if (client->addresses.count != 0) {
         return 0; /* the file was read again: use its new secrets, but keep the addresses */
@@ -150,7 +130,8 @@ int login_take(struct rg_client *client, const char *server)
     _Static_assert((int) ADDRESSES_MAX <= (int) NAMES_MAX, "each host has a place");
     int result = take_server(client, server);
     for (size_t i = 0; i < client->addresses.count; i++) {
-        client->hosts.items[client->hosts.count++] = mem_strdup(client->addresses.items[i].host);
+        client->login.hosts.items[client->login.hosts.count++] =
+            mem_strdup(client->addresses.items[i].host);
     }
     return result;
 }

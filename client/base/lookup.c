@@ -35,21 +35,16 @@ static void *lookup_main(void *ud)
 static int lookup_start(struct rg_client *client, struct address *address)
 {
     struct lookup *lookup = MEM_NEW(struct lookup);
-    pthread_attr_t attributes;
     pthread_t thread;
     *lookup = (struct lookup){client, address};
-    (void) pthread_attr_init(&attributes); /* cannot fail, and neither can the next call */
-    (void) pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    client_ref(client);
-    address->is_asked = true;
-    int result = pthread_create(&thread, &attributes, lookup_main, lookup);
-    (void) pthread_attr_destroy(&attributes); /* cannot fail */
+    int result = thread_start_masked(&thread, lookup_main, lookup);
     if (result != 0) {
         mem_free(lookup);
-        client->references--; /* this is not the last reference: the I/O thread has one */
-        address->is_asked = false;
         return err_from_errno(result);
     }
+    client_ref(client); /* in time: the thread needs the lock to end */
+    address->is_asked = true;
+    (void) pthread_detach(thread); /* cannot fail for a new thread */
     return 0;
 }
 

@@ -8,17 +8,21 @@
 #include "client/base/client.h"
 #include "client/base/to_wire.h"
 
-void start_fill(struct Railgun__Start *out, struct rg_start start)
+const ProtobufCMessageDescriptor *body_type_of(uint32_t field)
 {
-    out->has_at = true;
-    out->at = (Railgun__Start__At) start.at; /* both enums have the same numbers */
-    if (start.at == RG_START_TIME) {
-        out->has_ts_us = true;
-        out->ts_us = start.value;
-    } else if (start.at == RG_START_OFFSET || start.at == RG_START_LAST_N) {
-        out->has_offset = true;
-        out->offset = start.value;
-    }
+    const ProtobufCFieldDescriptor *body =
+        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, field);
+    return body != NULL && body->type == PROTOBUF_C_TYPE_MESSAGE ? body->descriptor : NULL;
+}
+
+Railgun__Start start_of(struct rg_start start)
+{
+    /* both enums have the same numbers */
+    Railgun__Start out = {OF_TYPE(start), WITH(at, (Railgun__Start__At) start.at)};
+    out.has_ts_us = start.at == RG_START_TIME;
+    out.has_offset = start.at == RG_START_OFFSET || start.at == RG_START_LAST_N;
+    out.ts_us = out.offset = start.value;
+    return out;
 }
 
 void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode)
@@ -49,4 +53,9 @@ char *text_of(const char *text)
     char *result;
     memcpy(&result, &text, sizeof(result));
     return result;
+}
+
+ProtobufCBinaryData binary_of(const void *data, size_t size)
+{
+    return (ProtobufCBinaryData){size, (uint8_t *) text_of(data)};
 }

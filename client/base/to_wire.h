@@ -2,15 +2,28 @@
 #ifndef CLIENT_BASE_TO_WIRE_H
 #define CLIENT_BASE_TO_WIRE_H
 
-#include "common/base/span.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/view.h"
 
 #include "client/railgun.h"
 
+/* For initialisers of messages whose fields have no defaults; see also WITH:
+ *     Railgun__Purge purge = {OF_TYPE(purge), UNLESS_0(before, offset)}; */
+#define OF_TYPE(name)          .base = PROTOBUF_C_MESSAGE_INIT(&railgun__##name##__descriptor)
+#define UNLESS_0(field, value) .has_##field = (value) != 0, .field = (value)
+
+/* The type of this field of Frame; NULL: it is no message. */
+const ProtobufCMessageDescriptor *body_type_of(uint32_t field);
 /* protobuf-c wants char *, but does not write to it. */
 char *text_of(const char *text);
+ProtobufCBinaryData binary_of(const void *data, size_t size);
+/* NULL stands for the empty text. */
+static inline struct span span_of_text(const char *text)
+{
+    return text != NULL ? span_of(text) : (struct span){0};
+}
 /* Convert a start point to the protocol's form. */
-void start_fill(struct Railgun__Start *out, struct rg_start start);
+Railgun__Start start_of(struct rg_start start);
 /* Set `mode` and `order`, unless the mode is RG_MODE_DEFAULT. */
 void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode);
 /* Check the filter of a group (may be empty), and that the server would not ignore it. */

@@ -10,6 +10,7 @@
 #include "common/wire/scan.h"
 
 #include "client/base/client.h"
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
@@ -89,11 +90,6 @@ void call_finish(struct rg_client *client, struct call *call, int result, uint32
     }
 }
 
-static void call_fail(struct rg_client *client, struct call *call, int result)
-{
-    call_finish(client, call, result, 0, (struct slice){0});
-}
-
 /* Wait before the request is sent again; the lock is released meanwhile. Returns false if the
  * request must not be sent again, or if there is no time for it. */
 static bool call_pause_for_retry(struct rg_client *client, const struct call *call,
@@ -103,9 +99,9 @@ static bool call_pause_for_retry(struct rg_client *client, const struct call *ca
         client->is_closing || client_now_us() + *pause_us >= deadline_us) {
         return false;
     }
-    client_leave(client);
+    lock_give(&client->lock);
     (void) poll(NULL, 0, (int) (*pause_us / 1000));
-    client_return(client);
+    lock_take(&client->lock);
     *pause_us = backoff_next(*pause_us, CALL_RETRY_US_MIN, CALL_RETRY_US_MAX);
     return !client->is_closing;
 }
@@ -157,25 +153,13 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
     return 0;
 }
 
-/* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
- * requests on it would fail. */
-static int call_check(const struct call *call)
-{
-    const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, call->field);
-    if (field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE &&
-        scan_check(buf_span(&call->body), (const ProtobufCMessageDescriptor *) field->descriptor,
-                   NULL) == ERR_PROTOCOL) {
-        return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
-    }
-    return 0;
-}
-
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
-    int checked = call_check(call);
-    if (checked < 0) {
-        return checked;
+    /* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
+     * requests on it would fail. */
+    const ProtobufCMessageDescriptor *type = body_type_of(call->field);
+    if (type != NULL && scan_check(buf_span(&call->body), type, NULL) == ERR_PROTOCOL) {
+        return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
     }
     client_lock(client);
     int result = call_ask_locked(client, call, ok_field);
@@ -198,37 +182,23 @@ void calls_up(struct rg_client *client)
 }
 
 /* Ending a call may start or remove others, so search from the beginning each time. */
-static void calls_fail_all(struct rg_client *client, bool (*picks)(const struct call *call),
-                           int result)
+static void calls_fail_all(struct rg_client *client, bool only_lost, int result)
 {
     struct list rest;
     struct list *node = NULL;
     list_take_all(&rest, &client->calls);
-    while (!list_is_empty(&rest)) {
-        node = rest.next;
+    while ((node = list_pop_front(&rest)) != NULL) {
         struct call *call = call_of(node);
-        list_remove(node);
         list_push_back(&client->calls, node);
-        if (picks(call)) {
-            call_fail(client, call, result);
+        if (!only_lost || (call->is_sent && !call->may_repeat)) {
+            call_finish(client, call, result, 0, (struct slice){0});
         }
     }
 }
 
-static bool call_is_lost(const struct call *call)
-{
-    return call->is_sent && !call->may_repeat;
-}
-
-static bool call_is_any(const struct call *call)
-{
-    (void) call;
-    return true;
-}
-
 void calls_lost(struct rg_client *client)
 {
-    calls_fail_all(client, call_is_lost, ERR_TIMEOUT);
+    calls_fail_all(client, true, ERR_TIMEOUT);
     LIST_FOREACH (&client->calls, node) {
         call_of(node)->is_sent = false;
     }
@@ -236,5 +206,5 @@ void calls_lost(struct rg_client *client)
 
 void calls_stop(struct rg_client *client)
 {
-    calls_fail_all(client, call_is_any, ERR_CLOSED);
+    calls_fail_all(client, false, ERR_CLOSED);
 }

@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 
 static struct channel *channel_of(struct list *node)
 {
@@ -74,7 +75,6 @@ void channel_cancelled(struct rg_client *client, uint32_t number, int code, stru
 static void channel_answered(struct call *call)
 {
     struct channel *self = call->ud;
-    struct error_answer answer = {0};
     int result = call->result;
     if (result == 0 && call->ret_field == self->kind->answer) {
         self->state = CHANNEL_UP;
@@ -91,11 +91,10 @@ static void channel_answered(struct call *call)
         if (result == ERR_TIMEOUT) {
             channel_cancel(self); /* the server may still attach the consumer or subscription */
         }
-        if (call->ret_field == RAILGUN__FRAME__BODY_ERROR) {
-            /* without an Error frame, there is no detail */
-            (void) error_read(call->ret_body.bytes, &answer);
-        }
-        channel_refused(self, result != 0 ? result : ERR_PROTOCOL, answer.detail);
+        /* without an Error frame, there is no detail */
+        bool is_error = call->ret_field == RAILGUN__FRAME__BODY_ERROR;
+        struct span detail = is_error ? error_view(call->ret_body.bytes).detail : (struct span){0};
+        channel_refused(self, result != 0 ? result : ERR_PROTOCOL, detail);
     }
     slice_release(&call->ret_body);
 }
@@ -260,11 +259,15 @@ void channel_remove(struct channel *self)
     list_remove(&self->of_client);
 }
 
+void channel_send(struct channel *self, uint32_t field, struct span body)
+{
+    conn_queue_frame(self->client, self->number, 0, field, body);
+}
+
 void channel_cancel(struct channel *self)
 {
     if (self->client->state == CLIENT_UP) {
-        conn_queue_frame(self->client, self->number, 0, RAILGUN__FRAME__BODY_CANCEL,
-                         (struct span){0});
+        channel_send(self, RAILGUN__FRAME__BODY_CANCEL, (struct span){0});
         client_wake(self->client);
     }
 }

@@ -58,6 +58,8 @@ void channel_release(struct channel *self);
 void channel_leave(struct channel *self);
 /* Like channel_leave, and remove the channel from the client. */
 void channel_remove(struct channel *self);
+/* Queue a frame that gets no answer. */
+void channel_send(struct channel *self, uint32_t field, struct span body);
 /* Tell the server that the channel ends, without waiting for the answer. */
 void channel_cancel(struct channel *self);
 /* Send a request about the channel, and wait for the answer. Frees `body`. Returns false if there

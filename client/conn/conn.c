@@ -112,31 +112,22 @@ static void inbox_reset(struct inbox *self)
     };
 }
 
-static int conn_receive_encrypted(struct conn *self)
-{
-    struct inbox *inbox = &self->inbox;
-    size_t received = 0;
-    int result = inbox_make_room(inbox, TLS_ROOM_MIN);
-    if (result == 0) {
-        result = tls_receive(self->tls, payload_data(inbox->chunk) + inbox->end,
-                             payload_size(inbox->chunk) - inbox->end, &received);
-        inbox->end += received;
-    }
-    return result;
-}
-
 int conn_receive(struct conn *self)
 {
     struct inbox *inbox = &self->inbox;
-    if (self->tls != NULL) {
-        return conn_receive_encrypted(self);
-    }
-    int result = inbox_make_room(inbox, 1);
+    int result = inbox_make_room(inbox, self->tls != NULL ? TLS_ROOM_MIN : 1);
     if (result < 0) {
         return result;
     }
     uint8_t *at = payload_data(inbox->chunk) + inbox->end;
-    ssize_t received = recv(self->fd, at, payload_size(inbox->chunk) - inbox->end, MSG_DONTWAIT);
+    size_t room = payload_size(inbox->chunk) - inbox->end;
+    if (self->tls != NULL) {
+        size_t decrypted = 0;
+        result = tls_receive(self->tls, at, room, &decrypted);
+        inbox->end += decrypted;
+        return result;
+    }
+    ssize_t received = recv(self->fd, at, room, MSG_DONTWAIT);
     if (received < 0) {
         return errno == EINTR ? ERR_AGAIN : err_from_errno(errno);
     }
@@ -188,9 +179,9 @@ int conn_open(struct rg_client *client, int fd)
 int conn_encrypt(struct rg_client *client)
 {
     struct conn *self = &client->conn;
-    int result = tls_client_new(client->ca, &self->tls_context);
-    for (size_t i = 0; result == 0 && i < client->hosts.count; i++) {
-        tls_client_accept(self->tls_context, client->hosts.items[i]);
+    int result = tls_client_new(client->login.ca, &self->tls_context);
+    for (size_t i = 0; result == 0 && i < client->login.hosts.count; i++) {
+        tls_client_accept(self->tls_context, client->login.hosts.items[i]);
     }
     return result < 0
                ? result

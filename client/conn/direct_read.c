@@ -82,9 +82,9 @@ static bool lead_take(struct rg_client *client, uint64_t corr)
 static int lead_read(struct rg_client *client, uint64_t corr, int timeout_ms)
 {
     struct pollfd pollfd = {.fd = client->conn.fd, .events = POLLIN};
-    client_leave(client);
+    lock_give(&client->lock);
     int result = poll(&pollfd, 1, timeout_ms) > 0 ? conn_receive(&client->conn) : ERR_AGAIN;
-    client_return(client);
+    lock_take(&client->lock);
     if (result < 0) {
         return result;
     }

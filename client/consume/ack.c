@@ -1,10 +1,7 @@
 /* ack: merges acknowledgements into ranges and sends them in the background. Sends only
  * offsets that were taken on this connection: messages of an earlier connection may belong to
  * another consumer by now. */
-#include <string.h>
-
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
@@ -22,18 +19,6 @@ enum {
     ACK_FRAME_BYTES = 64 << 10,
     SETTLED_RANGES_MAX = 1024,
 };
-
-static void acks_lock(struct ack_book *self)
-{
-    int result = pthread_mutex_lock(&self->lock);
-    INVARIANT(result == 0);
-}
-
-static void acks_unlock(struct ack_book *self)
-{
-    int result = pthread_mutex_unlock(&self->lock);
-    INVARIANT(result == 0);
-}
 
 void acks_init(struct ack_book *self)
 {
@@ -64,63 +49,69 @@ void acks_release(struct ack_book *self)
 void acks_untaken(struct ack_book *self, struct hot_runs runs)
 {
     struct hot_range run;
-    acks_lock(self);
+    lock_take(&self->lock);
     while (hot_runs_next(&runs, &run)) {
         (void) ranges_clear_range(self->delivered, run.first, run.last);
     }
-    acks_unlock(self);
+    lock_give(&self->lock);
 }
 
 void acks_void_from(struct ack_book *self, uint64_t first)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     if (self->has_tail && self->tail.last >= first) {
         self->tail.last = first - 1;
         self->has_tail = self->tail.first < first;
     }
     (void) ranges_clear_range(self->acked, first, UINT64_MAX);
     (void) ranges_clear_range(self->delivered, first, UINT64_MAX);
-    acks_unlock(self);
+    lock_give(&self->lock);
 }
 
 void acks_resume_at(struct ack_book *self, uint64_t offset)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     self->resume = offset > self->resume ? offset : self->resume;
-    acks_unlock(self);
+    lock_give(&self->lock);
 }
 
 uint64_t acks_resume(struct ack_book *self)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     uint64_t resume = self->resume;
-    acks_unlock(self);
+    lock_give(&self->lock);
     return resume;
 }
 
 void acks_reset(struct ack_book *self)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     self->is_scheduled = false;
     self->has_tail = false;
     nacks_forget(self);
     ranges_clear(self->acked);
     ranges_clear(self->delivered);
     ranges_clear(self->settled);
-    acks_unlock(self);
+    lock_give(&self->lock);
 }
 
 /* --- encoding --- */
 
-static void frame_flush(struct rg_consumer *consumer, struct buf *body)
+void acks_queue_frame(struct rg_consumer *consumer, struct buf *body)
 {
     if (body->size != 0) {
         if (consumer->epoch != 0) {
             pb_append_varint(body, ACK__EPOCH, consumer->epoch);
         }
-        conn_queue_frame(consumer->client, consumer->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
-                         buf_span(body));
+        channel_send(&consumer->channel, RAILGUN__FRAME__BODY_ACK, buf_span(body));
         buf_reset(body);
+    }
+}
+
+void acks_queue_if_long(struct rg_consumer *consumer, struct buf *body)
+{
+    if (body->size >= ACK_FRAME_BYTES) {
+        acks_queue_frame(consumer, body);
     }
 }
 
@@ -159,24 +150,24 @@ static bool delivered_take(struct ack_book *self, uint64_t *first, uint64_t last
 bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
                     struct hot_range *ret_held)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     bool is_held = delivered_take(self, first, last, &ret_held->first, &ret_held->last);
-    acks_unlock(self);
+    lock_give(&self->lock);
     return is_held;
 }
 
 bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held)
 {
-    acks_lock(self);
+    lock_take(&self->lock);
     bool is_found = ranges_find_from(self->delivered, from, ret_held);
-    acks_unlock(self);
+    lock_give(&self->lock);
     return is_found;
 }
 
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us)
 {
     struct range range;
-    acks_lock(self);
+    lock_take(&self->lock);
     for (uint64_t at = 0; ranges_find_from(self->delivered, at, &range); at = range.last + 1) {
         range.first = max_u64(range.first, at);
         if (range.first >= untaken.first && range.first <= untaken.last) {
@@ -187,18 +178,18 @@ void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us
             ranges_set(self->delivered, range.first, range.last, now_us);
         }
     }
-    acks_unlock(self);
+    lock_give(&self->lock);
 }
 
 uint64_t acks_count_older(struct ack_book *self, uint64_t time_us)
 {
     struct range range;
     uint64_t count = 0;
-    acks_lock(self);
+    lock_take(&self->lock);
     for (uint64_t at = 0; ranges_find_from(self->delivered, at, &range); at = range.last + 1) {
         count += range.value != 0 && range.value <= time_us ? range.last - range.first + 1 : 0;
     }
-    acks_unlock(self);
+    lock_give(&self->lock);
     return count;
 }
 
@@ -207,19 +198,14 @@ bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
 {
     struct range range;
     bool is_found = false;
-    acks_lock(self);
+    lock_take(&self->lock);
     while (!is_found && ranges_find_from(self->delivered, *at, &range)) {
         is_found = range.value != 0 && range.value <= time_us &&
                    delivered_take(self, at, range.last, &ret_held->first, &ret_held->last);
         *at = range.last + 1;
     }
-    acks_unlock(self);
+    lock_give(&self->lock);
     return is_found;
-}
-
-void acks_queue_frame(struct rg_consumer *consumer, struct buf *body)
-{
-    frame_flush(consumer, body);
 }
 
 static void tail_merge(struct ack_book *self)
@@ -247,9 +233,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
             acks_append_range(body, ACK__RANGES, first, last);
             settle(self, first, last);
             highest = last;
-            if (body->size >= ACK_FRAME_BYTES) {
-                frame_flush(consumer, body);
-            }
+            acks_queue_if_long(consumer, body);
         }
     }
     bool is_sent = self->nack_count == 0;
@@ -258,9 +242,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
         while (delivered_take(self, &nack->first, nack->last, &first, &last)) {
             acks_append_nack(body, nack, first, last);
             is_sent = true;
-            if (body->size >= ACK_FRAME_BYTES) {
-                frame_flush(consumer, body);
-            }
+            acks_queue_if_long(consumer, body);
         }
     }
     if (consumer_is_cumulative(consumer)) { /* the Ack covers the earlier messages */
@@ -292,7 +274,7 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
     struct ack_book *self = &consumer->acks;
     LOCAL_BUF(body);
     struct hot_range run;
-    acks_lock(self);
+    lock_take(&self->lock);
     while (hot_runs_next(&runs, &run) && run.first < limit) {
         run.last = min_u64(run.last, limit - 1);
         if (acks_cover(self, run.first, run.last)) {
@@ -302,18 +284,18 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
         ranges_set(self->delivered, run.first, run.last, 0);
         (void) ranges_clear_range(self->settled, run.first, run.last); /* it was delivered again */
     }
-    acks_unlock(self);
-    frame_flush(consumer, &body);
+    lock_give(&self->lock);
+    acks_queue_frame(consumer, &body);
 }
 
 void acks_send(struct rg_consumer *consumer)
 {
     LOCAL_BUF(body);
     list_remove(&consumer->of_acks);
-    acks_lock(&consumer->acks);
+    lock_take(&consumer->acks.lock);
     acks_encode(consumer, &body);
-    acks_unlock(&consumer->acks);
-    frame_flush(consumer, &body);
+    lock_give(&consumer->acks.lock);
+    acks_queue_frame(consumer, &body);
     consumer->acks_due_us = client_now_us() + ACK_PAUSE_US;
 }
 
@@ -367,16 +349,16 @@ static void acks_noted(struct rg_consumer *self)
     struct ack_book *book = &self->acks;
     bool is_first = !book->is_scheduled;
     book->is_scheduled = true;
-    acks_unlock(book);
+    lock_give(&book->lock);
     if (is_first) {
         acks_schedule(self);
     }
 }
 
-int consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last)
+void consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last)
 {
     struct ack_book *book = &self->acks;
-    acks_lock(book);
+    lock_take(&book->lock);
     if (book->has_tail && first == book->tail.last + 1) {
         book->tail.last = last;
     } else {
@@ -385,25 +367,24 @@ int consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last)
         book->has_tail = true;
     }
     acks_noted(self);
-    return 0;
 }
 
-static void nack_put(struct ack_book *book, const struct nack_item *nack)
+static void nack_put(struct rg_consumer *self, const struct nack_item *nack)
 {
+    struct ack_book *book = &self->acks;
     MEM_GROW(book->nacks, book->nack_count, book->nack_capacity, 16);
     book->nacks[book->nack_count++] = *nack;
-}
-
-int consumer_nack(struct rg_consumer *self, const struct nack_item *nack)
-{
-    acks_lock(&self->acks);
-    nack_put(&self->acks, nack);
     if (atomic_load(&self->is_strict)) {
         /* strict order: later messages are delivered again, too, so wait for them */
         atomic_store(&self->is_rewinding, true);
     }
+}
+
+void consumer_nack(struct rg_consumer *self, const struct nack_item *nack)
+{
+    lock_take(&self->acks.lock);
+    nack_put(self, nack);
     acks_noted(self);
-    return 0;
 }
 
 static int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
@@ -422,7 +403,10 @@ static int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_
 int rg_ack(struct rg_consumer *consumer, uint64_t first, uint64_t last)
 {
     int result = ack_check(consumer, first, last, "rg_ack");
-    return result < 0 ? result : consumer_ack(consumer, first, last);
+    if (result == 0) {
+        consumer_ack(consumer, first, last);
+    }
+    return result;
 }
 
 /* Refuse text that is not UTF-8. Otherwise the server would close the connection. */
@@ -460,7 +444,8 @@ int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
         return result;
     }
     struct nack_item item = nack_item_of(first, last, nack);
-    return consumer_nack(consumer, &item);
+    consumer_nack(consumer, &item);
+    return 0;
 }
 
 int rg_nack(struct rg_consumer *consumer, uint64_t first, uint64_t last, uint64_t delay_ms,
@@ -476,7 +461,10 @@ int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t 
     struct nack_item item = {
         .first = first, .last = last, .delay_ms = delay_ms, .has_delay = true, .is_unseen = true};
     int result = ack_check(consumer, first, last, "rg_nack");
-    return result < 0 ? result : consumer_nack(consumer, &item);
+    if (result == 0) {
+        consumer_nack(consumer, &item);
+    }
+    return result;
 }
 
 /* --- waiting for the answer --- */
@@ -518,29 +506,17 @@ static bool acks_take_again(struct rg_consumer *consumer, uint64_t first, uint64
 static int results_read(struct ack_book *book, struct span body, uint64_t first, uint64_t last)
 {
     int result = 0;
-    struct pb_field field;
-    while (pb_next(&body, &field) == 1) {
-        if (field.number != ACK_OK__RESULTS || field.type != PB_BYTES) {
-            continue;
+    VIEW_EACH (ack_result, one, ack_ok_view(body).results) { /* ExtendOk has the same field */
+        int code = error_of_wire(one.code);
+        if (code == ERR_DELAY_FULL && one.first != 0 && one.first <= one.last) {
+            lock_take(&book->lock);
+            ranges_set(book->delivered, one.first, one.last, 0);
+            lock_give(&book->lock);
         }
-        struct span rest = field.bytes;
-        uint64_t values[4] = {0};
-        struct pb_field part;
-        while (pb_next(&rest, &part) == 1) {
-            if (part.number < 4 && part.type == PB_VARINT) {
-                values[part.number] = part.value;
-            }
-        }
-        int code = error_of_wire(values[3]);
-        if (code == ERR_DELAY_FULL && values[1] != 0 && values[1] <= values[2]) {
-            acks_lock(book);
-            ranges_set(book->delivered, values[1], values[2], 0);
-            acks_unlock(book);
-        }
-        if (result == 0 && code != 0 && code != ERR_ALREADY && values[1] <= last &&
-            values[2] >= first) {
-            result = error_note(code, "offsets %llu..%llu: %s", (unsigned long long) values[1],
-                                (unsigned long long) values[2], rg_error_text(code));
+        if (result == 0 && code != 0 && code != ERR_ALREADY && one.first <= last &&
+            one.last >= first) {
+            result = error_note(code, "offsets %llu..%llu: %s", (unsigned long long) one.first,
+                                (unsigned long long) one.last, rg_error_text(code));
         }
     }
     return result;
@@ -577,23 +553,20 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
     if (consumer->is_exclusive && !consumer->is_active) {
         return error_note(ERR_FENCED, "another consumer of the group is active");
     }
-    acks_lock(book);
+    lock_take(&book->lock);
     bool is_known = acks_take_again(consumer, first, last);
     if (is_known) {
         tail_merge(book);
         if (nack != NULL) {
             struct nack_item item = nack_item_of(first, last, nack);
-            nack_put(book, &item);
-            if (atomic_load(&consumer->is_strict)) {
-                atomic_store(&consumer->is_rewinding, true);
-            }
+            nack_put(consumer, &item);
         } else {
             ranges_set(book->acked, first, last, 0);
         }
         list_remove(&consumer->of_acks);
         acks_encode(consumer, body);
     }
-    acks_unlock(book);
+    lock_give(&book->lock);
     if (!is_known) {
         return error_note(ERR_NOT_DELIVERED, "not delivered on this connection, or given back");
     }
@@ -671,11 +644,11 @@ int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last)
         result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_EXTEND_OK, first, last);
     }
     /* The server has only extended a new delivery if the caller's copy was taken back. */
-    acks_lock(&consumer->acks);
+    lock_take(&consumer->acks.lock);
     if (result == 0 && !acks_know(&consumer->acks, first, last)) {
         result = error_note(ERR_NOT_DELIVERED, "it was taken back, and is delivered again");
     }
-    acks_unlock(&consumer->acks);
+    lock_give(&consumer->acks.lock);
     client_unlock(client);
     call_release(&call);
     return result;

@@ -20,7 +20,6 @@ enum {
     CHECK_US_MIN = 2000,
     WRITE_US = 100, /* an announcement waits so long for the I/O thread, and so often: */
     WRITE_TRIES = 200,
-    FRAME_BYTES = 64 << 10,
 };
 
 void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
@@ -40,8 +39,7 @@ static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
 {
     self->busy.is_told = is_busy;
     pb_append_varint(body, EXTEND__BUSY, is_busy);
-    conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_EXTEND,
-                     buf_span(body));
+    channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(body));
     buf_release(body);
 }
 
@@ -87,14 +85,6 @@ static bool has_untaken(const struct rg_consumer *self)
     return has_some;
 }
 
-static void unseen_append(struct rg_consumer *self, struct buf *ack, uint64_t first, uint64_t last)
-{
-    acks_append_nack(ack, &(struct nack_item){.has_delay = true, .is_unseen = true}, first, last);
-    if (ack->size >= FRAME_BYTES) {
-        acks_queue_frame(self, ack);
-    }
-}
-
 /* Move the untaken records of the current delivery from the book into `untaken`. */
 static void current_drop(struct rg_consumer *self, struct ranges *untaken)
 {
@@ -133,7 +123,9 @@ void busy_give_back(struct rg_consumer *self)
     }
     busy_tell(self, true, &body); /* first, or the messages would come straight back */
     for (uint64_t at = 0; ranges_find_from(untaken, at, &range); at = range.last + 1) {
-        unseen_append(self, &body, range.first, range.last);
+        const struct nack_item unseen = {.has_delay = true, .is_unseen = true};
+        acks_append_nack(&body, &unseen, range.first, range.last);
+        acks_queue_if_long(self, &body);
     }
     acks_queue_frame(self, &body);
     ranges_destroy(&untaken);
@@ -162,9 +154,7 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
                                    .reason = reason};
     for (uint64_t at = 1; acks_take_older(&self->acks, &at, due_us, &overdue);) {
         acks_append_nack(&ack, &nack, overdue.first, overdue.last);
-        if (ack.size >= FRAME_BYTES) {
-            acks_queue_frame(self, &ack);
-        }
+        acks_queue_if_long(self, &ack);
         consumer_tell(self,
                       (struct rg_event){
                           .type = RG_EVENT_DEADLINE, .first = overdue.first, .last = overdue.last},

@@ -17,7 +17,6 @@
 #include "common/wire/pb.h"
 
 #include "client/conn/call.h"
-#include "client/conn/conn.h"
 #include "client/consume/consume.h"
 
 enum {
@@ -26,7 +25,6 @@ enum {
     HURRY_CALLS = 256,
     SENT_MAX = 256,
     TEMPORARY_DELAY_MS = 1000,
-    NACK_FRAME_BYTES = 64 << 10,
     LOOK_US = 500 * 1000,
 };
 #define GHOST_US UINT64_C(3600000000)
@@ -60,10 +58,10 @@ struct fault {
 
 static struct fault fault_of(const struct commit_frame *frame)
 {
-    struct fault fault = {ABSENT, ABSENT};
     /* A malformed Error has closed the connection instead. */
-    (void) PB_READ(frame->call.ret_body.bytes, PB_TO(ERROR__OUTPUT, &fault.output),
-                   PB_TO(ERROR__RECORD, &fault.record));
+    struct error_view error = error_view(frame->call.ret_body.bytes);
+    struct fault fault = {error.has_output ? error.output : ABSENT,
+                          error.has_record ? error.record : ABSENT};
     return fault.output < frame->output_count ? fault : (struct fault){ABSENT, ABSENT};
 }
 
@@ -132,14 +130,13 @@ static void nacks_add(struct rg_consumer *consumer, const struct hot_range *rang
 static void nacks_queue(struct rg_consumer *consumer, struct span nacks)
 {
     LOCAL_BUF(body);
-    struct span item;
+    struct view_list list = ack_view(nacks).nacks;
     consumer_skip_returned(consumer, nacks);
-    while (pb_next_bytes(&nacks, ACK__NACKS, &item)) {
+    for (struct span item; view_next_bytes(&list, &item);) {
         pb_append_bytes(&body, ACK__NACKS, item);
-        if (body.size >= NACK_FRAME_BYTES || nacks.size == 0) {
-            acks_queue_frame(consumer, &body);
-        }
+        acks_queue_if_long(consumer, &body);
     }
+    acks_queue_frame(consumer, &body);
     client_wake(consumer->client);
 }
 
@@ -206,11 +203,11 @@ static void frame_give_back(const struct commit_frame *frame)
 static int note_result(const struct commit_frame *frame)
 {
     const struct call *call = &frame->call;
-    struct fault fault = fault_of(frame);
     char record[32] = "";
     if (call->result == 0) {
         return 0;
     }
+    struct fault fault = fault_of(frame);
     if (call->ret_field != RAILGUN__FRAME__BODY_ERROR) {
         return error_note(call->result, "%s", rg_error_text(call->result));
     }
@@ -348,7 +345,7 @@ static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
 {
     const struct hot_range *ranges = COMMIT_ITEMS(frame->ranges, const struct hot_range);
     uint32_t count = COMMIT_COUNT(frame->ranges, struct hot_range);
-    struct buf sorted = {0};
+    LOCAL_BUF(sorted);
     bool is_sound = true;
     for (uint32_t i = 1; i < count && sorted.size == 0; i++) {
         if (ranges[i].first < ranges[i - 1].first) {
@@ -365,7 +362,6 @@ static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
         acks_append_range(out, TXN__RANGES, run.first, run.last);
         is_sound = is_sound && (i + 1 == count || ranges[i + 1].first > run.last);
     }
-    buf_release(&sorted);
     return is_sound;
 }
 

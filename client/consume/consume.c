@@ -105,7 +105,7 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
 
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
 
-static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
+void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
 {
     /* 0: this event is not reported to the caller */
     static const enum rg_event_type told[] = {
@@ -154,19 +154,8 @@ static void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *
                           .last = event->range != NULL ? event->range->last : 0,
                           .epoch = event->epoch,
                       },
-                      span_of(event->detail != NULL ? event->detail : ""));
+                      span_of_text(event->detail));
     }
-}
-
-int consumer_group_event(struct rg_client *client, uint32_t channel, struct span body)
-{
-    LOCAL_MESSAGE(Railgun__GroupEvent, event);
-    struct rg_consumer *self = consumer_of(channel_find(client, channel));
-    int result = SCAN_UNPACK(body, railgun__group_event, &event);
-    if (result == 0 && self != NULL) {
-        consumer_event(self, event);
-    }
-    return result;
 }
 
 /* --- attaching --- */
@@ -211,16 +200,14 @@ static void consumer_ended(struct channel *channel, bool was_attached)
 }
 
 /* Report the settings of the group that are not those that the program has given. */
-static void consumer_tell_differences(struct rg_consumer *self, struct span answer)
+static void consumer_tell_differences(struct rg_consumer *self, struct view_list differs)
 {
     LOCAL_BUF(text);
-    struct span diff;
-    while (pb_next_bytes(&answer, CONSUME_OK__DIFFERS, &diff)) {
-        struct span current = diff_view(diff).current;
+    VIEW_EACH (diff, diff, differs) {
         buf_append_text(&text, text.size == 0 ? "its " : ", and its ");
-        buf_append(&text, diff_view(diff).path);
+        buf_append(&text, diff.path);
         buf_append_text(&text, " is ");
-        buf_append(&text, current.size != 0 ? current : span_of("empty"));
+        buf_append(&text, diff.current.size != 0 ? diff.current : span_of("empty"));
     }
     if (text.size != 0 && self->options.on_event == NULL) {
         (void) fprintf(stderr, "railgun: group '%s' of stream '%s' is not as given: %s\n",
@@ -233,67 +220,59 @@ static void consumer_tell_differences(struct rg_consumer *self, struct span answ
 static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
-    consumer_note_ok(self, answer);
-    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 && !consume_ok_view(answer).transactional) {
+    struct consume_ok_view ok = consume_ok_view(answer);
+    consumer_note_ok(self, &ok);
+    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 && !ok.transactional) {
         channel_cancel(channel);
         channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
         return;
     }
     consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
-    consumer_tell_differences(self, answer);
+    consumer_tell_differences(self, ok.differs);
 }
 
 static void consumer_encode(struct channel *channel, struct buf *out)
 {
     struct rg_consumer *self = consumer_of(channel);
-    Railgun__Consume consume = RAILGUN__CONSUME__INIT;
-    Railgun__Start start = RAILGUN__START__INIT;
-    Railgun__Credit credit = RAILGUN__CREDIT__INIT;
-    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
-
-    consume.stream = self->stream;
-    consume.group = self->group;
-    consume.consumer = self->name;
+    self->granted_messages =
+        (self->flags & RG_CONSUME_ON_DEMAND) != 0 ? 0 : self->options.prefetch_messages;
+    Railgun__Start start = start_of(self->options.start);
+    Railgun__GroupSpec spec = {OF_TYPE(group_spec), .filter = self->filter};
+    Railgun__Credit credit = {OF_TYPE(credit), WITH(messages, self->granted_messages),
+                              WITH(bytes, self->options.prefetch_bytes)};
+    Railgun__Comeback comeback = {OF_TYPE(comeback), WITH(epoch, self->claim_epoch),
+                                  WITH(planned, self->has_moved)};
+    Railgun__Consume consume = {
+        OF_TYPE(consume),
+        .stream = self->stream,
+        .group = self->group,
+        .consumer = self->name,
+        .credit = credit.messages != 0 ? &credit : NULL,
+        .comeback = channel->was_up ? &comeback : NULL,
+        UNLESS_0(ephemeral, self->options.ephemeral),
+        UNLESS_0(transactional, (self->flags & RG_CONSUME_TRANSACTIONAL) != 0),
+        UNLESS_0(priority, self->options.priority),
+        WITH(takes_skips, true),
+        WITH(tells_busy, true),
+    };
     consume.has_stream_id = stream_pin_get(&self->pin, &consume.stream_id);
     uint64_t resume = acks_resume(&self->acks);
     if (resume != 0) { /* a lost in-memory group continues at its old position */
-        start_fill(&start, (struct rg_start){.at = RG_START_OFFSET, .value = resume});
+        start = start_of((struct rg_start){.at = RG_START_OFFSET, .value = resume});
         consume.start = &start;
         consume.has_on_gap = true;
         consume.on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST;
     } else if (self->options.start.at != RG_START_DEFAULT) {
-        start_fill(&start, self->options.start);
         consume.start = &start;
         consume.has_on_gap = self->options.on_gap != RG_GAP_ERROR;
         /* both enums have the same numbers */
         consume.on_gap = (Railgun__Consume__OnGap) self->options.on_gap;
     }
-    consume.has_ephemeral = consume.ephemeral = self->options.ephemeral;
-    Railgun__Comeback comeback = RAILGUN__COMEBACK__INIT;
-    comeback.has_epoch = comeback.has_planned = true;
-    comeback.epoch = self->claim_epoch;
-    comeback.planned = self->has_moved;
-    consume.comeback = channel->was_up ? &comeback : NULL;
-    consume.has_transactional = consume.transactional =
-        (self->flags & RG_CONSUME_TRANSACTIONAL) != 0;
-    consume.has_priority = self->options.priority != 0;
-    consume.priority = self->options.priority;
-    consume.has_takes_skips = consume.takes_skips = true;
-    consume.has_tells_busy = consume.tells_busy = true;
     if (self->options.mode != RG_MODE_DEFAULT || self->filter != NULL) {
         mode_fill(&spec, self->options.mode);
-        spec.filter = self->filter;
         consume.spec = &spec;
         consume.has_strict = consume.strict = self->options.strict;
     }
-    credit.has_messages = true;
-    self->granted_messages =
-        (self->flags & RG_CONSUME_ON_DEMAND) != 0 ? 0 : self->options.prefetch_messages;
-    credit.messages = self->granted_messages;
-    credit.has_bytes = true;
-    credit.bytes = self->options.prefetch_bytes;
-    consume.credit = credit.messages != 0 ? &credit : NULL;
-
     scan_pack(out, &consume.base);
 }
 
@@ -488,12 +467,11 @@ static int consumer_push(struct rg_consumer *self)
     int result = 0;
     while ((result = consumer_take(self, &record)) == 1) {
         int answer = self->options.on_message(self->options.ud, self, &record);
-        if (self->options.auto_ack) {
+        if (self->options.auto_ack && answer == 0) {
+            consumer_ack(self, record.offset, record.offset);
+        } else if (self->options.auto_ack) {
             struct nack_item nack = {.first = record.offset, .last = record.offset, .count = true};
-            (void) (answer == 0 ? consumer_ack(self, record.offset, record.offset)
-                                /* fails only if the consumer is closed: that gives the message back
-                                 * anyway */
-                                : consumer_nack(self, &nack));
+            consumer_nack(self, &nack);
         }
         if (self->walk.left == 0 || coarse_now_us() >= until_us) {
             break;

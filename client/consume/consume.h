@@ -11,6 +11,8 @@
 #include "client/conn/channel.h"
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 
 enum { EXTENDS_IN_WAIT = 3 }; /* how often deadlines are extended during each ack_wait */
 
@@ -138,7 +140,7 @@ struct rg_consumer {
 /* --- for the I/O thread; lock held --- */
 
 int consumer_deliver(struct rg_client *client, uint32_t channel, struct span body);
-int consumer_group_event(struct rg_client *client, uint32_t channel, struct span body);
+void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event);
 /* The in-memory group is lost. Everything up to last_offset was acknowledged. */
 void consumer_lost_group(struct rg_client *client, uint32_t channel, uint64_t last_offset);
 /* When to send acknowledgements next. */
@@ -171,7 +173,7 @@ void delivery_free(struct delivery *delivery);
 /* --- role.c; lock held --- */
 
 /* Handle a ConsumeOk. */
-void consumer_note_ok(struct rg_consumer *self, struct span ok);
+void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok);
 /* The server has taken back everything from this offset on: drop it. */
 void consumer_void_from(struct rg_consumer *self, uint64_t first);
 /* These messages were taken back because their deadline has passed: do not show them any more. */
@@ -240,6 +242,7 @@ void acks_send(struct rg_consumer *consumer);
 void consumers_send_acks(struct rg_client *client, uint64_t now_us);
 /* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */
 void acks_queue_frame(struct rg_consumer *consumer, struct buf *body);
+void acks_queue_if_long(struct rg_consumer *consumer, struct buf *body);
 /* Take the first part of *first..last that the program holds, and move *first behind it. Returns
  * false if there is none. */
 bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
@@ -254,7 +257,7 @@ uint64_t acks_count_older(struct ack_book *self, uint64_t time_us);
  * Returns false if there is none. */
 bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
                      struct hot_range *ret_held);
-int consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last);
-int consumer_nack(struct rg_consumer *self, const struct nack_item *nack);
+void consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last);
+void consumer_nack(struct rg_consumer *self, const struct nack_item *nack);
 
 #endif

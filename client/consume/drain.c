@@ -7,8 +7,8 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
-#include "client/conn/conn.h"
 #include "client/consume/consume.h"
 
 void consumer_give_back_queue(struct rg_consumer *self)
@@ -24,8 +24,7 @@ void consumer_give_back_queue(struct rg_consumer *self)
             acks_append_nack(&ack, &at_once, run.first, min_u64(run.last, delivery->limit - 1));
         }
         if (ack.size != 0) {
-            conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
-                             buf_span(&ack));
+            channel_send(&self->channel, RAILGUN__FRAME__BODY_ACK, buf_span(&ack));
         }
         delivery_free(delivery);
     }
@@ -40,7 +39,7 @@ void consumer_give_back_walk(struct rg_consumer *self)
     }
     while (hot_runs_next(&runs, &run)) {
         struct nack_item nack = {.first = run.first, .last = run.last, .has_delay = true};
-        (void) consumer_nack(self, &nack); /* invalid records are left out */
+        consumer_nack(self, &nack); /* invalid records are left out */
     }
     walk_close(&self->walk);
 }
@@ -59,13 +58,10 @@ static void drain_done(struct call *call)
 /* Lock held; the consumer is attached. */
 static void drain_begin(struct rg_consumer *self, uint64_t drain_ms, uint64_t deadline_us)
 {
-    Railgun__Cancel cancel = RAILGUN__CANCEL__INIT;
+    Railgun__Cancel cancel = {OF_TYPE(cancel), WITH(drain, true), WITH(drain_ms, drain_ms)};
     struct rg_client *client = self->client;
     atomic_store(&self->is_draining, true);
     consumer_give_back_queue(self);
-    cancel.has_drain = cancel.drain = true;
-    cancel.has_drain_ms = true;
-    cancel.drain_ms = drain_ms;
     buf_reset(&self->drain.body);
     scan_pack(&self->drain.body, &cancel.base);
     self->drain.field = RAILGUN__FRAME__BODY_CANCEL;
@@ -103,18 +99,14 @@ int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms)
     if (atomic_load(&consumer->is_draining) || consumer->channel.state == CHANNEL_CLOSED) {
         /* if the consumer drains because it will move to another server, cancel the move */
         consumer->is_moving = false;
-        client_unlock(client);
-        return 0;
-    }
-    if (consumer->channel.state != CHANNEL_UP || client->state != CLIENT_UP) {
+    } else if (consumer->channel.state != CHANNEL_UP || client->state != CLIENT_UP) {
         atomic_store(&consumer->is_draining, true);
         channel_close(&consumer->channel, 0, "drained");
-        client_unlock(client);
-        return 0;
+    } else {
+        uint64_t drain_ms = timeout_ms != 0 ? timeout_ms : consumer->group_drain_ms;
+        drain_begin(consumer, drain_ms,
+                    client_request_deadline(client, client_now_us() + drain_ms * 1000));
     }
-    uint64_t drain_ms = timeout_ms != 0 ? timeout_ms : consumer->group_drain_ms;
-    drain_begin(consumer, drain_ms,
-                client_request_deadline(client, client_now_us() + drain_ms * 1000));
     client_unlock(client);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "client/base/to_wire.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
 
@@ -99,17 +100,15 @@ void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_
 
 void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last)
 {
-    LOCAL_BUF(body);
-    acks_append_range(&body, NACK__RANGE, first, last);
-    if (nack->has_delay) {
-        pb_append_varint(&body, NACK__DELAY_MS, nack->delay_ms);
-    }
-    VIEW_WRITE(&body, nack, .no_count = !nack->count, .unseen = nack->is_unseen);
-    if (nack->reject) {
-        pb_append_varint(&body, NACK__REJECT, 1);
-    }
-    if (nack->reason != NULL) {
-        pb_append_bytes(&body, NACK__REASON, span_of(nack->reason));
-    }
-    pb_append_bytes(out, ACK__NACKS, buf_span(&body));
+    struct nack_view view = {
+        WITH_MESSAGE(range, offset_range, WITH(first, first), WITH(last, last)),
+        .has_delay_ms = nack->has_delay,
+        .delay_ms = nack->has_delay ? nack->delay_ms : 0,
+        .no_count = !nack->count,
+        .reject = nack->reject,
+        .has_reason = nack->reason != NULL,
+        .reason = span_of_text(nack->reason),
+        .unseen = nack->is_unseen,
+    };
+    VIEW_WRITE(out, ack, .nacks_view = &view);
 }

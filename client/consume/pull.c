@@ -13,12 +13,18 @@
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
 
-/* Renew the credit that was used since the last call. Lock held. */
+static bool consumer_owes_credit(const struct rg_consumer *self)
+{
+    return self->taken_messages >= (self->options.prefetch_messages + 1) / 2 ||
+           self->taken_bytes >= self->options.prefetch_bytes / 2;
+}
+
+/* Renew the credit that was used since the last call, if it is half of all. Lock held. */
 static void consumer_give_credit(struct rg_consumer *self)
 {
     struct rg_client *client = self->client;
     uint8_t bytes[2 * (PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX)];
-    if (self->taken_messages == 0) {
+    if (self->taken_messages == 0 || !consumer_owes_credit(self)) {
         return;
     }
     if (self->channel.state == CHANNEL_UP && client->conn.fd != -1 &&
@@ -27,19 +33,13 @@ static void consumer_give_credit(struct rg_consumer *self)
         uint8_t *at =
             pb_put_varint(pb_put_tag(bytes, CREDIT__MESSAGES, PB_VARINT), self->taken_messages);
         at = pb_put_varint(pb_put_tag(at, CREDIT__BYTES, PB_VARINT), self->taken_bytes);
-        conn_queue_frame(client, self->channel.number, 0, RAILGUN__FRAME__BODY_CREDIT,
-                         span_make(bytes, (size_t) (at - bytes)));
+        channel_send(&self->channel, RAILGUN__FRAME__BODY_CREDIT,
+                     span_make(bytes, (size_t) (at - bytes)));
         self->granted_messages += self->taken_messages;
         client_push_out(client);
     }
     self->taken_messages = 0;
     self->taken_bytes = 0;
-}
-
-static bool consumer_owes_credit(const struct rg_consumer *self)
-{
-    return self->taken_messages >= (self->options.prefetch_messages + 1) / 2 ||
-           self->taken_bytes >= self->options.prefetch_bytes / 2;
 }
 
 /* Open the next delivery. Lock held. Returns false if there is none. */
@@ -52,17 +52,13 @@ static bool consumer_open_next(struct rg_consumer *self)
         self->taken_messages = 0; /* each attachment begins with its full credit */
         self->taken_bytes = 0;
     }
-    if (consumer_owes_credit(self)) {
-        consumer_give_credit(self);
-    }
+    consumer_give_credit(self);
     struct delivery *delivery = NULL;
     const struct hot_delivery *head = NULL;
     for (;;) {
         struct list *node = list_pop_front(&self->deliveries);
         if (node == NULL) {
-            if (consumer_owes_credit(self)) {
-                consumer_give_credit(self);
-            }
+            consumer_give_credit(self);
             acks_hurry(self);
             commits_hurry(self);
             return false;
@@ -84,7 +80,7 @@ static bool consumer_open_next(struct rg_consumer *self)
     self->walk_last = head->last_offset;
     consumer_skip_open(self, delivery);
     busy_open(self, head);
-    walk_open_deliver(&self->walk, &delivery->body, head);
+    walk_open(&self->walk, &delivery->body, head, WALK_DELIVER);
     mem_free(delivery);
     return true;
 }
@@ -146,7 +142,7 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     }
     client_lock(self->client);
     busy_end(self);
-    if (result == 1 && consumer_owes_credit(self)) {
+    if (result == 1) {
         consumer_give_credit(self);
     }
     result = consumer_pass_skipped(self, result, ret_record);

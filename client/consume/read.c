@@ -9,17 +9,18 @@
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "client/base/batch_reader.h"
 #include "client/base/client.h"
 #include "client/base/event_loop.h"
 #include "client/base/stream_pin.h"
-#include "client/base/batch_reader.h"
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 
 enum {
     READ_RECORDS_MAX = 65536,
@@ -158,9 +159,7 @@ static void reader_learn(struct rg_reader *self, const struct hot_delivery *head
 {
     uint64_t usual = READ_BYTES_USUAL / (head->batch.size / head->count + 1) + 1;
     uint32_t records = self->page_records;
-    if (usual > READ_RECORDS_MAX) {
-        usual = READ_RECORDS_MAX;
-    }
+    usual = min_u64(usual, READ_RECORDS_MAX);
     if (head->count < records) {
         uint32_t most = head->count > self->last_count ? head->count : self->last_count;
         records = head->next_offset < head->end_offset && most < records ? most : records;
@@ -254,19 +253,14 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
 {
     struct rg_client *client = self->client;
     struct ask *ask = reader_ask_at(self, self->ask_count++);
-    Railgun__Read read = RAILGUN__READ__INIT;
-    Railgun__Start start = RAILGUN__START__INIT;
-
-    start_fill(&start, from);
-    read.stream = self->stream;
+    Railgun__Start start = start_of(from);
+    Railgun__Read read = {OF_TYPE(read),
+                          .stream = self->stream,
+                          .start = &start,
+                          WITH(max_records, self->page_records),
+                          WITH(max_bytes, self->page_bytes_max),
+                          WITH(wait_ms, wait_ms)};
     read.has_stream_id = stream_pin_get(&self->pin, &read.stream_id);
-    read.start = &start;
-    read.has_max_records = true;
-    read.max_records = self->page_records;
-    read.has_max_bytes = true;
-    read.max_bytes = self->page_bytes_max;
-    read.has_wait_ms = true;
-    read.wait_ms = wait_ms;
     ask->reader = self;
     ask->from = from;
     ask->is_answered = false;
@@ -293,25 +287,26 @@ static struct call *reader_take_failure(struct rg_reader *self)
 /* Note why a Read has failed. After damaged data, the next call continues behind it. */
 static int reader_refused(struct rg_reader *self, const struct call *call)
 {
-    struct error_answer answer;
+    struct error_view answer;
     struct span body = call->ret_body.bytes;
     int code = call->result;
     if (code == ERR_UNSUPPORTED && call->ret_field == RAILGUN__FRAME__BODY_READ_OK) {
         return error_note(code, "this server cannot read by key: upgrade it");
     }
-    if (call->ret_field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) < 0) {
+    if (call->ret_field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) == 0) {
         return error_note(code, "%s", rg_error_text(code));
     }
-    if (code == ERR_CORRUPT && answer.has_range && answer.range_last >= self->offset &&
-        answer.range_last != UINT64_MAX) {
+    struct offset_range_view range = offset_range_view(answer.range);
+    if (code == ERR_CORRUPT && answer.has_range && range.first <= range.last &&
+        range.last >= self->offset && range.last != UINT64_MAX) {
         stream_pin_set(&self->pin, answer.stream_id);
-        self->from = (struct rg_start){RG_START_OFFSET, answer.range_last + 1};
-        self->offset = answer.range_last + 1;
-        return error_note(
-            code, "offsets %llu..%llu are damaged%s%.*s", (unsigned long long) answer.range_first,
-            (unsigned long long) answer.range_last, answer.detail.size != 0 ? ": " : "",
-            (int) (answer.detail.size < 300 ? answer.detail.size : 300),
-            answer.detail.size != 0 ? (const char *) answer.detail.data : "");
+        self->from = (struct rg_start){RG_START_OFFSET, range.last + 1};
+        self->offset = range.last + 1;
+        return error_note(code, "offsets %llu..%llu are damaged%s%.*s",
+                          (unsigned long long) range.first, (unsigned long long) range.last,
+                          answer.detail.size != 0 ? ": " : "",
+                          (int) (answer.detail.size < 300 ? answer.detail.size : 300),
+                          answer.detail.size != 0 ? (const char *) answer.detail.data : "");
     }
     return error_note_body(code, body);
 }
@@ -329,7 +324,7 @@ static bool reader_take_page(struct rg_reader *self)
     self->offset = page->head.base_offset;
     self->page_next = page->head.next_offset;
     walk_close(&self->walk);
-    walk_open_read_ok(&self->walk, &page->body, &page->head);
+    walk_open(&self->walk, &page->body, &page->head, WALK_READ_OK);
     mem_free(page);
     reader_go_ahead(self);
     return true;
@@ -378,7 +373,7 @@ static bool reader_forgives(struct rg_reader *self, uint64_t until_us)
 /* Encode the options as fields of a Read. Returns 0, or an error that is noted. */
 static int selection_put(struct buf *out, const struct rg_read_options *options)
 {
-    struct span filter = span_of(options->filter != NULL ? options->filter : "");
+    struct span filter = span_of_text(options->filter);
     const char *problem = pb_is_text(filter) ? key_filter_check(filter) : "it is not UTF-8";
     if (problem != NULL) {
         return error_note(ERR_BAD_REQUEST, "filter: %s", problem);
@@ -390,15 +385,8 @@ static int selection_put(struct buf *out, const struct rg_read_options *options)
         return error_note(ERR_TOO_LARGE, "a key to read by has at most %d bytes",
                           KEY_READ_SIZE_MAX);
     }
-    if (filter.size != 0) {
-        pb_append_bytes(out, READ__FILTER, filter);
-    }
-    if (options->key.size != 0) {
-        pb_append_bytes(out, READ__KEY, span_make(options->key.data, options->key.size));
-    }
-    if (options->last_per_key) {
-        pb_append_varint(out, READ__LAST_PER_KEY, 1);
-    }
+    VIEW_WRITE(out, read, .filter = filter, .key = span_make(options->key.data, options->key.size),
+               .last_per_key = options->last_per_key);
     return 0;
 }
 

@@ -1,7 +1,6 @@
 /* role: handles deliveries that were taken back, and changes of the active consumer.
  * Invalid deliveries are not returned to the caller; their credit is granted again when they leave
  * the queue. Also remembers what is needed to create an in-memory group again. */
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -10,30 +9,27 @@
 
 enum { DRAIN_MS_DEFAULT = 30000 };
 
-void consumer_note_ok(struct rg_consumer *self, struct span ok)
+void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok)
 {
-    struct span spec = consume_ok_view(ok).spec;
-    struct span group = consume_ok_view(ok).group;
-    uint64_t drain_ms = group_spec_view(spec).drain_timeout_ms;
-    self->is_exclusive = group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
+    struct group_spec_view spec = group_spec_view(ok->spec);
+    self->is_exclusive = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     atomic_store(&self->is_strict,
-                 self->is_exclusive &&
-                     group_spec_view(spec).order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
-    self->is_keyed = group_spec_view(spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
-    self->has_gaps = self->is_keyed || group_spec_view(spec).filter.size != 0;
-    self->group_drain_ms = drain_ms != 0 ? drain_ms : DRAIN_MS_DEFAULT;
-    consumer_set_ack_wait(self, group_spec_view(spec).ack_wait_ms);
+                 self->is_exclusive && spec.order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
+    self->is_keyed = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    self->has_gaps = self->is_keyed || spec.filter.size != 0;
+    self->group_drain_ms = spec.drain_timeout_ms != 0 ? spec.drain_timeout_ms : DRAIN_MS_DEFAULT;
+    consumer_set_ack_wait(self, spec.ack_wait_ms);
     self->is_active = false;
     self->epoch = 0;
-    stream_pin_set(&self->pin, consume_ok_view(ok).stream_id);
+    stream_pin_set(&self->pin, ok->stream_id);
     if (!self->options.ephemeral) {
         return;
     }
-    if (self->group[0] == '\0' && group.size != 0) {
+    if (self->group[0] == '\0' && ok->group.size != 0) {
         mem_free(self->group);
-        self->group = mem_text(group.data, group.size);
+        self->group = mem_text(ok->group.data, ok->group.size);
     }
-    acks_resume_at(&self->acks, consume_ok_view(ok).floor + 1);
+    acks_resume_at(&self->acks, ok->floor + 1);
 }
 
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)

@@ -6,11 +6,10 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
 
-#include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
+#include "common/wire/client.view.h"
 
 enum { REMEMBERED_RANGES_MAX = 65536 };
 
@@ -84,14 +83,14 @@ void consumer_note_copies(struct rg_consumer *self, const struct hot_delivery *h
     struct hot_runs runs = hot_runs_of(head);
     struct hot_range run;
     struct range held;
-    (void) pthread_mutex_lock(&self->acks.lock); /* cannot fail */
+    lock_take(&self->acks.lock);
     bool may_hold = ranges_highest(self->acks.delivered, &held) && held.last >= head->base_offset;
     while (may_hold && hot_runs_next(&runs, &run)) {
         if (ranges_find_from(self->acks.delivered, run.first, &held) && held.first <= run.last) {
             consumer_note_stale(self, run.first, run.last);
         }
     }
-    (void) pthread_mutex_unlock(&self->acks.lock);
+    lock_give(&self->acks.lock);
 }
 
 uint64_t consumer_stamp(const struct rg_consumer *consumer)
@@ -127,7 +126,7 @@ static void remember(struct rg_consumer *self, struct range done, uint64_t resum
 void consumer_skip_remembered(struct rg_consumer *self, struct delivery *delivery)
 {
     struct range done;
-    struct buf ack = {0};
+    LOCAL_BUF(ack);
     uint64_t at = delivery->head.base_offset;
     uint64_t last = delivery->head.last_offset;
     while (self->remembered != NULL && ranges_find_from(self->remembered, at, &done) &&
@@ -137,29 +136,11 @@ void consumer_skip_remembered(struct rg_consumer *self, struct delivery *deliver
         at = until + 1;
     }
     if (ack.size != 0) {
-        conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_ACK,
-                         buf_span(&ack));
-        buf_release(&ack);
+        channel_send(&self->channel, RAILGUN__FRAME__BODY_ACK, buf_span(&ack));
     }
 }
 
 /* --- answers --- */
-
-/* Remove the offsets for which the answer has an error. */
-static void settled_remove_failed(struct ranges *settled, struct span answer)
-{
-    struct span item;
-    while (pb_next_bytes(&answer, ACK_OK__RESULTS, &item)) {
-        uint64_t first = 0;
-        uint64_t last = 0;
-        uint64_t code = 0;
-        int error = PB_READ(item, PB_TO(ACK_RESULT__FIRST, &first), PB_TO(ACK_RESULT__LAST, &last),
-                            PB_TO(ACK_RESULT__CODE, &code));
-        if (error == 0 && first <= last && code != 0 && error_of_wire(code) != ERR_ALREADY) {
-            (void) ranges_clear_range(settled, first, last); /* the count is not needed */
-        }
-    }
-}
 
 void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer,
                            uint64_t resume)
@@ -176,7 +157,12 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
             ranges_set(settled, range.first, range.last, 0);
         }
     }
-    settled_remove_failed(settled, answer);
+    /* Remove the offsets for which the answer has an error. */
+    VIEW_EACH (ack_result, one, ack_ok_view(answer).results) {
+        if (one.first <= one.last && one.code != 0 && error_of_wire(one.code) != ERR_ALREADY) {
+            (void) ranges_clear_range(settled, one.first, one.last); /* the count is not needed */
+        }
+    }
     for (uint64_t at = 1; ranges_find_from(settled, at, &done); at = done.last + 1) {
         consumer_skip(self, done.first, done.last);
         if (self->options.ephemeral) {

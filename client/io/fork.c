@@ -5,28 +5,14 @@
 #include "client/base/client.h"
 #include "client/io/io.h"
 
-#include "common/base/invariant.h"
-
 static pthread_mutex_t clients_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct list clients = {&clients, &clients};
-
-static void clients_lock_list(void)
-{
-    int result = pthread_mutex_lock(&clients_lock);
-    INVARIANT(result == 0);
-}
-
-static void clients_unlock_list(void)
-{
-    int result = pthread_mutex_unlock(&clients_lock);
-    INVARIANT(result == 0);
-}
 
 /* Take all locks. Otherwise the process could fork after a descriptor was opened or closed, but
  * before this was recorded. */
 static void fork_prepare(void)
 {
-    clients_lock_list();
+    lock_take(&clients_lock);
     LIST_FOREACH (&clients, node) {
         (void) pthread_mutex_lock(&LIST_ENTRY(node, struct rg_client, of_process)->lock);
     }
@@ -37,7 +23,7 @@ static void fork_parent(void)
     LIST_FOREACH (&clients, node) {
         (void) pthread_mutex_unlock(&LIST_ENTRY(node, struct rg_client, of_process)->lock);
     }
-    clients_unlock_list();
+    lock_give(&clients_lock);
 }
 
 static void fork_child(void)
@@ -48,7 +34,7 @@ static void fork_child(void)
         client_close_descriptors(client);
         (void) pthread_mutex_unlock(&client->lock);
     }
-    clients_unlock_list();
+    lock_give(&clients_lock);
 }
 
 static void fork_register(void)
@@ -61,14 +47,14 @@ void fork_watch(struct rg_client *client)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     (void) pthread_once(&once, fork_register); /* cannot fail */
-    clients_lock_list();
+    lock_take(&clients_lock);
     list_push_back(&clients, &client->of_process);
-    clients_unlock_list();
+    lock_give(&clients_lock);
 }
 
 void fork_unwatch(struct rg_client *client)
 {
-    clients_lock_list();
+    lock_take(&clients_lock);
     list_remove(&client->of_process);
-    clients_unlock_list();
+    lock_give(&clients_lock);
 }

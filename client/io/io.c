@@ -154,9 +154,7 @@ static void io_report_state(struct rg_client *self)
     if (count == 0) {
         return;
     }
-    for (size_t i = 0; i < count; i++) {
-        reports[i] = self->reports[i];
-    }
+    memcpy(reports, self->reports, sizeof(reports));
     self->report_count = 0;
     if (self->options.on_state != NULL) {
         client_unlock(self);
@@ -199,17 +197,11 @@ static void io_due(struct rg_client *self, uint64_t now_us)
 {
     reconnect_step(self, now_us);
     session_follow_scout(self);
-    if (self->conn.fd != -1) {
-        int result = session_check(self, now_us);
-        if (result == 0) {
-            result = publish_check(self, now_us);
-        }
-        if (result < 0) {
-            reconnect_lost(self, result, NULL);
-        }
-    } else {
-        /* an error does not matter here: there is no connection to close */
-        (void) publish_check(self, now_us);
+    int result = self->conn.fd != -1 ? session_check(self, now_us) : 0;
+    result = result < 0 ? result : publish_check(self, now_us);
+    /* without a connection to close, an error does not matter */
+    if (result < 0 && self->conn.fd != -1) {
+        reconnect_lost(self, result, NULL);
     }
     deadlines_check(self, now_us);
     channels_check(self, now_us);
@@ -278,7 +270,6 @@ void *io_main(void *ud)
     second_sender_stop(self);
     /* keep the client's memory: open consumers and readers may still need it */
     client_close_descriptors(self);
-    self->is_stopped = true;
     client_unlock(self);
     return NULL;
 }

@@ -12,6 +12,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/channel.h"
 #include "client/conn/conn.h"
@@ -24,7 +25,7 @@ enum { STEADY_US = 1000 * 1000, ATTEMPT_US_MIN = 250 * 1000 };
 
 static void reconnect_note(struct rg_client *self, int reason, const char *detail)
 {
-    char text[CLIENT_DETAIL_SIZE];
+    char text[CLIENT_DETAIL_SIZE]; /* `detail` may be last_detail */
     self->last_reason = reason;
     (void) snprintf(text, sizeof(text), "%s%s%s", self->address, self->address[0] != 0 ? ": " : "",
                     detail);
@@ -48,7 +49,7 @@ static void reconnect_report(struct rg_client *self, bool up, int reason)
 static bool reconnect_is_refused(const struct rg_client *self)
 {
     return self->is_token_refused ||
-           (size_t) __builtin_popcount(self->distrusting) * 2 > self->hosts.count;
+           (size_t) __builtin_popcount(self->distrusting) * 2 > self->login.hosts.count;
 }
 
 static void reconnect_round_over(struct rg_client *self)
@@ -85,7 +86,7 @@ static int reconnect_try(struct rg_client *self, size_t index)
 {
     const struct sockaddr_storage *target = &self->targets.items[index];
     address_print(target, self->address, sizeof(self->address));
-    if (self->token != NULL && self->ca == NULL && !address_is_here(target)) {
+    if (self->login.token != NULL && self->login.ca == NULL && !address_is_here(target)) {
         reconnect_note(self, ERR_AUTH_FAILED,
                        "a token is not sent unencrypted to another machine: use the connection "
                        "string with ca=");
@@ -199,27 +200,22 @@ void reconnect_step(struct rg_client *self, uint64_t now_us)
 /* Send Hello. */
 static void reconnect_greet(struct rg_client *client)
 {
-    Railgun__Hello hello = RAILGUN__HELLO__INIT;
     LOCAL_BUF(body);
-    hello.has_version_min = true;
-    hello.version_min = PROTOCOL_VERSION;
-    hello.has_version_max = true;
-    hello.version_max = PROTOCOL_VERSION;
-    hello.client = client->name;
-    hello.namespace_ = client->namespace_[0] != 0 ? client->namespace_ : NULL;
-    hello.has_heartbeat_ms = true;
-    hello.heartbeat_ms = client->options.heartbeat_ms;
-    hello.has_drops_copies = hello.drops_copies = true;
-    hello.n_streams = client->scout.asked.count;
-    hello.streams = client->scout.asked.items;
-    Railgun__Auth auth = RAILGUN__AUTH__INIT;
-    char mechanism[] = "token";
-    if (client->token != NULL) {
-        auth.mechanism = mechanism;
-        auth.has_data = true;
-        auth.data = (ProtobufCBinaryData){strlen(client->token), (uint8_t *) client->token};
-        hello.auth = &auth;
-    }
+    Railgun__Auth auth = {
+        OF_TYPE(auth), .mechanism = text_of("token"),
+        WITH(data, binary_of(client->login.token, span_of_text(client->login.token).size))};
+    Railgun__Hello hello = {
+        OF_TYPE(hello),
+        WITH(version_min, PROTOCOL_VERSION),
+        WITH(version_max, PROTOCOL_VERSION),
+        .client = client->name,
+        .namespace_ = client->login.namespace_[0] != 0 ? client->login.namespace_ : NULL,
+        WITH(heartbeat_ms, client->options.heartbeat_ms),
+        WITH(drops_copies, true),
+        .n_streams = client->scout.asked.count,
+        .streams = client->scout.asked.items,
+        .auth = client->login.token != NULL ? &auth : NULL,
+    };
     scan_pack(&body, &hello.base);
     conn_queue_frame(client, 0, client->next_corr++, RAILGUN__FRAME__BODY_HELLO, buf_span(&body));
 }
@@ -235,7 +231,7 @@ void reconnect_writable(struct rg_client *self)
         reconnect_lost(self, ERR_CLOSED, strerror(error));
         return;
     }
-    if (self->ca != NULL && (error = conn_encrypt(self)) < 0) {
+    if (self->login.ca != NULL && (error = conn_encrypt(self)) < 0) {
         reconnect_lost(self, error, conn_problem(&self->conn));
         return;
     }
@@ -302,7 +298,7 @@ static void reconnect_note_refusal(struct rg_client *self, int reason, bool is_c
     }
     if (reason == ERR_AUTH_FAILED) {
         self->is_token_refused |= is_certified;
-        self->distrusting |= (uint32_t) (self->address_index < self->hosts.count)
+        self->distrusting |= (uint32_t) (self->address_index < self->login.hosts.count)
                              << self->address_index;
     }
 }
@@ -317,13 +313,10 @@ void reconnect_lost(struct rg_client *self, int reason, const char *detail)
     }
     bool was_up = self->state == CLIENT_UP || self->state == CLIENT_DRAINING;
     bool is_certified = self->conn.tls != NULL && tls_is_open(self->conn.tls);
-    if (detail == NULL && self->last_detail[0] != 0) {
-        char text[CLIENT_DETAIL_SIZE];
-        (void) snprintf(text, sizeof(text), "%s", self->last_detail);
-        reconnect_note(self, reason, text);
-    } else {
-        reconnect_note(self, reason, detail != NULL ? detail : rg_error_text(reason));
+    if (detail == NULL) {
+        detail = self->last_detail[0] != 0 ? self->last_detail : rg_error_text(reason);
     }
+    reconnect_note(self, reason, detail);
     conn_close(self);
     self->state = CLIENT_BACKOFF;
     if (was_up) {

@@ -5,7 +5,6 @@
  *
  * In the same way it finds a node that lives when the client's own is silent (silence.c). The
  * thread has a reference to the client. */
-#include <signal.h>
 #include <string.h>
 
 #include "common/base/backoff.h"
@@ -182,7 +181,7 @@ static void search_free(struct search *self)
         mem_free(self->hosts[i]);
     }
     names_release(&self->streams);
-    login_copy_release(&self->login);
+    login_release(&self->login);
     mem_free(self);
 }
 
@@ -231,7 +230,7 @@ static void search_start(struct rg_client *client, bool is_for_silence)
         self->hosts[i] = mem_strdup(client->addresses.items[i].host);
         self->ports[i] = client->addresses.items[i].port;
     }
-    login_copy(client, &self->login);
+    self->login = login_copy(&client->login);
     self->here = client->scout.reach;
     if (!is_for_silence) {
         names_add_all(&self->streams, &client->scout.missed);
@@ -240,13 +239,8 @@ static void search_start(struct rg_client *client, bool is_for_silence)
     }
 
     /* The caller may be a thread of the program (conn/direct_read.c), which takes signals. */
-    sigset_t all;
-    sigset_t before;
     pthread_t thread;
-    (void) sigfillset(&all); /* cannot fail, and neither can the masks */
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
-    client->scout.is_searching = pthread_create(&thread, NULL, search_main, self) == 0;
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
+    client->scout.is_searching = thread_start_masked(&thread, search_main, self) == 0;
     if (client->scout.is_searching) {
         client_ref(client);            /* in time: the thread needs the lock to end */
         (void) pthread_detach(thread); /* cannot fail for a new thread */

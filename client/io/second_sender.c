@@ -6,8 +6,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
-#include "common/wire/pb.h"
 
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
@@ -26,8 +24,7 @@ enum {
 static void extend_flush(struct rg_consumer *self, struct buf *body, size_t size_min)
 {
     if (body->size >= size_min) {
-        conn_queue_frame(self->client, self->channel.number, 0, RAILGUN__FRAME__BODY_EXTEND,
-                         buf_span(body));
+        channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(body));
         buf_reset(body);
     }
 }
@@ -90,8 +87,7 @@ static uint64_t second_sender_turn(struct rg_client *client, uint64_t now_us)
         }
     }
     consumers_send_acks(client, now_us);
-    uint64_t commits_us = commits_turn(client, now_us);
-    next_us = commits_us < next_us ? commits_us : next_us;
+    next_us = min_u64(next_us, commits_turn(client, now_us));
     session_ping_if_quiet(client, now_us);
     conn_write_soon(client);
     uint64_t ping_us = client->conn.sent_us + client->heartbeat_us;

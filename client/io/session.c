@@ -2,7 +2,6 @@
  * Only changes state and lists, and calls no callbacks. Must never trust a number, a length or an
  * order from the server. */
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
@@ -12,6 +11,7 @@
 
 #include "client/admin/watch.h"
 #include "client/base/client.h"
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
@@ -19,6 +19,7 @@
 #include "client/publish/publish.h"
 #include "client/topics/replies.h"
 #include "client/topics/subscription.h"
+#include "common/base/minmax.h"
 
 enum {
     HEARTBEAT_MS_MIN = 50,
@@ -31,38 +32,31 @@ enum {
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
-static uint64_t value_or(bool is_given, uint64_t value, uint64_t otherwise)
+static uint64_t value_or(uint64_t value, uint64_t otherwise)
 {
-    return is_given && value != 0 ? value : otherwise;
+    return value != 0 ? value : otherwise;
 }
 
 static void session_take_limits(struct rg_client *client, const Railgun__HelloOk *ok)
 {
     struct server_limits *limits = &client->limits;
-    uint64_t frame_max = value_or(ok->has_frame_max, ok->frame_max, FRAME_SIZE_MAX_DEFAULT);
-    if (frame_max > FRAME_SIZE_MAX_HARD) {
-        frame_max = FRAME_SIZE_MAX_HARD;
-    }
+    uint64_t frame_max = value_or(ok->frame_max, FRAME_SIZE_MAX_DEFAULT);
+    frame_max = min_u64(frame_max, FRAME_SIZE_MAX_HARD);
     limits->frame_bytes_max = (uint32_t) frame_max;
-    limits->record_bytes_max = value_or(ok->has_record_max, ok->record_max, 1 << 20);
-    limits->batch_bytes_max = value_or(ok->has_batch_max, ok->batch_max, 4 << 20);
+    limits->record_bytes_max = value_or(ok->record_max, 1 << 20);
+    limits->batch_bytes_max = value_or(ok->batch_max, 4 << 20);
     if (limits->batch_bytes_max > frame_max - FRAME_OVERHEAD && frame_max > FRAME_OVERHEAD) {
         limits->batch_bytes_max = frame_max - FRAME_OVERHEAD;
     }
-    limits->batch_records_max =
-        (uint32_t) value_or(ok->has_batch_records_max, ok->batch_records_max, 65536);
+    limits->batch_records_max = (uint32_t) value_or(ok->batch_records_max, 65536);
     /* Here 0 does not mean the default: it means stop. */
     limits->publish_window = ok->has_publish_window ? ok->publish_window : frame_max;
     limits->publish_window_first = limits->publish_window;
-    limits->publish_rate = value_or(ok->has_publish_rate, ok->publish_rate, UINT64_MAX);
-    limits->takes_filters = ok->has_takes_filters && ok->takes_filters;
-    limits->takes_numbers = ok->has_takes_numbers && ok->takes_numbers;
-    uint64_t heartbeat_ms =
-        value_or(ok->has_heartbeat_ms, ok->heartbeat_ms, client->options.heartbeat_ms);
-    if (heartbeat_ms < HEARTBEAT_MS_MIN) {
-        heartbeat_ms = HEARTBEAT_MS_MIN;
-    }
-    client->heartbeat_us = heartbeat_ms * 1000;
+    limits->publish_rate = value_or(ok->publish_rate, UINT64_MAX);
+    limits->takes_filters = ok->takes_filters;
+    limits->takes_numbers = ok->takes_numbers;
+    uint64_t heartbeat_ms = value_or(ok->heartbeat_ms, client->options.heartbeat_ms);
+    client->heartbeat_us = max_u64(heartbeat_ms, HEARTBEAT_MS_MIN) * 1000;
     client->conn.inbox.frame_bytes_max = limits->frame_bytes_max;
 }
 
@@ -74,44 +68,28 @@ static void session_learn_peers(struct rg_client *client, char *const *peers, si
     }
 }
 
-static int session_peers(struct rg_client *client, struct span body)
+static int session_hello_ok(struct rg_client *client, const Railgun__HelloOk *ok)
 {
-    LOCAL_MESSAGE(Railgun__Peers, message);
-    int result = SCAN_UNPACK(body, railgun__peers, &message);
-    if (result == 0) {
-        session_learn_peers(client, message->peers, message->n_peers);
-        scout_report(client, message->cut_off, message->n_cut_off);
-    }
-    return result;
-}
-
-static int session_hello_ok(struct rg_client *client, struct span body)
-{
-    LOCAL_MESSAGE(Railgun__HelloOk, ok);
     if (client->state != CLIENT_GREETING) {
         return ERR_PROTOCOL;
-    }
-    int result = SCAN_UNPACK(body, railgun__hello_ok, &ok);
-    if (result < 0) {
-        return result;
     }
     struct reach reach = {.node = ok->node, .streams = ok->reached};
     /* without a valid ID, the cluster stays unknown */
     (void) uuid_from_bytes(span_make(ok->cluster.data, ok->cluster.len), &reach.cluster);
-    bool is_learned = client->address_index >= client->hosts.count && client->was_up;
+    bool is_learned = client->address_index >= client->login.hosts.count && client->was_up;
     if (ok->has_version && ok->version != PROTOCOL_VERSION) {
-        result = ERR_VERSION;
-    } else if (is_learned && reach_is_foreign(&client->scout.reach, &reach, client->token)) {
+        return ERR_VERSION;
+    }
+    if (is_learned && reach_is_foreign(&client->scout.reach, &reach, client->login.token)) {
         (void) snprintf(client->last_detail, sizeof(client->last_detail),
                         "a node of another cluster is at this address now");
-        result = ERR_AUTH_FAILED;
-    } else {
-        session_take_limits(client, ok);
-        session_learn_peers(client, ok->peers, ok->n_peers);
-        client->scout.reach = reach;
-        reconnect_up(client);
+        return ERR_AUTH_FAILED;
     }
-    return result;
+    session_take_limits(client, ok);
+    session_learn_peers(client, ok->peers, ok->n_peers);
+    client->scout.reach = reach;
+    reconnect_up(client);
+    return 0;
 }
 
 static int session_ping(struct rg_client *client, const struct frame_view *view)
@@ -143,13 +121,8 @@ void session_follow_scout(struct rg_client *client)
     }
 }
 
-static int session_go_away(struct rg_client *client, struct span body)
+static void session_go_away(struct rg_client *client, const Railgun__GoAway *away)
 {
-    LOCAL_MESSAGE(Railgun__GoAway, away);
-    int result = SCAN_UNPACK(body, railgun__go_away, &away);
-    if (result < 0) {
-        return result;
-    }
     session_learn_peers(client, away->peers, away->n_peers);
     if (client->state == CLIENT_UP) {
         uint64_t limit_ms = client->options.request_timeout_ms;
@@ -158,26 +131,13 @@ static int session_go_away(struct rg_client *client, struct span body)
         (void) snprintf(client->last_detail, sizeof(client->last_detail), "%s",
                         away->reason != NULL ? away->reason : "");
         session_leave(client, away->deadline_ms,
-                      (away->deadline_ms < limit_ms ? away->deadline_ms : limit_ms) +
-                          DRAIN_ENDS_MS);
+                      min_u64(away->deadline_ms, limit_ms) + DRAIN_ENDS_MS);
     }
-    return 0;
-}
-
-/* Find the object to which this answer belongs, if it is still open. */
-static struct pending *session_pending(const struct rg_client *client, uint64_t corr)
-{
-    return corr != 0 ? hash64_get(client->pending, corr) : NULL;
-}
-
-static struct call *pending_call(struct pending *pending)
-{
-    return LIST_ENTRY(pending, struct call, pending);
 }
 
 static int session_answer(struct rg_client *client, const struct frame_view *view)
 {
-    struct pending *pending = session_pending(client, view->corr);
+    struct pending *pending = view->corr != 0 ? hash64_get(client->pending, view->corr) : NULL;
     if (pending == NULL) {
         /* the request has ended in the meantime, or this is the answer to the ping that is sent
          * before closing */
@@ -199,46 +159,35 @@ static int session_answer(struct rg_client *client, const struct frame_view *vie
         (view->field == BODY(READ_OK) && hot_read_ok_read(view->body, &page) < 0)) {
         return ERR_PROTOCOL;
     }
-    struct error_answer answer;
+    struct error_view answer;
     int result = 0;
-    if (view->field == BODY(ERROR)) {
-        result = error_read(view->body, &answer);
-        if (result < 0) {
-            return result;
-        }
-        result = answer.code;
+    if (view->field == BODY(ERROR) && (result = error_read(view->body, &answer)) == 0) {
+        return ERR_PROTOCOL;
     }
-    call_finish(client, pending_call(pending), result, view->field,
+    call_finish(client, LIST_ENTRY(pending, struct call, pending), result, view->field,
                 session_keep(client, view->body));
     return 0;
-}
-
-static int session_group_event(struct rg_client *client, const struct frame_view *view)
-{
-    struct rg_subscription *subscription = subscription_of(channel_find(client, view->channel));
-    return subscription != NULL ? subscription_group_event(subscription, view->body)
-                                : consumer_group_event(client, view->channel, view->body);
 }
 
 /* An Error without a correlation number ends a channel or the connection. */
 static int session_error(struct rg_client *client, const struct frame_view *view)
 {
-    struct error_answer answer;
+    struct error_view answer;
     if (view->corr != 0 && client->state != CLIENT_GREETING) {
         return session_answer(client, view);
     }
-    int result = error_read(view->body, &answer);
-    if (result < 0) {
-        return result;
+    int code = error_read(view->body, &answer);
+    if (code == 0) {
+        return ERR_PROTOCOL;
     }
     if (view->channel != 0) {
-        channel_cancelled(client, view->channel, answer.code, answer.detail);
+        channel_cancelled(client, view->channel, code, answer.detail);
         return 0;
     }
     (void) snprintf(client->last_detail, sizeof(client->last_detail), "%.*s",
                     (int) (answer.detail.size < 256 ? answer.detail.size : 256),
                     answer.detail.size != 0 ? (const char *) answer.detail.data : "");
-    return answer.code;
+    return code;
 }
 
 static int session_credit(struct rg_client *client, const struct frame_view *view)
@@ -246,28 +195,50 @@ static int session_credit(struct rg_client *client, const struct frame_view *vie
     struct credit_view credit;
     int result = hot_credit_read(view->body, &credit);
     if (result == 0 && view->channel == 0) {
-        uint64_t rate = credit_view(view->body).publish_rate;
+        uint64_t rate = credit_view(view->body).publish_rate; /* hot_credit_read skips it */
         client->limits.publish_window = credit.bytes;
-        client->limits.publish_rate = value_or(true, rate, UINT64_MAX);
+        client->limits.publish_rate = value_or(rate, UINT64_MAX);
     }
     return result;
 }
 
-static int session_cancel(struct rg_client *client, const struct frame_view *view)
+static void session_cancel(struct rg_client *client, uint32_t channel,
+                           const Railgun__Cancel *cancel)
 {
-    LOCAL_MESSAGE(Railgun__Cancel, cancel);
-    int result = SCAN_UNPACK(view->body, railgun__cancel, &cancel);
+    int code = cancel->code != 0 ? error_of_wire(cancel->code) : ERR_CLOSED;
+    if (code == ERR_EPHEMERAL_LOST) {
+        consumer_lost_group(client, channel, cancel->last_offset);
+    } else {
+        channel_cancelled(client, channel, code, span_of_text(cancel->detail));
+    }
+}
+
+/* Unpack and handle a frame that is no answer and has no records. */
+static int session_notice(struct rg_client *client, const struct frame_view *view)
+{
+    LOCAL_MESSAGE(ProtobufCMessage, unpacked);
+    struct channel *channel = channel_find(client, view->channel);
+    int result = scan_unpack(view->body, body_type_of(view->field), NULL, &unpacked);
+    const void *message = unpacked;
     if (result < 0) {
         return result;
     }
-    int code = cancel->code != 0 ? error_of_wire(cancel->code) : ERR_CLOSED;
-    if (code == ERR_EPHEMERAL_LOST) {
-        consumer_lost_group(client, view->channel, cancel->last_offset);
-    } else {
-        channel_cancelled(client, view->channel, code,
-                          span_of(cancel->detail != NULL ? cancel->detail : ""));
+    if (view->field == BODY(HELLO_OK)) {
+        result = session_hello_ok(client, message);
+    } else if (view->field == BODY(PEERS)) {
+        const Railgun__Peers *peers = message;
+        session_learn_peers(client, peers->peers, peers->n_peers);
+        scout_report(client, peers->cut_off, peers->n_cut_off);
+    } else if (view->field == BODY(GO_AWAY)) {
+        session_go_away(client, message);
+    } else if (view->field == BODY(CANCEL)) {
+        session_cancel(client, view->channel, message);
+    } else if (subscription_of(channel) != NULL) {
+        subscription_event(subscription_of(channel), message);
+    } else if (consumer_of(channel) != NULL) {
+        consumer_event(consumer_of(channel), message);
     }
-    return 0;
+    return result;
 }
 
 int session_take_frame(struct rg_client *client, const struct frame_view *view)
@@ -278,25 +249,21 @@ int session_take_frame(struct rg_client *client, const struct frame_view *view)
     }
     switch (view->field) {
     case BODY(HELLO_OK):
-        return session_hello_ok(client, view->body);
+    case BODY(PEERS):
+    case BODY(GO_AWAY):
+    case BODY(CANCEL):
+    case BODY(GROUP_EVENT):
+        return session_notice(client, view);
     case BODY(DELIVER):
         return consumer_deliver(client, view->channel, view->body);
-    case BODY(GROUP_EVENT):
-        return session_group_event(client, view);
     case BODY(ES_DELIVER):
         return subscription_deliver(client, view->channel, view->body);
     case BODY(EVENTS):
         return watches_events(client, view->channel, view->body);
-    case BODY(CANCEL):
-        return session_cancel(client, view);
     case BODY(CREDIT):
         return session_credit(client, view);
     case BODY(PING):
         return session_ping(client, view);
-    case BODY(PEERS):
-        return session_peers(client, view->body);
-    case BODY(GO_AWAY):
-        return session_go_away(client, view->body);
     case BODY(ERROR):
         return session_error(client, view);
     case 0:

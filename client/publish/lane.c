@@ -2,16 +2,13 @@
  * until it is full or an earlier one of its stream is answered, so the batch size follows the load.
  */
 #include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/base/name.h"
-#include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "client/publish/publish.h"
+#include "common/base/minmax.h"
 
 /* Mark the lane's open batch as ready, unless enough batches are in flight. */
 static void lane_ripen(struct rg_client *client, struct lane *lane)
@@ -191,18 +188,15 @@ uint64_t publish_turn(struct rg_client *client, uint64_t now_us)
         lane_ripen(client, lane);
     }
     lanes_seal(client, &self->ready);
-    uint64_t waiting_us = shares_next_us(client);
-    next_us = waiting_us < next_us ? waiting_us : next_us;
+    next_us = min_u64(next_us, shares_next_us(client));
     struct list *fronts[] = {&self->queue, &self->sent, &client->conn.sending};
     for (size_t i = 0; i < sizeof(fronts) / sizeof(fronts[0]); i++) {
         if (!list_is_empty(fronts[i])) {
-            uint64_t deadline_us = pack_of(fronts[i]->next)->deadline_us;
-            next_us = deadline_us < next_us ? deadline_us : next_us;
+            next_us = min_u64(next_us, pack_of(fronts[i]->next)->deadline_us);
         }
     }
     if (!list_is_empty(&self->held)) {
-        uint64_t deadline_us = lane_of(self->held.next)->open->deadline_us;
-        next_us = deadline_us < next_us ? deadline_us : next_us;
+        next_us = min_u64(next_us, lane_of(self->held.next)->open->deadline_us);
     }
     return next_us;
 }

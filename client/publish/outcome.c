@@ -5,12 +5,10 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/hot.h"
-#include "common/wire/pb.h"
 
 #include "client/conn/conn.h"
 #include "client/publish/publish.h"
+#include "common/wire/client.view.h"
 
 enum {
 
@@ -69,7 +67,7 @@ static void pack_repeat(struct rg_client *client, struct pack *pack)
     }
 }
 
-static void pack_take_error(struct pack *pack, const struct error_answer *answer)
+static void pack_take_error(struct pack *pack, const struct error_view *answer)
 {
     struct rg_published *published = &pack->published;
     published->next_offset = answer->next_offset;
@@ -93,28 +91,29 @@ static bool error_follows_ids(int code)
 
 int publish_answered(struct rg_client *client, struct pack *pack, uint32_t field, struct span body)
 {
-    struct error_answer answer;
+    struct error_view answer;
     if (pack->state != PACK_SENT) {
         return ERR_PROTOCOL; /* an answer to a request that was not sent yet */
     }
     if (field == RAILGUN__FRAME__BODY_PUBLISH_OK) {
         return publish_ok(client, pack, body);
     }
-    if (field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) < 0) {
+    int code = field == RAILGUN__FRAME__BODY_ERROR ? error_read(body, &answer) : 0;
+    if (code == 0) {
         return ERR_PROTOCOL;
     }
     share_uncount(client, pack->share, pack->frame_bytes);
-    if (answer.code == ERR_TIMEOUT && pack->stream.is_set && !client->is_closing) {
+    if (code == ERR_TIMEOUT && pack->stream.is_set && !client->is_closing) {
         pack_repeat(client, pack);
         return 0;
     }
     pack->answer = session_keep(client, body);
     pack_take_error(pack, &answer);
-    if (answer.code == ERR_STREAM_CHANGED && pack->pin != NULL) {
+    if (code == ERR_STREAM_CHANGED && pack->pin != NULL) {
         stream_pin_set(&pack->pin->stream, answer.stream_id);
     }
-    bool is_unknown = pack->is_unsure && !error_follows_ids(answer.code);
-    pack_finish(client, pack, is_unknown ? ERR_TIMEOUT : answer.code);
+    bool is_unknown = pack->is_unsure && !error_follows_ids(code);
+    pack_finish(client, pack, is_unknown ? ERR_TIMEOUT : code);
     return 0;
 }
 
@@ -193,18 +192,10 @@ bool publish_is_idle(const struct rg_client *client)
 
 /* --- completions --- */
 
-static void exceptions_read(const struct pack *pack, struct rg_record_result *results)
+/* The records that the PublishOk reports one by one. */
+static struct view_list exceptions_of(const struct pack *pack)
 {
-    struct span rest = pack->answer.bytes;
-    struct pb_field field;
-    while (pb_next(&rest, &field) == 1) {
-        struct record_result_view one;
-        if (field.number == PUBLISH_OK__EXCEPTIONS && record_result_view_check(field.bytes, &one) == 0 &&
-            one.record < pack->count) {
-            int code = one.code != 0 && one.code < 1000 ? -(int) one.code : ERR_INTERNAL;
-            results[one.record] = (struct rg_record_result){code, one.offset, one.ts_us};
-        }
-    }
+    return publish_ok_view(pack->answer.bytes).exceptions;
 }
 
 void pack_results(const struct pack *pack, struct rg_record_result *results)
@@ -212,8 +203,11 @@ void pack_results(const struct pack *pack, struct rg_record_result *results)
     for (uint32_t i = 0; i < pack->count; i++) {
         results[i] = (struct rg_record_result){.code = 1};
     }
-    if (pack->answer.owner != NULL) {
-        exceptions_read(pack, results);
+    VIEW_EACH (record_result, one, exceptions_of(pack)) {
+        if (one.record < pack->count) {
+            int code = one.code != 0 ? error_of_wire(one.code) : ERR_INTERNAL;
+            results[one.record] = (struct rg_record_result){code, one.offset, one.ts_us};
+        }
     }
     uint64_t offset = pack->published.base_offset;
     for (uint32_t i = 0; i < pack->count; i++) {
@@ -225,15 +219,11 @@ void pack_results(const struct pack *pack, struct rg_record_result *results)
 
 void pack_note_refusal(const struct pack *pack)
 {
-    struct span rest = pack->answer.owner != NULL ? pack->answer.bytes : (struct span){0};
-    struct pb_field field;
-    struct record_result_view one;
-    while (pb_next(&rest, &field) == 1) {
-        if (field.number != PUBLISH_OK__EXCEPTIONS || record_result_view_check(field.bytes, &one) != 0 ||
-            one.code == (uint32_t) -ERR_DUPLICATE) {
+    VIEW_EACH (record_result, one, exceptions_of(pack)) {
+        int code = error_of_wire(one.code);
+        if (code == ERR_DUPLICATE) {
             continue;
         }
-        int code = one.code < 1000 ? -(int) one.code : ERR_INTERNAL;
         struct span why = one.detail.size > 0 ? one.detail : span_of(rg_error_text(code));
         (void) error_note(code, "message %u of the batch: %.*s", one.record, (int) why.size,
                           (const char *) why.data);
@@ -256,14 +246,12 @@ void pack_note_failure(const struct rg_client *client, const struct pack *pack)
 }
 
 /* Note why this record was refused. `rest` is what earlier records have left of the answer. */
-static void refusal_note(struct span *rest, uint32_t record, int code)
+static void refusal_note(struct view_list *rest, uint32_t record, int code)
 {
-    struct pb_field field;
-    struct record_result_view one;
     struct span why = span_of(rg_error_text(code));
-    while (pb_next(rest, &field) == 1) {
-        if (field.number == PUBLISH_OK__EXCEPTIONS && record_result_view_check(field.bytes, &one) == 0 &&
-            one.record == record) {
+    for (struct span bytes; view_next_bytes(rest, &bytes);) {
+        struct record_result_view one = record_result_view(bytes);
+        if (one.record == record) {
             why = one.detail.size > 0 ? one.detail : why;
             break;
         }
@@ -280,7 +268,7 @@ static int result_code(const struct rg_record_result *result)
 static void pack_complete_mixed(struct pack *pack, int *first_error)
 {
     struct rg_record_result *results = mem_new_array(pack->count, sizeof(*results));
-    struct span rest = pack->answer.bytes;
+    struct view_list rest = exceptions_of(pack);
     pack_results(pack, results);
     for (uint32_t i = 0; i < pack->count; i++) {
         int code = result_code(&results[i]);

@@ -1,12 +1,11 @@
 /* pin: finds out which stream a name stands for, before anything is published that may have
  * to be repeated. Otherwise a repeated batch could be stored in another stream that has got the
  * name in the meantime. Owns one pin for each name, until the client is closed. */
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/publish/publish.h"
 
@@ -27,13 +26,9 @@ static void pin_answered(struct call *call)
  * down. */
 static void pin_ask(struct rg_client *client, struct publish_pin *self)
 {
-    Railgun__List list = RAILGUN__LIST__INIT;
-    list.has_kind = true;
-    list.kind = RAILGUN__KIND__KIND_STREAM;
     /* the list is sorted, so the name itself comes before longer names that begin with it */
-    list.prefix = self->name_text;
-    list.has_limit = true;
-    list.limit = 1;
+    Railgun__List list = {OF_TYPE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                          .prefix = self->name_text, WITH(limit, 1)};
     scan_pack(&self->ask.body, &list.base);
     self->ask.field = RAILGUN__FRAME__BODY_LIST;
     self->ask.may_repeat = true;

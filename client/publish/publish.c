@@ -8,6 +8,7 @@
 
 #include "client/base/headers.h"
 #include "client/publish/publish.h"
+#include "common/base/minmax.h"
 
 enum { ID_BYTES_MAX = 128, ROOM_LOOK_US = 500 * 1000 };
 
@@ -133,11 +134,6 @@ static void pack_set_completion(struct pack *pack, rg_published_fn *done, void *
     pack->completions[pack->count - 1] = (struct completion){done, ud};
 }
 
-static size_t smaller(uint64_t a, uint64_t b)
-{
-    return (size_t) (a < b ? a : b);
-}
-
 /* Lock held. */
 static int publish_record(struct rg_client *client, struct span stream,
                           const struct rg_message *message, rg_published_fn *done, void *ud)
@@ -154,8 +150,8 @@ static int publish_record(struct rg_client *client, struct span stream,
     if (result != 0) {
         return result;
     }
-    size_t bytes_max = smaller(client->options.batch_bytes, client->limits.batch_bytes_max);
-    bytes_max = smaller(bytes_max, publish_frame_limit(client) / 2);
+    size_t bytes_max = min_u64(client->options.batch_bytes, client->limits.batch_bytes_max);
+    bytes_max = min_u64(bytes_max, publish_frame_limit(client) / 2);
     if (lane->open != NULL && lane->open->records.size + parts.size > bytes_max) {
         lane_seal(client, lane);
         client_wake(client);

@@ -1,17 +1,14 @@
 /* sync: publishes batches and waits for the result. If possible, the caller writes the
  * frame and reads the answer itself (conn/direct_read.c), which is the fastest way. */
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "client/base/headers.h"
 #include "client/conn/call.h"
-#include "client/conn/conn.h"
 #include "client/publish/publish.h"
+#include "common/wire/client.view.h"
 
 enum {
     STREAM_ID_SIZE = 16,
@@ -30,15 +27,9 @@ static int expect_encode(struct buf *out, const struct rg_expect *expect)
     if (expect->fence.size > ID_BYTES_MAX || expect->last_id.size > ID_BYTES_MAX) {
         return error_note(ERR_TOO_LARGE, "expect: a fence or an id is longer than 128 bytes");
     }
-    if (expect->fence.size != 0) {
-        pb_append_bytes(out, PUBLISH__FENCE, span_make(expect->fence.data, expect->fence.size));
-    }
-    if (expect->stream_id != NULL) {
-        pb_append_bytes(out, PUBLISH__STREAM_ID, span_make(expect->stream_id, STREAM_ID_SIZE));
-    }
-    if (expect->what == RG_EXPECT_NOTHING) {
-        return 0;
-    }
+    VIEW_WRITE(out, publish, .fence = span_make(expect->fence.data, expect->fence.size),
+               .stream_id =
+                   span_make(expect->stream_id, expect->stream_id != NULL ? STREAM_ID_SIZE : 0));
     switch (expect->what) {
     case RG_EXPECT_NEXT_OFFSET:
         pb_append_varint(&body, EXPECT__NEXT_OFFSET, expect->next_offset);
@@ -54,6 +45,7 @@ static int expect_encode(struct buf *out, const struct rg_expect *expect)
                         span_make(expect->last_id.data, expect->last_id.size));
         break;
     case RG_EXPECT_NOTHING:
+        return 0;
     default:
         return error_note(ERR_USAGE, "expect: unknown kind %d", (int) expect->what);
     }

@@ -2,6 +2,7 @@
  * that does not answer holds up no other. Must keep the order of the packs of each stream, and
  * must never exceed the server's window. */
 #include "client/queue/pack.h"
+#include "common/base/minmax.h"
 
 enum {
     SEND_BYTES_MAX = 1 << 20, /* largest size of one write */
@@ -158,8 +159,7 @@ void shares_requeue(struct rg_client *client)
 
 uint64_t publish_window_bytes(const struct rg_client *client)
 {
-    uint64_t rate = client->limits.publish_rate;
-    return rate < client->options.window_bytes ? rate : client->options.window_bytes;
+    return min_u64(client->limits.publish_rate, client->options.window_bytes);
 }
 
 uint64_t shares_reserve_us(const struct rg_client *client)

@@ -3,13 +3,17 @@
 
 #include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 
 #include "client/topics/subscription.h"
 
 enum { SPARE_MAX = 2048 }; /* arrivals kept for reuse, because malloc would take longer */
+
+const struct es_limits es_limits_none = {.message_bytes_max = UINT64_MAX,
+                                         .messages_max = UINT32_MAX,
+                                         .key_bytes_max = UINT32_MAX,
+                                         .headers_max = UINT32_MAX,
+                                         .header_bytes_max = UINT32_MAX};
 
 void arrivals_init(struct rg_client *client)
 {

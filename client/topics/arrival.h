@@ -10,11 +10,7 @@
 struct ask;
 
 /* No limits, because the server has checked the messages. */
-#define ES_LIMITS_NONE                                                                             \
-    {                                                                                              \
-        .message_bytes_max = UINT64_MAX, .messages_max = UINT32_MAX, .key_bytes_max = UINT32_MAX,  \
-        .headers_max = UINT32_MAX, .header_bytes_max = UINT32_MAX,                                 \
-    }
+extern const struct es_limits es_limits_none;
 
 enum arrival_kind { ARRIVAL_MESSAGES, ARRIVAL_EVENT, ARRIVAL_RESULT };
 

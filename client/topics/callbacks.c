@@ -14,11 +14,11 @@ enum { TOGETHER_MAX = 128 }; /* deliveries to push before the lock is taken agai
  * Returns 0 or ERR_PROTOCOL, in both cases with *ret_count. Lock not held. */
 static int subscription_push(struct rg_subscription *self, struct span *messages, size_t *ret_count)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
     size_t count = 0;
     int result = 0;
-    while (!self->channel.is_leaving && (result = es_next(messages, &limits, &message)) == 1) {
+    while (!self->channel.is_leaving &&
+           (result = es_next(messages, &es_limits_none, &message)) == 1) {
         struct rg_es_delivery delivery = delivery_of(&message);
         self->options.on_message(self->options.ud, self, &delivery);
         count++;
@@ -30,7 +30,6 @@ static int subscription_push(struct rg_subscription *self, struct span *messages
 /* Call the completion of a request. Lock not held. */
 static void result_call_back(const struct arrival *arrival)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
     if (arrival->ask->done == NULL) {
         return;
@@ -39,7 +38,7 @@ static void result_call_back(const struct arrival *arrival)
         arrival->ask->done(arrival->ask->ud, arrival->result, arrival->more, NULL);
         return;
     }
-    int result = es_message_read(arrival->body.bytes, &limits, &message);
+    int result = es_message_read(arrival->body.bytes, &es_limits_none, &message);
     INVARIANT(result == 0); /* cannot fail: the message was checked when it arrived */
     struct rg_es_delivery delivery = delivery_of(&message);
     arrival->ask->done(arrival->ask->ud, 0, arrival->more, &delivery);
@@ -67,7 +66,6 @@ struct together {
  * together_give was called. Lock held. */
 static void together_take(struct rg_client *client, struct together *self)
 {
-    struct list *node = NULL;
     self->count = 0;
     self->is_malformed = false;
     while (self->count < TOGETHER_MAX && !list_is_empty(&client->subs.arrivals)) {
@@ -75,8 +73,7 @@ static void together_take(struct rg_client *client, struct together *self)
         if (arrival->kind == ARRIVAL_RESULT) {
             break;
         }
-        node = list_pop_front(&client->subs.arrivals);
-        arrival = arrival_of(node);
+        list_remove(&arrival->of_arrivals);
         if (arrival->subscription->channel.is_leaving) {
             arrival_free(client, arrival);
             continue;

@@ -8,12 +8,12 @@
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
-#include "client/topics/replies.h"
 #include "client/base/headers.h"
+#include "client/base/to_wire.h"
 #include "client/conn/outbox.h"
+#include "client/topics/replies.h"
+#include "common/wire/client.view.h"
 
 enum {
     BATCH_MESSAGES_MAX = 65536,
@@ -23,16 +23,11 @@ enum {
 
 static const struct span none;
 
-struct span ephemeral_text(const char *text)
+int ephemeral_check_name(const char *what, const char *text)
 {
-    return text != NULL ? span_of(text) : none;
-}
-
-int ephemeral_check_exchange(const char *exchange)
-{
-    struct span name = ephemeral_text(exchange);
+    struct span name = span_of_text(text);
     const char *problem = name.size != 0 ? name_check(name) : NULL;
-    return problem != NULL ? error_note(ERR_BAD_REQUEST, "exchange: %s", problem) : 0;
+    return problem != NULL ? error_note(ERR_BAD_REQUEST, "%s: %s", what, problem) : 0;
 }
 
 int ephemeral_check_topic(struct span topic)
@@ -140,7 +135,7 @@ int rg_es_publish(struct rg_client *client, const char *topic, const void *paylo
     if (result < 0) {
         return result;
     }
-    struct span topic_text = ephemeral_text(topic);
+    struct span topic_text = span_of_text(topic);
     client_lock(client);
     result = publish_one(client, topic_text, span_make(payload, size));
     client_unlock(client);
@@ -159,7 +154,7 @@ static struct span memo_topic(struct topic_memo *self, const char *text)
 {
     if (text != self->text) {
         self->text = text;
-        self->topic = ephemeral_text(text);
+        self->topic = span_of_text(text);
     }
     return self->topic;
 }
@@ -207,7 +202,7 @@ static int batch_check(struct rg_client *client, const char *exchange,
     if (count > BATCH_MESSAGES_MAX) {
         return error_note(ERR_TOO_LARGE, "more than 65536 messages");
     }
-    result = ephemeral_check_exchange(exchange);
+    result = ephemeral_check_name("exchange", exchange);
     return result == 0 ? batch_check_messages(client, messages, count, ret_total) : result;
 }
 
@@ -251,7 +246,7 @@ int rg_es_publish_batch(struct rg_client *client, const char *exchange,
     client_lock(client);
     result = outbox_wait_room(client);
     if (result == 0) {
-        batch_append(client, ephemeral_text(exchange), messages, count);
+        batch_append(client, span_of_text(exchange), messages, count);
     }
     client_unlock(client);
     return result;
@@ -261,28 +256,13 @@ int rg_es_publish_batch(struct rg_client *client, const char *exchange,
 
 static int matched_read(struct span body, uint32_t *matched, size_t count)
 {
-    struct pb_field field;
-    size_t read = 0;
-    int result = 0;
-    while ((result = pb_next(&body, &field)) == 1) {
-        if (field.number != ES_PUBLISH_OK__MATCHED) {
-            continue;
-        }
-        struct span rest = field.bytes;
-        while (field.type == PB_BYTES && rest.size != 0) {
-            uint64_t value = 0;
-            size_t used = 0;
-            do {
-                value |= (uint64_t) (rest.data[used] & 0x7f) << (7 * used);
-            } while (rest.data[used++] >= 0x80 && used < rest.size && used < 5);
-            rest = span_make(rest.data + used, rest.size - used);
-            if (read < count) {
-                matched[read] = (uint32_t) value;
-            }
-            read++;
-        }
+    struct es_publish_ok_view ok;
+    uint64_t value = 0;
+    int result = es_publish_ok_view_read(body, &ok);
+    for (size_t i = 0; i < count && view_next_number(&ok.matched, &value); i++) {
+        matched[i] = (uint32_t) value;
     }
-    return result == 0 && read == count ? 0 : ERR_PROTOCOL;
+    return result == 0 && ok.matched.count == count ? 0 : ERR_PROTOCOL;
 }
 
 static void counted_encode(struct buf *out, const struct rg_es_message *messages, size_t count)
@@ -312,9 +292,7 @@ int rg_es_publish_counted(struct rg_client *client, const char *exchange,
     }
     struct ask ask = {.kind = ASK_RECEIPT};
     LOCAL_BUF(body);
-    if (exchange != NULL && exchange[0] != 0) {
-        pb_append_bytes(&body, ES_PUBLISH__EXCHANGE, span_of(exchange));
-    }
+    VIEW_WRITE(&body, es_publish, .exchange = span_of_text(exchange));
     counted_encode(&body, messages, count);
     client_lock(client);
     result = total + FRAME_ROOM > client->limits.frame_bytes_max

@@ -4,10 +4,8 @@
 
 #include "client/base/client.h"
 
-/* NULL stands for the empty text. */
-struct span ephemeral_text(const char *text);
 /* Returns 0, or ERR_BAD_REQUEST, noted for rg_last_error. */
-int ephemeral_check_exchange(const char *exchange);
+int ephemeral_check_name(const char *what, const char *text);
 int ephemeral_check_topic(struct span topic);
 /* Check everything except the topic. Leaves the encoded headers in `scratch`. *ret_size: encoded
  * size. */

@@ -9,12 +9,12 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 
 #include "client/conn/outbox.h"
 #include "client/topics/arrival.h"
+#include "common/wire/client.view.h"
 
 static struct ask *ask_of(struct list *node)
 {
@@ -178,12 +178,11 @@ int ask_and_wait(struct rg_client *client, struct ask *ask, uint32_t field, stru
 
 static int ask_result(struct rg_client *client, struct ask *ask, struct span body)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct result_view answer;
     struct es_message message;
     int result = result_view_check(body, &answer);
     if (result == 0) {
-        result = es_message_read(answer.message, &limits, &message);
+        result = es_message_read(answer.message, &es_limits_none, &message);
     }
     if (result != 0 || (answer.more && (answer.code != 0 || ask->waiter != NULL))) {
         return ERR_PROTOCOL;
@@ -209,16 +208,17 @@ int ask_answered(struct rg_client *client, struct pending *pending, uint32_t fie
         [ASK_REPLY] = RAILGUN__FRAME__BODY_REPLY_OK,
     };
     struct ask *ask = LIST_ENTRY(pending, struct ask, pending);
-    struct error_answer answer;
+    struct error_view answer;
     if (!ask_is_going(ask)) {
         return ERR_PROTOCOL; /* an answer to a request that was not sent yet */
     }
     if (field == RAILGUN__FRAME__BODY_ERROR) {
-        int result = error_read(body, &answer);
-        if (result == 0) {
-            ask_finish(client, ask, answer.code, field, body);
+        int code = error_read(body, &answer);
+        if (code == 0) {
+            return ERR_PROTOCOL;
         }
-        return result;
+        ask_finish(client, ask, code, field, body);
+        return 0;
     }
     if (field != fields[ask->kind]) {
         return ERR_PROTOCOL;

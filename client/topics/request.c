@@ -10,10 +10,12 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "client/topics/replies.h"
-#include "client/topics/publish.h"
-#include "client/base/headers.h"
+#include "client/base/to_wire.h"
 #include "client/conn/outbox.h"
+#include "client/topics/arrival.h"
+#include "client/topics/publish.h"
+#include "client/topics/replies.h"
+#include "common/wire/client.view.h"
 
 enum {
     TIMEOUT_MS = 5000,
@@ -21,7 +23,6 @@ enum {
     GRACE_MS = 1000, /* time added to the server's timeout */
     REPLIES_MAX = 65535,
     REPLY_TO_BYTES_MAX = 1024,
-    HEAD_BYTES_MAX = 2 * (NAME_SIZE_MAX + PB_TAG_SIZE_MAX + PB_LENGTH_SIZE_MAX) + 32,
 };
 
 static const struct span none;
@@ -30,42 +31,24 @@ static const struct span none;
 
 static int options_check(const struct rg_request_options *options)
 {
-    struct span response = ephemeral_text(options->response);
-    const char *problem = response.size != 0 ? name_check(response) : NULL;
     if (options->timeout_ms > TIMEOUT_MS_MAX) {
         return error_note(ERR_USAGE, "the timeout of a request is at most 600000 milliseconds");
     }
     if (options->max_replies > REPLIES_MAX) {
         return error_note(ERR_USAGE, "a request can have at most 65535 replies");
     }
-    if (problem != NULL) {
-        return error_note(ERR_BAD_REQUEST, "response: %s", problem);
-    }
-    return ephemeral_check_exchange(options->exchange);
+    int result = ephemeral_check_name("response", options->response);
+    return result < 0 ? result : ephemeral_check_name("exchange", options->exchange);
 }
 
-static uint8_t *text_put(uint8_t *at, uint32_t number, struct span text)
+/* Encode the fields before the message. Fields with their default are left out. Lock held. */
+static struct span head_put(struct rg_client *client, const struct rg_request_options *options)
 {
-    if (text.size == 0) {
-        return at;
-    }
-    at = pb_put_varint(pb_put_tag(at, number, PB_BYTES), text.size);
-    memcpy(at, text.data, text.size);
-    return at + text.size;
-}
-
-/* Encode the fields before the message. Fields with their default are left out. */
-static struct span head_put(uint8_t head[HEAD_BYTES_MAX], const struct rg_request_options *options)
-{
-    uint8_t *at = text_put(head, REQUEST__EXCHANGE, ephemeral_text(options->exchange));
-    if (options->timeout_ms != 0) {
-        at = pb_put_varint(pb_put_tag(at, REQUEST__TIMEOUT_MS, PB_VARINT), options->timeout_ms);
-    }
-    if (options->max_replies > 1) {
-        at = pb_put_varint(pb_put_tag(at, REQUEST__MAX_REPLIES, PB_VARINT), options->max_replies);
-    }
-    at = text_put(at, REQUEST__RESPONSE, ephemeral_text(options->response));
-    return span_make(head, (size_t) (at - head));
+    buf_reset(&client->outbox.scratch);
+    return VIEW_WRITE(&client->outbox.scratch, request, .exchange = span_of_text(options->exchange),
+                      .timeout_ms = options->timeout_ms,
+                      .max_replies = options->max_replies > 1 ? options->max_replies : 0,
+                      .response = span_of_text(options->response));
 }
 
 static uint64_t request_deadline(const struct rg_request_options *options)
@@ -96,7 +79,6 @@ int rg_request_async(struct rg_client *client, const struct rg_es_message *messa
                      uint64_t *ret_id)
 {
     static const struct rg_request_options defaults;
-    uint8_t head[HEAD_BYTES_MAX];
     LOCAL_BUF(body);
     int result = client_check(client, "rg_request_async");
     if (result < 0) {
@@ -108,7 +90,7 @@ int rg_request_async(struct rg_client *client, const struct rg_es_message *messa
     options = options != NULL ? options : &defaults;
     result = options_check(options);
     if (result == 0) {
-        result = message_encode(client, message, ephemeral_text(message->topic), &body);
+        result = message_encode(client, message, span_of_text(message->topic), &body);
     }
     if (result < 0) {
         return result;
@@ -126,7 +108,7 @@ int rg_request_async(struct rg_client *client, const struct rg_es_message *messa
         if (ret_id != NULL) {
             *ret_id = client->next_corr; /* set before a reply can come */
         }
-        ask_start(client, ask, RAILGUN__FRAME__BODY_REQUEST, head_put(head, options),
+        ask_start(client, ask, RAILGUN__FRAME__BODY_REQUEST, head_put(client, options),
                   buf_span(&body), request_deadline(options));
     }
     client_unlock(client);
@@ -150,14 +132,10 @@ void rg_request_cancel(struct rg_client *client, uint64_t id)
 /* Copy the payload of the single reply for the caller. */
 static int reply_take(struct span body, void **ret_payload, size_t *ret_size)
 {
-    struct es_limits limits = {.message_bytes_max = UINT64_MAX,
-                               .key_bytes_max = UINT32_MAX,
-                               .headers_max = UINT32_MAX,
-                               .header_bytes_max = UINT32_MAX};
     struct result_view answer;
     struct es_message message;
     if (result_view_check(body, &answer) < 0 ||
-        es_message_read(answer.message, &limits, &message) < 0) {
+        es_message_read(answer.message, &es_limits_none, &message) < 0) {
         return error_note(ERR_PROTOCOL, "the reply cannot be read");
     }
     char *copy = mem_try_new(message.payload.size + 1);
@@ -181,7 +159,6 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
     struct rg_request_options options = {.timeout_ms = timeout_ms};
     struct rg_es_message message = {.payload = {payload, size}};
     struct ask ask = {.kind = ASK_REQUEST};
-    uint8_t head[HEAD_BYTES_MAX];
     LOCAL_BUF(body);
     if (ret_payload == NULL) {
         return error_note(ERR_USAGE, "rg_request: ret_payload is NULL");
@@ -191,7 +168,7 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
         result = options_check(&options);
     }
     if (result == 0) {
-        result = message_encode(client, &message, ephemeral_text(topic), &body);
+        result = message_encode(client, &message, span_of_text(topic), &body);
     }
     if (result < 0) {
         return result;
@@ -199,8 +176,8 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
     client_lock(client);
     result = outbox_wait_room(client);
     if (result == 0) {
-        result = ask_and_wait(client, &ask, RAILGUN__FRAME__BODY_REQUEST, head_put(head, &options),
-                              &body, request_deadline(&options));
+        result = ask_and_wait(client, &ask, RAILGUN__FRAME__BODY_REQUEST,
+                              head_put(client, &options), &body, request_deadline(&options));
     }
     client_unlock(client);
     if (result == 0) {
@@ -227,16 +204,16 @@ static int reply_check(struct rg_client *client, struct rg_bytes reply_to, const
     return 0;
 }
 
-static struct span reply_head(uint8_t head[REPLY_TO_BYTES_MAX + 16], struct rg_bytes reply_to)
+/* Lock held. */
+static struct span reply_head(struct rg_client *client, struct rg_bytes to)
 {
-    uint8_t *end = text_put(head, REPLY__REPLY_TO, span_make(reply_to.data, reply_to.size));
-    return span_make(head, (size_t) (end - head));
+    buf_reset(&client->outbox.scratch);
+    return VIEW_WRITE(&client->outbox.scratch, reply, .reply_to = span_make(to.data, to.size));
 }
 
 int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *payload, size_t size)
 {
     struct rg_es_message message = {.payload = {payload, size}};
-    uint8_t head[REPLY_TO_BYTES_MAX + 16];
     LOCAL_BUF(body);
     int result = reply_check(client, reply_to, "rg_reply");
     if (result == 0) {
@@ -248,7 +225,7 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
     client_lock(client);
     result = outbox_wait_room(client);
     if (result == 0) {
-        outbox_append(client, RAILGUN__FRAME__BODY_REPLY, reply_head(head, reply_to),
+        outbox_append(client, RAILGUN__FRAME__BODY_REPLY, reply_head(client, reply_to),
                       buf_span(&body));
     }
     client_unlock(client);
@@ -259,7 +236,6 @@ int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,
                      const struct rg_es_message *message)
 {
     struct ask ask = {.kind = ASK_REPLY};
-    uint8_t head[REPLY_TO_BYTES_MAX + 16];
     LOCAL_BUF(body);
     int result = client_check_blocking(client, "rg_reply_message");
     if (result == 0) {
@@ -277,8 +253,9 @@ int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,
     client_lock(client);
     result = outbox_wait_room(client);
     if (result == 0) {
-        result = ask_and_wait(client, &ask, RAILGUN__FRAME__BODY_REPLY, reply_head(head, reply_to),
-                              &body, client_request_deadline(client, client_now_us()));
+        result =
+            ask_and_wait(client, &ask, RAILGUN__FRAME__BODY_REPLY, reply_head(client, reply_to),
+                         &body, client_request_deadline(client, client_now_us()));
     }
     client_unlock(client);
     slice_release(&ask.ret_body);

@@ -6,9 +6,10 @@
 
 #include <string.h>
 
+#include "client/topics/publish.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -37,11 +38,10 @@ int subscription_deliver(struct rg_client *client, uint32_t channel, struct span
         list_push_back(&client->subs.arrivals, &arrival->of_arrivals);
         return 0; /* the message is checked when it is pushed */
     }
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
     struct span rest = body;
     int result = 0;
-    while ((result = es_next(&rest, &limits, &message)) == 1) {
+    while ((result = es_next(&rest, &es_limits_none, &message)) == 1) {
         arrival->count++;
     }
     if (result < 0) {
@@ -59,27 +59,20 @@ void subscription_delivered(struct rg_subscription *self, size_t count)
     self->credit_left -= count < self->credit_left ? count : self->credit_left;
 }
 
-int subscription_group_event(struct rg_subscription *self, struct span body)
+void subscription_event(struct rg_subscription *self, const Railgun__GroupEvent *event)
 {
-    LOCAL_MESSAGE(Railgun__GroupEvent, group_event);
-    int result = SCAN_UNPACK(body, railgun__group_event, &group_event);
-    if (result < 0) {
-        return result;
-    }
-    if (group_event->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED) {
+    if (event->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED) {
         arrival_event(self, (struct rg_es_event){
                                 .type = RG_ES_DROPPED,
                                 .code = ERR_OVERLOADED,
-                                .count = group_event->count,
-                                .first_topic = group_event->first_topic,
-                                .last_topic = group_event->last_topic,
-                                .detail = group_event->detail,
+                                .count = event->count,
+                                .first_topic = event->first_topic,
+                                .last_topic = event->last_topic,
+                                .detail = event->detail,
                             });
-    } else if (group_event->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED) {
-        arrival_event(self,
-                      (struct rg_es_event){.type = RG_ES_MISSED, .detail = group_event->detail});
+    } else if (event->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED) {
+        arrival_event(self, (struct rg_es_event){.type = RG_ES_MISSED, .detail = event->detail});
     }
-    return 0;
 }
 
 /* --- attaching --- */
@@ -103,20 +96,14 @@ static void subscription_ended(struct channel *channel, bool was_attached)
     }
 }
 
-static void credit_append(struct buf *out, uint32_t field, uint64_t messages)
-{
-    struct buf credit = {0};
-    VIEW_WRITE(&credit, credit, WITH(messages, messages), WITH(bytes, CREDIT_BYTES_ENOUGH));
-    pb_append_bytes(out, field, buf_span(&credit));
-    buf_release(&credit);
-}
-
 static void subscription_encode(struct channel *channel, struct buf *out)
 {
     const struct rg_subscription *self = subscription_of(channel);
     buf_append(out, buf_span(&self->request));
     if (self->options.credit_messages != 0) {
-        credit_append(out, ES_SUBSCRIBE__CREDIT, self->credit_left);
+        struct credit_view credit = {WITH(messages, self->credit_left),
+                                     WITH(bytes, CREDIT_BYTES_ENOUGH)};
+        VIEW_WRITE(out, es_subscribe, .credit_view = &credit);
     }
 }
 
@@ -168,53 +155,33 @@ static int options_check(const struct rg_subscribe_options *options)
             return error_note(ERR_BAD_REQUEST, "matcher \"%s\": %s", options->matchers[i], problem);
         }
     }
-    const char *problem = options->group != NULL && options->group[0] != 0
-                              ? name_check(span_of(options->group))
-                              : NULL;
-    if (problem != NULL) {
-        return error_note(ERR_BAD_REQUEST, "group: %s", problem);
-    }
-    problem = options->exchange != NULL && options->exchange[0] != 0
-                  ? name_check(span_of(options->exchange))
-                  : NULL;
-    return problem != NULL ? error_note(ERR_BAD_REQUEST, "exchange: %s", problem) : 0;
+    int result = ephemeral_check_name("group", options->group);
+    return result < 0 ? result : ephemeral_check_name("exchange", options->exchange);
 }
 
-static int request_build(struct buf *out, const char *client_name,
-                         const struct rg_subscribe_options *options)
+static void request_build(struct buf *out, const char *client_name,
+                          const struct rg_subscribe_options *options)
 {
-    Railgun__EsSubscribe request = RAILGUN__ES_SUBSCRIBE__INIT;
-    char *matchers[64];
-    int result = options_check(options);
-    if (result < 0) {
-        return result;
-    }
-    for (size_t i = 0; i < options->matcher_count; i++) {
-        matchers[i] = text_of(options->matchers[i]);
-    }
-    request.exchange = text_of(options->exchange);
-    request.n_matchers = options->matcher_count;
-    request.matchers = matchers;
-    request.group = text_of(options->group);
-    request.consumer = text_of(options->name != NULL ? options->name : client_name);
     unsigned policy = (unsigned) options->policy & ~(unsigned) RG_NO_ECHO;
-    request.has_no_echo = request.no_echo = policy != (unsigned) options->policy;
-    request.has_policy = policy != RG_DROP_OLD;
-    /* both enums have the same numbers */
-    request.policy = (Railgun__EsSubscribe__Policy) policy;
-    request.has_max_messages = options->max_messages != 0;
-    request.max_messages = options->max_messages;
-    request.has_max_bytes = options->max_bytes != 0;
-    request.max_bytes = options->max_bytes;
-    request.has_sticky_by_key = options->sticky_by_key;
-    request.sticky_by_key = options->sticky_by_key;
+    Railgun__EsSubscribe request = {
+        OF_TYPE(es_subscribe),
+        .exchange = text_of(options->exchange),
+        .n_matchers = options->matcher_count,
+        .group = text_of(options->group),
+        .consumer = text_of(options->name != NULL ? options->name : client_name),
+        UNLESS_0(no_echo, policy != (unsigned) options->policy),
+        /* both enums have the same numbers */
+        UNLESS_0(policy, (Railgun__EsSubscribe__Policy) policy),
+        UNLESS_0(max_messages, options->max_messages),
+        UNLESS_0(max_bytes, options->max_bytes),
+        UNLESS_0(sticky_by_key, options->sticky_by_key),
+    };
+    memcpy(&request.matchers, &options->matchers, sizeof(request.matchers)); /* casts away const */
     scan_pack(out, &request.base);
-    return 0;
 }
 
 static struct rg_subscription *subscription_new(struct rg_client *client,
-                                                const struct rg_subscribe_options *options,
-                                                struct buf *request)
+                                                const struct rg_subscribe_options *options)
 {
     struct rg_subscription *self = MEM_NEW(struct rg_subscription);
     channel_init(&self->channel, client, &subscription_kind);
@@ -228,7 +195,7 @@ static struct rg_subscription *subscription_new(struct rg_client *client,
     if (self->options.pull_messages == 0) {
         self->options.pull_messages = PULL_MESSAGES;
     }
-    self->request = *request;
+    request_build(&self->request, client->name, options);
     self->credit_left = options->credit_messages;
     list_init(&self->queue);
     return self;
@@ -238,7 +205,6 @@ int rg_subscribe(struct rg_client *client, const struct rg_subscribe_options *op
                  struct rg_subscription **ret_subscription)
 {
     static const struct rg_subscribe_options defaults;
-    struct buf request = {0};
     int result = client_check_blocking(client, "rg_subscribe");
     if (result < 0) {
         return result;
@@ -247,11 +213,11 @@ int rg_subscribe(struct rg_client *client, const struct rg_subscribe_options *op
         return error_note(ERR_USAGE, "rg_subscribe: ret_subscription is NULL");
     }
     options = options != NULL ? options : &defaults;
-    result = request_build(&request, client->name, options);
+    result = options_check(options);
     if (result < 0) {
         return result;
     }
-    struct rg_subscription *self = subscription_new(client, options, &request);
+    struct rg_subscription *self = subscription_new(client, options);
     *ret_subscription = self; /* set it first: callbacks may come before this function returns */
     result = channel_open(&self->channel);
     if (result < 0) {
@@ -276,15 +242,13 @@ int rg_subscription_grant(struct rg_subscription *subscription, uint64_t message
     if (subscription->channel.state == CHANNEL_CLOSED) {
         result = error_note(ERR_CLOSED, "%s", rg_error_name(subscription->channel.code));
     } else {
-        if (messages > UINT64_MAX - subscription->credit_left) {
-            messages = UINT64_MAX - subscription->credit_left;
-        }
+        messages = min_u64(messages, UINT64_MAX - subscription->credit_left);
         subscription->credit_left += messages;
         if (subscription->channel.number != 0 && client->conn.fd != -1) {
             uint8_t bytes[1 + PB_VARINT_SIZE_MAX];
             uint8_t *at = pb_put_varint(pb_put_tag(bytes, CREDIT__MESSAGES, PB_VARINT), messages);
-            conn_queue_frame(client, subscription->channel.number, 0, RAILGUN__FRAME__BODY_CREDIT,
-                             span_make(bytes, (size_t) (at - bytes)));
+            channel_send(&subscription->channel, RAILGUN__FRAME__BODY_CREDIT,
+                         span_make(bytes, (size_t) (at - bytes)));
             client_push_out(client);
         }
     }
@@ -294,35 +258,26 @@ int rg_subscription_grant(struct rg_subscription *subscription, uint64_t message
 
 /* Send one EsReturn with messages from the front of *rest. Returns false if the connection is
  * lost. */
-static bool subscription_return_some(struct rg_subscription *self, struct span head,
-                                     struct span *rest)
+static bool subscription_return_some(struct rg_subscription *self, struct span *rest)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
     struct buf body = {0};
-    buf_append(&body, head);
-    while (body.size < RETURN_BYTES && es_next(rest, &limits, &message) == 1) {
+    struct es_subscribe_view request = es_subscribe_view(buf_span(&self->request));
+    VIEW_WRITE(&body, es_return, .has_exchange = request.has_exchange, .exchange = request.exchange,
+               .has_group = request.has_group, .group = request.group);
+    while (body.size < RETURN_BYTES && es_next(rest, &es_limits_none, &message) == 1) {
         buf_append(&body, message.field);
     }
     return channel_ask(&self->channel, RAILGUN__FRAME__BODY_ES_RETURN, body);
 }
 
-/* Return to the server the messages that the program has not taken. EsReturn has the same field
- * numbers for exchange and group as EsSubscribe. */
+/* Return to the server the messages that the program has not taken. */
 static void subscription_return_unseen(struct rg_subscription *self)
 {
-    struct span request = buf_span(&self->request);
-    struct pb_field field;
-    LOCAL_BUF(head);
     LOCAL_BUF(unseen);
-    while (pb_next(&request, &field) == 1) {
-        if (field.number == ES_SUBSCRIBE__EXCHANGE || field.number == ES_SUBSCRIBE__GROUP) {
-            pb_append_bytes(&head, field.number, field.bytes);
-        }
-    }
     subscription_take_unseen(self, &unseen);
     struct span rest = buf_span(&unseen);
-    while (rest.size != 0 && subscription_return_some(self, buf_span(&head), &rest)) {
+    while (rest.size != 0 && subscription_return_some(self, &rest)) {
     }
 }
 

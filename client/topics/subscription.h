@@ -4,6 +4,7 @@
 
 #include "client/conn/channel.h"
 #include "client/topics/arrival.h"
+#include "common/wire/client.pb-c.h"
 
 struct rg_subscription {
     struct channel channel;
@@ -31,7 +32,7 @@ struct rg_subscription {
 /* Returns the subscription that this channel belongs to, or NULL. */
 struct rg_subscription *subscription_of(struct channel *channel);
 int subscription_deliver(struct rg_client *client, uint32_t channel, struct span body);
-int subscription_group_event(struct rg_subscription *self, struct span body);
+void subscription_event(struct rg_subscription *self, const Railgun__GroupEvent *event);
 /* Before the client closes: for members of groups, return to the server the messages that the
  * program has not taken. Lock held, but released while waiting. */
 void subscriptions_leave_groups(struct rg_client *client, uint64_t deadline_us);

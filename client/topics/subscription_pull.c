@@ -83,9 +83,8 @@ static struct arrival *subscription_unqueue(struct rg_subscription *self)
 
 static void unseen_append(struct span messages, bool has_group, struct buf *out)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
-    while (es_next(&messages, &limits, &message) == 1) {
+    while (es_next(&messages, &es_limits_none, &message) == 1) {
         if (has_group || message.reply_to.size != 0) {
             buf_append(out, message.field);
         }
@@ -140,7 +139,6 @@ static int subscription_open_next(struct rg_subscription *self, uint32_t timeout
 int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_ms,
                          struct rg_es_delivery *ret_delivery)
 {
-    static const struct es_limits limits = ES_LIMITS_NONE;
     struct es_message message;
     if (subscription == NULL || ret_delivery == NULL) {
         return error_note(ERR_USAGE, "rg_subscription_next: an argument is NULL");
@@ -153,7 +151,7 @@ int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_
         return error_note(ERR_USAGE, "rg_subscription_next: its messages are pushed");
     }
     for (;;) {
-        int result = es_next(&subscription->rest, &limits, &message);
+        int result = es_next(&subscription->rest, &es_limits_none, &message);
         if (result == 1) {
             *ret_delivery = delivery_of(&message);
             return 0;
@@ -171,18 +169,7 @@ int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_
 bool rg_es_header(const struct rg_es_delivery *delivery, size_t *cursor,
                   struct rg_header *ret_header)
 {
-    struct span name = {0};
-    struct span value = {0};
-    if (delivery == NULL || cursor == NULL || ret_header == NULL || *cursor > delivery->raw.size ||
-        delivery->raw.data == NULL) {
-        return false;
-    }
-    const uint8_t *start = delivery->raw.data;
-    struct span rest = span_make(start + *cursor, delivery->raw.size - *cursor);
-    if (es_header_next(&rest, &name, &value) != 1) {
-        return false;
-    }
-    *cursor = delivery->raw.size - rest.size;
-    *ret_header = (struct rg_header){{name.data, name.size}, {value.data, value.size}};
-    return true;
+    /* an EsMessage has its headers in the same field as a Record */
+    return delivery != NULL &&
+           rg_record_header(&(struct rg_record){.raw = delivery->raw}, cursor, ret_header);
 }

@@ -55,11 +55,13 @@ fields_are_current() { # the page comes from standard input
         diff /dev/fd/3 - || { echo "the tables of fields are stale: run make fields"; false; }
 } 3<&0
 stale_fields() { grep -v max_holes docs/reference/fields.md | fields_are_current; }
-bad_calls() {
-    for file in logd/base/low logd/stream/high; do
-        mkdir -p "build/bad/${file%/*}" && gcc -c $here/bad/calls/$file.c -o build/bad/$file.o
+bad_calls() { # a folder of samples, and its files
+    samples=$here/bad/$1
+    shift
+    for file; do
+        mkdir -p "build/bad/${file%/*}" && gcc -c "$samples/$file.c" -o "build/bad/$file.o"
     done
-    python3 $here/floors.py $here/bad/calls build/bad
+    python3 $here/floors.py "$samples" build/bad
 }
 if [ "${LINT_ONLY:-}" = changed ]; then
     changed=$({ git diff --name-only --diff-filter=d HEAD; git ls-files -o --exclude-standard; } | grep -Ev "^($here/bad|tests/compat)/")
@@ -82,7 +84,8 @@ fi
 case ${LINT_ONLY:-all} in all | fast)
     run floors python3 $here/floors.py . "$build"
     refuses floors "may not use" python3 $here/floors.py $here/bad
-    refuses floors "low.c: calls high" bad_calls
+    refuses floors "low.c: calls high" bad_calls calls logd/base/low logd/stream/high
+    refuses floors "call each other in a circle" bad_calls circle client/base/ping client/base/pong
     run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
     refuses links "the link missing" python3 $here/links.py $here/bad

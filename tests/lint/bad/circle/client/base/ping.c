@@ -1,0 +1,7 @@
+/* A sample: ping.c and pong.c call each other. */
+int pong(void);
+
+int ping(void)
+{
+    return pong();
+}
